@@ -28,10 +28,13 @@ nav:
       - Configuring keyspaces: keyspaces.md
       - Sizing a cluster: sizing.md
       - Running and monitoring a service: service.md
+      - Running in containers: containers.md
       - Securing a cluster: security.md
       - Using a proxy: proxies.md
+      - Finding nodes through DNS: discovery.md
       - Operating a cluster: operations.md
       - Backup and restore: backup.md
+      - Disaster runbooks: runbooks.md
       - Recovering from disk failures: disks.md
       - Testing under faults: fault-testing.md
   - Reference:
@@ -82,16 +85,22 @@ nav:
       - Databases: design/databases.md
       - Keyspaces and resolvers: design/keyspaces.md
       - Key colocation: design/colocation.md
+      - Taking backups: design/backups.md
       - Cluster formation: design/cluster-formation.md
       - Partition assignment: design/claim.md
       - Ring changes: design/ring-changes.md
       - Failure detection: design/gossip.md
+      - Changing addresses: design/addresses.md
       - Hinted handoff: design/hints.md
+      - Health and draining: design/health.md
       - Anti-entropy: design/anti-entropy.md
       - Tombstone reaping: design/reaping.md
       - Threads and event loops: design/runtime.md
+      - Secrets and logs: design/secrets-and-logs.md
+      - Memory, CPU and descriptor limits: design/resources.md
       - Storage engines: design/engines.md
       - Disk failures: design/disks.md
+      - Restoring backups: design/restore.md
       - Disk and wire formats: design/formats.md
       - RDB support: design/rdb.md
       - Performance: design/performance.md

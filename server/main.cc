@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include <unistd.h>
+#include <iostream>
 #include "plugins/api/loader.h"
 #include "plugins/api/registry.h"
 #include "plugins/buffer/buffered_engine.h"
@@ -13,6 +15,7 @@
 #include "plugins/redis/redis_engine.h"
 #include "plugins/resolvers/builtin.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
+#include "server/backup/verify_command.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
 #include "server/io/allocator.h"
@@ -34,7 +37,8 @@ namespace kindred {
 namespace {
 
 constexpr char kUsage[] =
-    "Usage: kindred-server [FILE.conf] [--directive value ...]\n\n"
+    "Usage: kindred-server [FILE.conf] [--directive value ...]\n"
+    "       kindred-server --verify-backup DIRECTORY\n\n"
     "Runs one node of a Kindred cluster. Directives, with defaults in brackets:\n";
 
 int fail(const std::string& error) {
@@ -85,7 +89,7 @@ std::string check_keyspaces(const config::Config& config,
 int run_node(const config::Config& config) {
   std::string error;
   const std::unique_ptr<logging::Log> log =
-      logging::Log::open(config.loglevel, config.logfile, &error);
+      logging::Log::open(config.loglevel, config.logfile, &error, config.log_format);
   if (log == nullptr) {
     return fail("directive 'logfile': " + error);
   }
@@ -116,8 +120,21 @@ int run_node(const config::Config& config) {
   return exit_code;
 }
 
-int run(const std::vector<std::string>& arguments) {
-  config::LoadedConfig loaded = config::load_config(arguments);
+int verify_backups(const std::vector<std::string>& arguments) {
+  if (arguments.size() != 2) {
+    return fail("Usage: kindred-server --verify-backup DIRECTORY");
+  }
+  return backup::verify_and_report(arguments[1], std::cout) ? 0 : 1;
+}
+
+int run(const std::vector<std::string>& arguments, const config::Environment& environment) {
+  if (!arguments.empty() && arguments.front() == "--verify-backup") {
+    return verify_backups(arguments);
+  }
+  config::LoadedConfig loaded = config::load_config(arguments, environment);
+  if (loaded.config.log_format == config::LogFormat::kJson) {
+    logging::format_stderr_as_json();
+  }
   if (!loaded.error.empty()) {
     return fail(loaded.error);
   }
@@ -143,5 +160,7 @@ int run(const std::vector<std::string>& arguments) {
 }  // namespace kindred
 
 int main(int argc, char** argv) {
-  return kindred::run(std::vector<std::string>(argv + 1, argv + argc));
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  kindred::config::hide_secret_arguments({argv + 1, argv + argc});
+  return kindred::run(arguments, kindred::config::take_secret_variables(environ));
 }

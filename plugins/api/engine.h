@@ -175,6 +175,16 @@ class Engine {
     return Status(StatusCode::kNotSupported, "this engine has no checkpoints");
   }
 
+  // Does ahead of time what would otherwise delay the next checkpoint, such as flushing buffers.
+  virtual Status prepare_checkpoint() { return Status(); }
+
+  // Like checkpoint(), but may call `captured` once, on this thread, as soon as later writes can no
+  // longer enter the snapshot. A backup delays transactions until then, or until this call returns.
+  virtual Status checkpoint_and_notify(const std::string& dir,
+                                       const std::function<void()>& /*captured*/) {
+    return checkpoint(dir);
+  }
+
   // Flushes data and releases files and locks. Unlike the destructor, it can report errors. Only
   // the destructor may be called afterwards.
   virtual Status close() { return Status(); }

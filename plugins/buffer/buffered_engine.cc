@@ -213,7 +213,13 @@ class BufferedEngine final : public Engine {
     return stats;
   }
 
+  Status prepare_checkpoint() override { return flush_all(); }
   Status checkpoint(const std::string& dir) override {
+    return checkpoint_and_notify(dir, [] {});
+  }
+
+  Status checkpoint_and_notify(const std::string& dir,
+                               const std::function<void()>& captured) override {
     if (Status status = flush_all(); !status.ok()) {
       return status;
     }
@@ -225,6 +231,7 @@ class BufferedEngine final : public Engine {
         return flush_error_;
       }
     }
+    captured();
     return engine_->checkpoint(dir);
   }
 

@@ -194,10 +194,17 @@ class LargeValuesEngine final : public Engine {
     return stats;
   }
 
-  // Blocks file deletion until the checkpoint has linked all the files that it references.
   Status checkpoint(const std::string& dir) override {
+    return checkpoint_and_notify(dir, [] {});
+  }
+
+  Status prepare_checkpoint() override { return engine_->prepare_checkpoint(); }
+
+  // Blocks file deletion until the checkpoint has linked all the files that it references.
+  Status checkpoint_and_notify(const std::string& dir,
+                               const std::function<void()>& captured) override {
     const std::lock_guard removing(remove_mutex_);
-    Status status = engine_->checkpoint(dir);
+    Status status = engine_->checkpoint_and_notify(dir, captured);
     return status.ok() ? files_.link_to(dir + kDirectory) : status;
   }
 

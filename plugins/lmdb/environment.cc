@@ -6,6 +6,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
+#include <filesystem>
+#include <future>
 #include <string_view>
 #include <utility>
 
@@ -209,10 +212,20 @@ Status Environment::sync() {
   return status_of(error, dir_);
 }
 
-Status Environment::copy(const std::string& dir) {
+Status Environment::copy(const std::string& dir, const std::function<void()>& captured) {
   {
     const std::shared_lock map_lock(gate_);
-    const int error = ::mdb_env_copy2(env_, dir.c_str(), MDB_CP_COMPACT);
+    std::future<int> copying =
+        std::async(std::launch::async, ::mdb_env_copy2, env_, dir.c_str(), MDB_CP_COMPACT);
+    // LMDB reports no progress, but it writes nothing until it has begun its read transaction.
+    while (copying.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) {
+      std::error_code missing;
+      if (std::filesystem::file_size(dir + "/data.mdb", missing) > 0 && !missing) {
+        captured();
+        break;
+      }
+    }
+    const int error = copying.get();
     if (error != MDB_SUCCESS) {
       return status_of(error, dir);
     }

@@ -78,8 +78,8 @@ class Environment {
   // Makes all earlier writes durable. Concurrent callers share one sync.
   Status sync();
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
-  // grow during the copy.
-  Status copy(const std::string& dir);
+  // grow during the copy. A slow copy calls `captured` once its contents are fixed.
+  Status copy(const std::string& dir, const std::function<void()>& captured);
   Status metrics(EnvironmentMetrics* metrics);
 
   MDB_dbi records() const { return records_; }

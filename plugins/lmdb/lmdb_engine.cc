@@ -320,11 +320,16 @@ class LmdbEngine : public Engine {
   }
 
   Status checkpoint(const std::string& dir) override {
+    return checkpoint_and_notify(dir, [] {});
+  }
+
+  Status checkpoint_and_notify(const std::string& dir,
+                               const std::function<void()>& captured) override {
     std::error_code error;
     if (!std::filesystem::create_directory(dir, error)) {
       return status_of(error ? error.value() : EEXIST, dir);
     }
-    Status status = environment_->copy(dir);
+    Status status = environment_->copy(dir, captured);
     if (status.ok()) {
       status = copy_identity(environment_->dir(), dir);
     }

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include <bit>
 #include "plugins/api/settings.h"
 
 namespace kindred::plugins::rocks {
@@ -25,7 +26,16 @@ bool has_compression(rocksdb::CompressionType wanted) {
 void set_tables(std::uint64_t block_cache_bytes, std::uint64_t bloom_bits_per_key,
                 rocksdb::Options* options) {
   rocksdb::BlockBasedTableOptions tables;
-  tables.block_cache = rocksdb::NewLRUCache(block_cache_bytes);
+  // Each shard of the cache gets at least 4 MiB, so that it can hold the largest blocks.
+  const int shard_bits =
+      std::min(static_cast<int>(std::bit_width(block_cache_bytes / (8 * kMiB))), 6);
+  tables.block_cache = rocksdb::NewLRUCache(block_cache_bytes, shard_bits);
+  if (block_cache_bytes < 256 * kMiB) {
+    // A small cache cannot hold all indexes and filters. Split them, so that a cache miss reads a
+    // few kilobytes instead of megabytes.
+    tables.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+    tables.partition_filters = true;
+  }
   // Keep indexes and filters in the block cache, so that its size limit covers them too.
   tables.cache_index_and_filter_blocks = true;
   tables.cache_index_and_filter_blocks_with_high_priority = true;
@@ -82,6 +92,11 @@ Status make_options(const std::vector<std::pair<std::string, std::string>>& sett
   options->write_buffer_size = write_buffer_bytes;
   options->max_write_buffer_number = static_cast<int>(write_buffers_max);
   options->max_total_wal_size = log_bytes_max;
+  if (write_buffer_bytes < 32 * kMiB) {
+    // Small memtables produce more files during each compaction, which must not stall writes.
+    options->level0_slowdown_writes_trigger = 48;
+    options->level0_stop_writes_trigger = 96;
+  }
   // Disable preallocation, which would make even a tiny log occupy a full write buffer's size on
   // disk.
   options->allow_fallocate = false;

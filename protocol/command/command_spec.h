@@ -187,6 +187,9 @@ struct CommandSpec {
   std::string_view deprecated_since = {};
   std::string_view replaced_by = {};
   std::span<const CommandSpec> subcommands = {};
+  /// True if each use is logged with the user and the address, because the command can destroy data
+  /// or changes how the node or cluster runs.
+  bool audited = false;
 
   // Returns true if `count` arguments, including the command names, satisfy the arity.
   constexpr bool accepts_arg_count(size_t count) const {

@@ -44,7 +44,8 @@ std::string encode_functions(std::span<const std::string_view> libraries) {
 
 std::optional<std::vector<std::string>> decode_functions(std::string_view payload,
                                                          uint64_t bytes_max, std::string* error) {
-  if (!has_valid_footer(payload) || version_of(payload) > kVersion) {
+  // Any RDB version is accepted, as for keys, because a new encoding would have a new opcode.
+  if (!has_valid_footer(payload)) {
     *error = "DUMP payload version or checksum are wrong";
     return std::nullopt;
   }

@@ -193,6 +193,14 @@ void RequestParser::shrink_idle(size_t retain_bytes) {
   std::vector<std::string_view>().swap(args_);
 }
 
+void RequestParser::trim() {
+  release_large_args();
+  const size_t live = end_ - begin_;
+  if (capacity_ > 2 * live + kMinGrowthBytes / 2) {
+    relocate(std::max(live, kMinCapacity));
+  }
+}
+
 inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
   bytes += large_arg_bytes_;
   return bytes > limits_.query_buffer_limit ||

@@ -77,12 +77,19 @@ class RequestParser {
   size_t buffered_bytes() const { return end_ - begin_ + large_arg_bytes_; }
   // Returns the announced length of the large argument being received, or 0 if there is none.
   size_t arriving_bytes() const { return is_reading_large_arg() ? arriving_->length() : 0; }
+  // Returns the announced length of the incomplete argument of any size, or 0 if there is none.
+  size_t announced_bytes() const {
+    return bulk_length_ > 0 ? static_cast<size_t>(bulk_length_) : arriving_bytes();
+  }
   // Returns the number of bytes allocated for received data and argument views.
   size_t capacity_bytes() const;
 
   // Frees the buffers if they are empty and larger than `retain_bytes`. Invalidates all argument
   // views.
   void shrink_idle(size_t retain_bytes = 0);
+  // Frees the memory of requests that next() has returned, even if another is incomplete.
+  // Invalidates all argument views.
+  void trim();
 
  private:
   enum class Advance : uint8_t { kDone, kNeedMore, kFailed };

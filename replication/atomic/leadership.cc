@@ -122,6 +122,9 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   if (!core_.topology.has_cluster() || message.body == nullptr) {
     return;
   }
+  if (is_paused()) {
+    context_.pause->note_message(from);
+  }
   if (partition >= core_.replicas.size() || message.epoch > core_.topology.epoch(partition)) {
     core_.ports.request_cluster_config(from);
   }
@@ -247,6 +250,22 @@ void Leadership::on_liveness_changed(NodeId peer, Now now) {
   }
 }
 
+void Leadership::on_yield() {
+  for (const auto& replica : replicas_) {
+    if (replica != nullptr && replica->leader() != nullptr) {
+      context_.wake(replica->log().partition());
+    }
+  }
+}
+
+size_t Leadership::count_transferable() const {
+  const auto stays = [this](NodeId node) { return !core_.topology.is_departing(node); };
+  return static_cast<size_t>(std::ranges::count_if(replicas_, [&](const auto& replica) {
+    return replica != nullptr && replica->executor() != nullptr &&
+           std::ranges::any_of(core_.topology.others_up(replica->log().partition()), stays);
+  }));
+}
+
 bool Leadership::restore(const KeyRef& key, const State& state) {
   std::optional<LogRecord> record = decode_log_record(state);
   const auto layer = static_cast<uint32_t>(key.hash >> 32);
@@ -358,6 +377,29 @@ void Leadership::expire_histories(Now now) {
       replica->log().history().expire(now);
     }
   }
+}
+
+bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
+  if (!is_paused()) {
+    context_.pause.emplace(*this, nodes);
+  }
+  return std::ranges::none_of(replicas_, [](const std::unique_ptr<LogReplica>& replica) {
+    return replica != nullptr && replica->executor() != nullptr &&
+           replica->executor()->has_started_procedures();
+  });
+}
+
+bool Leadership::settle_logs() {
+  // While the disk rejects writes, a wait for log entries ends although they are not applied.
+  return is_paused() && core_.storage.accepts_writes() &&
+         context_.pause->settle(core_.replicas.size());
+}
+
+// The delayed procedures start at the next tick.
+bool Leadership::resume_procedures() {
+  const bool was_intact = is_paused() && context_.pause->is_intact();
+  context_.pause.reset();
+  return was_intact && core_.storage.accepts_writes();
 }
 
 bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) const {

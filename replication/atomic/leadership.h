@@ -37,6 +37,10 @@ class Leadership final : public core::PartitionLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
+  /// Wakes the idle leaders of a drained node, so that they hand their partitions over.
+  void on_yield();
+  /// Implements Shard::transferable_leaderships().
+  size_t count_transferable() const;
   /// Restores a log record that was found in storage at startup. Returns false if the record is
   /// invalid.
   bool restore(const KeyRef& key, const State& state);
@@ -51,6 +55,12 @@ class Leadership final : public core::PartitionLogs {
   void expire_histories(Now now);
   /// Returns true if a pending request or log entry may still write a key that `matches` accepts.
   bool may_write(const std::function<bool(const KeyRef&)>& matches) const;
+
+  /// The next three methods implement the methods of the same names in Shard.
+  bool pause_procedures(const std::vector<NodeId>& nodes);
+  bool settle_logs();
+  bool resume_procedures();
+  bool is_paused() const { return context_.pause.has_value(); }
 
   Pending pending(const KeyRef& key) const override { return find_pending(key.partition, &key); }
   Pending pending(uint16_t partition) const override { return find_pending(partition, nullptr); }

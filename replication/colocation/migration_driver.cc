@@ -23,7 +23,7 @@ constexpr unsigned kQuietPasses = 2;
 constexpr std::string_view kNotQuiet =
     "TRYAGAIN keys cannot be moved while a member is down, has writes to deliver to another "
     "member, or is still erasing keys after FLUSHDB, FLUSHALL or an earlier move; nothing was "
-    "changed";
+    "changed; retry when RING MEMBERS shows all members up and RING HINTS is empty";
 
 bool is_quiet(const MembersState& members) {
   return members.all_answered && !members.any_behind && !members.any_writes;

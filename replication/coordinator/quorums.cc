@@ -4,28 +4,6 @@
 
 namespace kindred::coordinator {
 
-namespace {
-
-/// Raises R and W while the replication factor is being lowered to `wanted`. The surplus replicas
-/// still exist, so quorums sized for the new factor might not overlap, and a read could miss a
-/// write.
-void keep_overlapping(const QuorumSpec& asked, const core::QuorumDefaults& configured,
-                      uint32_t replicas, size_t length, uint32_t wanted,
-                      core::ResolvedQuorum* resolved) {
-  if (replicas <= wanted) {
-    return;
-  }
-  if (asked.r == QuorumSpec::kAsConfigured && configured.read + configured.write > wanted) {
-    resolved->read.needed = std::max(resolved->read.needed, resolved->overlapping_read);
-  }
-  if (asked.w == QuorumSpec::kAsConfigured && 2U * configured.write > wanted) {
-    const auto majority = static_cast<uint8_t>(std::min<size_t>(length, replicas / 2 + 1));
-    resolved->write.needed = std::max(resolved->write.needed, majority);
-  }
-}
-
-}  // namespace
-
 core::ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
                                       const Keyspace* keyspace, size_t length) const {
   const core::QuorumDefaults configured = core_.topology.quorum_of(keyspace);
@@ -33,8 +11,8 @@ core::ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key
       static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(key.partition));
   core::ResolvedQuorum resolved =
       core::resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
-  keep_overlapping(asked, configured, replicas, length,
-                   core_.topology.cluster().replicas_of(key.partition), &resolved);
+  core::keep_overlapping(asked, configured, replicas, length,
+                         core_.topology.cluster().replicas_of(key.partition), &resolved);
   return resolved;
 }
 

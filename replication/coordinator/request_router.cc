@@ -35,8 +35,14 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
   if (cannot_store(op) || has_tried(op, core_.self)) {
     return false;
   }
-  if ((core_.yields || core_.large_work.defers_while_loading(op.key.ref())) &&
-      op.kind != OpKind::kReadLocal && (op.origin.forwarded() || next_candidate(op) != 0)) {
+  if (core_.yields && op.kind != OpKind::kReadLocal) {
+    if (const NodeId other = next_candidate(op);
+        other != 0 && !core_.topology.is_departing(other)) {
+      return false;
+    }
+  }
+  if (core_.large_work.defers_while_loading(op.key.ref()) && op.kind != OpKind::kReadLocal &&
+      (op.origin.forwarded() || next_candidate(op) != 0)) {
     return false;
   }
   const uint16_t partition = op.key.partition();
@@ -57,7 +63,8 @@ bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
     if (node == core_.self) {
       return true;
     }
-    if (core_.topology.is_up(node) && !core_.unresponsive.contains(node) && !has_tried(op, node)) {
+    if (core_.topology.is_up(node) && !core_.unresponsive.contains(node) &&
+        !core_.topology.is_departing(node) && !has_tried(op, node)) {
       return false;
     }
   }
@@ -65,11 +72,16 @@ bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
 }
 
 /// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
-/// are tried last.
+/// are tried late, and those that are about to stop are tried last.
 NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
   NodeId unresponsive = 0;
+  NodeId departing = 0;
   for (const NodeId node : core_.topology.owners(op.key.partition())) {
     if (node == core_.self || !core_.topology.is_up(node) || has_tried(op, node)) {
+      continue;
+    }
+    if (core_.topology.is_departing(node)) {
+      departing = departing != 0 ? departing : node;
       continue;
     }
     if (!core_.unresponsive.contains(node)) {
@@ -77,7 +89,7 @@ NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
     }
     unresponsive = unresponsive != 0 ? unresponsive : node;
   }
-  return unresponsive;
+  return unresponsive != 0 ? unresponsive : departing;
 }
 
 /// Returns true if a fallback node may run the request when no fully bootstrapped replica is

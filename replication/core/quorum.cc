@@ -146,6 +146,28 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   return result;
 }
 
+void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
+                      size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
+  if (replicas <= wanted) {
+    return;
+  }
+  if (asked.r == QuorumSpec::kAsConfigured && configured.read + configured.write > wanted) {
+    resolved->read.needed = std::max(resolved->read.needed, resolved->overlapping_read);
+  }
+  if (asked.w == QuorumSpec::kAsConfigured && 2U * configured.write > wanted) {
+    const auto majority = static_cast<uint8_t>(std::min<size_t>(length, replicas / 2 + 1));
+    resolved->write.needed = std::max(resolved->write.needed, majority);
+  }
+}
+
+QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace) {
+  if (keyspace != nullptr) {
+    quorum.read = keyspace->read != 0 ? keyspace->read : quorum.read;
+    quorum.write = keyspace->write != 0 ? keyspace->write : quorum.write;
+  }
+  return quorum;
+}
+
 uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
                                  uint8_t list_length, bool is_member) {
   const auto sources = static_cast<uint8_t>(list_length - (is_member ? 1 : 0));

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <span>
 
+#include "replication/keyspace/keyspace.h"
 #include "replication/ports/messages.h"
 #include "replication/ring/ring.h"
 
@@ -112,7 +113,19 @@ struct QuorumDefaults {
   uint8_t write = 2;
   uint8_t durable = 0;
   bool is_sloppy = false;
+
+  friend bool operator==(const QuorumDefaults&, const QuorumDefaults&) = default;
 };
+
+/// Returns `quorum` with the overrides of `keyspace`, which may be null.
+[[nodiscard]] QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace);
+
+/// Returns how many of `list_length` replicas form a majority for a partition's log. If the list is
+/// shorter than the replication factor `replicas`, the majority of that factor is used (capped at
+/// the list's length), because a removed node may have been part of earlier majorities.
+[[nodiscard]] inline size_t log_majority(size_t replicas, size_t list_length) {
+  return std::min(list_length, std::max(list_length, replicas) / 2 + 1);
+}
 
 struct ResolvedQuorum {
   QuorumRule read;
@@ -130,6 +143,12 @@ struct ResolvedQuorum {
 /// whereas a larger number in the command is an error. `write_new` is not set.
 [[nodiscard]] ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defaults,
                                             uint8_t replicas, uint8_t list_length);
+
+/// Raises R and W while the replication factor is being lowered to `wanted`. The surplus replicas
+/// still exist, so quorums sized for the new factor might not overlap, and a read could miss a
+/// write.
+void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
+                      size_t length, uint32_t wanted, ResolvedQuorum* resolved);
 
 /// Returns how many other replicas a bootstrapping replica must merge from to be sure of every
 /// acknowledged write. `replicas` is N, and `list_length` is the length of the preference list.

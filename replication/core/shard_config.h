@@ -50,6 +50,11 @@ struct ShardConfig {
   size_t hinted_changes_min = 4096;
   /// The memory limit of the ExpiryIndex. It is read only at startup.
   size_t expiry_bytes_max = size_t{64} << 20;
+  /// The limit on the size of answered writes that wait for replicas. Beyond it, the oldest stops
+  /// waiting and stores its hints locally.
+  size_t settling_bytes_max = SIZE_MAX;
+  /// The limit on peers' writes that wait for their keys to be loaded. Further ones are refused.
+  size_t loading_bytes_max = SIZE_MAX;
 };
 
 }  // namespace kindred::core

@@ -63,12 +63,7 @@ void Topology::refresh_quorum() {
 }
 
 QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {
-  QuorumDefaults quorum = config_.quorum;
-  if (keyspace != nullptr) {
-    quorum.read = keyspace->read != 0 ? keyspace->read : quorum.read;
-    quorum.write = keyspace->write != 0 ? keyspace->write : quorum.write;
-  }
-  return quorum;
+  return with_keyspace(config_.quorum, keyspace);
 }
 
 void Topology::refresh_reachability() {

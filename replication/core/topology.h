@@ -72,6 +72,9 @@ class Topology {
 
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
+  /// Returns true if the member is about to stop, so that requests should not be forwarded to it.
+  bool is_departing(NodeId node) const { return std::ranges::count(departing_, node) != 0; }
+  void set_departing(std::vector<NodeId> members) { departing_ = std::move(members); }
   /// Returns how many replicas in the preference list are believed to be up, including this node.
   uint8_t replicas_up(uint16_t partition) const { return reach_[partition].up; }
   /// These functions count the live old and new replicas of a moving partition. Without a move,
@@ -142,6 +145,7 @@ class Topology {
   QuorumDefaults quorum_of_any_;
   boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
   std::vector<Reachability> reach_;
+  std::vector<NodeId> departing_;
   std::vector<ClaimMember> claim_members_;
   /// The fallback nodes of each partition, computed on first use.
   std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;

@@ -186,10 +186,8 @@ bool is_valid(const ClusterConfig& config) {
     return false;
   }
   std::unordered_set<NodeId> ids;
-  std::unordered_set<std::string> addresses;
   for (const Member& member : config.members) {
-    if (!is_valid(member) || !ids.insert(member.id).second ||
-        !addresses.insert(address_text(member.peer_address)).second) {
+    if (!is_valid(member) || !ids.insert(member.id).second) {
       return false;
     }
   }

@@ -174,6 +174,7 @@ struct ClusterConfig {
 
   /// Returns the member, or null. The pointer is valid until this object is changed or moved.
   const Member* find_member(NodeId id) const;
+  /// Returns the first member with this address. One that is down may share it with another.
   const Member* find_peer_address(const Address& address) const;
   /// Returns null if the partition is not moving.
   const Move* find_move(PartitionIndex partition) const;
@@ -224,8 +225,8 @@ std::optional<Address> address_from_text(std::string_view text);
 std::string id_text(uint64_t id);
 /// Returns whether the member has ids and addresses, and all its fields are within their limits.
 bool is_valid(const Member& member);
-/// Validates a configuration received from a peer or read from disk: size limits, unique ids and
-/// addresses, and a ring that lists only members. Signing keys and ACL users may be absent, because
+/// Validates a configuration received from a peer or read from disk: size limits, unique ids,
+/// and a ring that lists only members. Signing keys and ACL users may be absent, because
 /// they are not sent to non-members.
 bool is_valid(const ClusterConfig& config);
 

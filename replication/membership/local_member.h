@@ -21,10 +21,15 @@ class LocalMember {
     return {record_.node_id, record_.directory_id, installed_ ? installed_->cluster_id : 0};
   }
   bool is_member() const { return installed_ != nullptr; }
-  /// Returns the installed configuration. The node must be a member.
+  /// Returns the installed configuration with the current addresses. The node must be a member.
+  /// The reference is valid until a configuration is installed or a member moves.
   const ClusterConfig& config() const { return *installed_; }
   /// Returns whether a newer configuration is being written to disk.
-  bool is_storing_config() const { return record_.cluster_config != installed_; }
+  bool is_storing_config() const {
+    return record_.cluster_config != nullptr &&
+           (!is_member() || number_of(*record_.cluster_config) != number_of(*installed_));
+  }
+  const AddressBook& addresses() const { return record_.addresses; }
   /// Returns whether the configuration lists this node with its current data directory.
   bool is_voter() const {
     const Member* self = is_member() ? installed_->find_member(record_.node_id) : nullptr;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <type_traits>
 #include <utility>
+#include "replication/membership/addresses/identity.h"
 
 namespace kindred::membership {
 namespace {
@@ -36,6 +37,16 @@ std::string describe_change(const ClusterConfig& before, const ClusterConfig& af
   return text;
 }
 
+std::vector<NodeId> members_at(const ClusterConfig& config, const Address& address) {
+  std::vector<NodeId> found;
+  for (const Member& member : config.members) {
+    if (member.peer_address == address) {
+      found.push_back(member.id);
+    }
+  }
+  return found;
+}
+
 template <typename T, typename... Types>
 constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
 
@@ -50,14 +61,14 @@ Membership::Membership(MembershipConfig settings, MembershipPorts& ports)
       discovery_(settings_, store_, ports, metrics_,
                  std::bind_front(&Membership::become_member, this)),
       proposer_(self_, store_.record().acceptor, ports, proposer_callbacks()),
-      sync_(settings_.peer_address, store_, liveness_, proposer_, ports, metrics_,
+      sync_(store_, liveness_, proposer_, ports, metrics_,
             std::bind_front(&Membership::install, this)),
       voter_(store_, sync_, proposer_, clock_sync_.clock(), ports, metrics_),
       admissions_(self_, ports),
-      changes_(settings_, store_, liveness_, admissions_, discovery_, proposer_, sync_, ports),
+      changes_(settings_, store_, census_, admissions_, discovery_, proposer_, sync_, ports),
       moves_(self_, liveness_, ports, settings_.read_quorum,
              [this](LocalTime now) { proposer_.propose(now); }),
-      flusher_(self_, liveness_, clock_sync_.clock(), ports, settings_.request_timeout_ms,
+      flusher_(self_, liveness_, census_, clock_sync_.clock(), ports, settings_.request_timeout_ms,
                std::bind_front(&ChangeRequests::submit_change, &changes_)) {}
 
 ConfigProposer::Callbacks Membership::proposer_callbacks() {
@@ -65,7 +76,9 @@ ConfigProposer::Callbacks Membership::proposer_callbacks() {
   callbacks.is_running = [this] { return store_.is_running(); };
   callbacks.compose = [this](LocalTime now) { return compose(now); };
   callbacks.persist_vote = [this](MembershipMessage vote) {
-    store_.persist([this, vote = std::move(vote)](LocalTime now) { receive({}, vote, now); });
+    store_.persist([this, vote = std::move(vote)](LocalTime now) {
+      std::visit([&](const auto& each) { on({}, each, now); }, vote);
+    });
   };
   callbacks.chosen = [this](const std::shared_ptr<const ClusterConfig>& chosen) {
     sync_.broadcast_config(chosen);
@@ -78,7 +91,28 @@ ConfigProposer::Callbacks Membership::proposer_callbacks() {
 void Membership::start(NodeRecord record, LocalTime now) {
   clock_sync_.restore(record.clock_offset_ms);
   store_.open(std::move(record));
-  discovery_.start(now);
+  if (!restore_.is_active()) {
+    discovery_.start(now);
+  }
+}
+
+void Membership::set_host(const std::string& host, LocalTime now) {
+  if (host == settings_.peer_address.host) {
+    return;
+  }
+  settings_.peer_address.host = host;
+  settings_.client_address.host = host;
+  discovery_.own_address_changed();
+  if (is_running_member()) {
+    addresses_.heartbeat(discovery_.seeds(), now);
+  }
+}
+
+void Membership::announce_stop() {
+  stopping_.insert(self_.id());
+  for (const MemberView& member : liveness_.views()) {
+    ports_.send(member.peer_address, Goodbye{self_.sender()});
+  }
 }
 
 void Membership::become_member(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
@@ -102,8 +136,16 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
     proposer_.receive(message, now);
   } else if constexpr (kIsOneOf<Message, JoinReply>) {
     discovery_.receive(message);
+  } else if constexpr (kIsOneOf<Message, RestoreHello>) {
+    // Only the cluster that was formed with the sender lists its new directory id.
+    if (self_.is_member()) {
+      const Member* listed = self_.config().find_member(message.sender.node);
+      sync_.offer_config(from, listed != nullptr && listed->directory == message.sender.directory);
+    }
   } else if (!is_from_member(message.sender)) {
     return;
+  } else if constexpr (kIsOneOf<Message, Goodbye>) {
+    stopping_.insert(message.sender.node);
   } else if constexpr (kIsOneOf<Message, ProgressReport>) {
     moves_.receive(message, now);
   } else if constexpr (kIsOneOf<Message, StampQuery>) {
@@ -122,20 +164,68 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
 }
 
 void Membership::receive(const Address& from, const MembershipMessage& message, LocalTime now) {
+  if (restore_.is_active()) {
+    return restore_.receive(from, message, now);
+  }
   if (!store_.is_running() || discovery_.is_storing_identity()) {
     return;
   }
-  std::visit([&](const auto& each) { on(from, each, now); }, message);
+  if (screen(from, message, now)) {
+    std::visit([&](const auto& each) { on(from, each, now); }, message);
+  }
+}
+
+bool Membership::screen(const Address& from, const MembershipMessage& message, LocalTime now) {
+  const Sender sender = std::visit([](const auto& each) { return each.sender; }, message);
+  if (!self_.is_member() || sender.cluster != self_.config().cluster_id ||
+      std::holds_alternative<Hello>(message)) {
+    return true;
+  }
+  if (sender.node == self_.id()) {
+    return false;  // This node has another member's former address, or the sender is its copy.
+  }
+  if (!is_listed_elsewhere(self_.config(), sender.node, from) ||
+      std::holds_alternative<AddressUpdate>(message)) {
+    return true;
+  }
+  if (std::holds_alternative<Gossip>(message)) {
+    probe(sender.node, now);  // The member can move only once its listed address has failed.
+    addresses_.exchange_with(from);
+  }
+  return false;
+}
+
+void Membership::probe(NodeId member, LocalTime now) {
+  SwimEffects effects;
+  liveness_.probe_unless_up(member, now, &effects);
+  apply_swim_effects(effects, now);
+}
+
+void Membership::on(const Address& from, const AddressUpdate& update, LocalTime now) {
+  if (!self_.is_member() || update.sender.cluster != self_.config().cluster_id) {
+    ++metrics_.foreign_messages;
+    return;
+  }
+  addresses_.receive(from, update, now);
+  if (liveness_.find(update.sender.node) == nullptr) {
+    sync_.reconcile_with_unlisted(from, update.config, now);
+  }
+}
+
+void Membership::on_moved(std::span<const NodeId> members, LocalTime now) {
+  liveness_.set_addresses(self_.config());
+  ports_.addresses_changed(store_.installed());
+  for (const NodeId member : members) {
+    probe(member, now);
+  }
 }
 
 void Membership::link_up(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_up(address, now);
   } else if (is_running_member()) {
-    if (const Member* member = self_.config().find_peer_address(address)) {
-      SwimEffects effects;
-      liveness_.probe_unless_up(member->id, now, &effects);
-      apply_swim_effects(effects, now);
+    for (const NodeId member : members_at(self_.config(), address)) {
+      probe(member, now);
     }
   }
 }
@@ -144,12 +234,18 @@ void Membership::link_down(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_down(address);
   } else if (is_running_member()) {
-    if (const Member* member = self_.config().find_peer_address(address)) {
+    for (const NodeId member : members_at(self_.config(), address)) {
       SwimEffects effects;
-      liveness_.link_lost(member->id, now, &effects);
+      liveness_.link_lost(member, now, &effects);
       apply_swim_effects(effects, now, "its link broke");
       clock_sync_.await_time(now);
     }
+  }
+}
+
+void Membership::link_refused(const Address& address, LocalTime now) {
+  if (discovery_.is_forming()) {
+    discovery_.link_refused(address, now);
   }
 }
 
@@ -162,6 +258,9 @@ void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime /*now*/) {
 }
 
 void Membership::tick(LocalTime now) {
+  if (restore_.is_active()) {
+    return restore_.tick(now);
+  }
   if (!store_.is_running()) {
     return;
   }
@@ -185,6 +284,9 @@ void Membership::tick(LocalTime now) {
 }
 
 uint64_t Membership::next_deadline_us() const {
+  if (restore_.is_active()) {
+    return restore_.next_deadline_us();
+  }
   if (discovery_.is_forming()) {
     return discovery_.next_deadline_us();
   }
@@ -207,9 +309,13 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
     sync_.answer_foreign(from, now);
     return;
   }
-  if (const Member* listed = self_.config().find_peer_address(hello.member.peer_address)) {
-    sync_.offer_config(from, true);
-    admissions_.note_directory(listed->id, hello.sender.directory, now);
+  if (const Member* listed = find_predecessor(self_.config(), hello.member)) {
+    // The secrets let the node become that member, so it must not get them while the member runs.
+    const bool has_address = listed->peer_address == hello.member.peer_address;
+    sync_.offer_config(from, has_address || liveness_.is_unreachable(listed->id));
+    if (has_address) {
+      admissions_.note_directory(listed->id, hello.sender.directory, now);
+    }
     return;
   }
   sync_.offer_config(from, false);
@@ -258,12 +364,12 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     sync_.answer_foreign(from, now);
     return;
   }
+  if (gossip.message.kind == SwimKind::kPing &&
+      gossip.address_digest != self_.addresses().digest()) {
+    addresses_.exchange_with(from);
+  }
   if (liveness_.find(gossip.sender.node) == nullptr) {
-    // The sender has joined or left, and one of us has missed that change.
-    sync_.request_if_newer(from, gossip.version, now);
-    if (number_of(gossip.version) < number_of(self_.config())) {
-      sync_.offer_config(from, false);
-    }
+    sync_.reconcile_with_unlisted(from, number_of(gossip.version), now);
     return;
   }
   // Check whether the sender's data directory has changed, unless the message has an older
@@ -274,10 +380,11 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   }
   SwimEffects effects;
   clock_sync_.follow_wall_clock(now);
+  census_.note(gossip);
   liveness_.receive(gossip, now, &effects);
   apply_swim_effects(effects, now);
   clock_sync_.await_time(now);
-  sync_.request_if_newer(from, gossip.version, now);
+  sync_.request_if_newer(from, number_of(gossip.version), now);
 }
 
 bool Membership::is_from_member(const Sender& sender) {
@@ -294,6 +401,7 @@ bool Membership::is_from_member(const Sender& sender) {
 
 void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
   const auto before = store_.install(std::move(config));
+  addresses_.config_installed();
   const ClusterConfig& current = self_.config();
   version_ = {current.generation, current.epoch, current.flush_stamp, ring_hash(current.ring)};
   for (const MemberView& member : liveness_.views()) {
@@ -334,17 +442,22 @@ void Membership::fetch_config_from(NodeId from, LocalTime now) {
 
 void Membership::member_heartbeat(LocalTime now) {
   next_heartbeat_us_ = now.mono_us + kHeartbeatUs;
+  if (census_.take_deadlock()) {
+    ports_.log(LogLevel::kWarning, "The cluster has lost its majority: " + census_.advice());
+  }
   moves_.report_progress(now);
   clock_sync_.update_cluster_clock(now);
   clock_sync_.await_time(now);
   discovery_.check_seeds(now);
+  addresses_.heartbeat(discovery_.seeds(), now);
 }
 
 void Membership::apply_swim_effects(const SwimEffects& effects, LocalTime now,
                                     std::string_view why_down) {
   for (const SwimEffects::Send& send : effects.sends) {
-    ports_.send(liveness_.find(send.to)->peer_address,
-                Gossip{self_.sender(), now.unix_ms, version_, send.message});
+    ports_.send(
+        liveness_.find(send.to)->peer_address,
+        Gossip{self_.sender(), now.unix_ms, version_, send.message, self_.addresses().digest()});
   }
   for (const SwimEffects::Change& change : effects.changes) {
     if (change.is_up) {
@@ -371,7 +484,12 @@ void Membership::on_member_up(NodeId member, LocalTime now) {
 }
 
 void Membership::on_member_down(NodeId member, std::string_view why, LocalTime now) {
-  ports_.log(LogLevel::kWarning, label_of(member) + " is down: " + std::string(why));
+  const bool has_stopped = stopping_.erase(member) != 0;
+  // A member that has moved can be up according to gossip while this node tries its old address.
+  const bool has_answered = liveness_.find(member)->answered_us != 0;
+  const bool is_expected = has_stopped || !has_answered || stopping_.contains(self_.id());
+  ports_.log(is_expected ? LogLevel::kNotice : LogLevel::kWarning,
+             label_of(member) + " is down: " + std::string(has_stopped ? "it shut down" : why));
   ports_.alive_changed(member, false);
   flusher_.member_down(member, now);
   // If the failed member was coordinating partition moves, its successor needs our progress report.
@@ -405,7 +523,6 @@ void Membership::refresh_self(ClusterConfig* next) const {
   const auto self = std::ranges::find(next->members, self_.id(), &Member::id);
   if (self != next->members.end()) {
     self->name = store_.record().name;
-    self->client_address = settings_.client_address;
     self->zone = settings_.zone;
     self->weight = settings_.weight;
   }
@@ -413,7 +530,8 @@ void Membership::refresh_self(ClusterConfig* next) const {
 
 void Membership::request_flush(FlushToken token, LocalTime now, DatabaseSet databases) {
   if (!is_running_member()) {
-    ports_.flush_done(token, "LOADING this node is not a member of a cluster yet");
+    ports_.flush_done(
+        token, "LOADING this node is not a member of a cluster yet; run the command on a member");
     return;
   }
   flusher_.begin(token, databases, now);

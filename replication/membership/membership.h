@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include <set>
+#include "replication/membership/addresses/address_sync.h"
 #include "replication/membership/changes/admissions.h"
 #include "replication/membership/changes/change_requests.h"
 #include "replication/membership/changes/move_driver.h"
@@ -15,8 +17,10 @@
 #include "replication/membership/consensus/config_proposer.h"
 #include "replication/membership/consensus/config_sync.h"
 #include "replication/membership/consensus/config_voter.h"
+#include "replication/membership/consensus/voter_census.h"
 #include "replication/membership/flush/flush_coordinator.h"
 #include "replication/membership/formation/discovery.h"
+#include "replication/membership/formation/restore_formation.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
 #include "replication/membership/messages.h"
@@ -49,11 +53,19 @@ class Membership {
 
   /// Must be called first, with the record from the data directory or an empty one.
   void start(NodeRecord record, LocalTime now);
+  /// These report the current DNS answers for the seed names, and the numeric address to announce.
+  /// They may also be called before start().
+  void set_resolved_seeds(ResolvedSeeds seeds) { discovery_.set_resolved_seeds(std::move(seeds)); }
+  void set_host(const std::string& host, LocalTime now);
+  /// Tells the other members that this node is about to shut down cleanly.
+  void announce_stop();
   /// Handles a message from a peer. Replies are sent to `from`.
   void receive(const Address& from, const MembershipMessage& message, LocalTime now);
   /// These report that the TCP link to a peer connected, or was reset, refused or closed.
   void link_up(const Address& address, LocalTime now);
   void link_down(const Address& address, LocalTime now);
+  /// Reports that the machine at `address` refused a connection, so no node listens there.
+  void link_refused(const Address& address, LocalTime now);
   /// Call this when the MembershipPorts::persist() request with `token`, and all earlier ones, have
   /// been synced to disk.
   void persisted(PersistToken token, LocalTime now) { store_.persisted(token, now); }
@@ -92,6 +104,8 @@ class Membership {
   const NodeRecord& record() const { return store_.record(); }
   /// Returns the installed cluster configuration, or null if the node is not a member yet.
   std::shared_ptr<const ClusterConfig> cluster_config() const { return store_.installed(); }
+  /// Returns that configuration as it was committed, without later changes of address.
+  std::shared_ptr<const ClusterConfig> committed_config() const { return store_.committed(); }
   /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return self_.is_member() ? liveness_.up_count() : 0; }
@@ -109,7 +123,9 @@ class Membership {
   /// Returns each member's latest report on the progress of its partition moves.
   const Progress& progress() const { return moves_.progress(); }
   /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
-  std::string_view waiting_reason() const { return discovery_.waiting_reason(); }
+  std::string_view waiting_reason() const {
+    return restore_.is_active() ? restore_.waiting_reason() : discovery_.waiting_reason();
+  }
   const MembershipMetrics& metrics() const { return metrics_; }
   SwimMetrics gossip_metrics() const { return liveness_.metrics(); }
   /// Returns this node's SWIM incarnation number.
@@ -126,6 +142,11 @@ class Membership {
   void on(const Address& from, const ConfigOffer& offer, LocalTime now);
   void on(const Address& from, const ConfigRequest& request, LocalTime now);
   void on(const Address& from, const Gossip& gossip, LocalTime now);
+  void on(const Address& from, const AddressUpdate& update, LocalTime now);
+  /// Returns false for a message that uses a member's id but does not come from that member.
+  bool screen(const Address& from, const MembershipMessage& message, LocalTime now);
+  void probe(NodeId member, LocalTime now);
+  void on_moved(std::span<const NodeId> members, LocalTime now);
   bool is_from_member(const Sender& sender);
 
   void become_member(std::shared_ptr<const ClusterConfig> config, LocalTime now);
@@ -151,12 +172,15 @@ class Membership {
   MembershipMetrics metrics_;
   ConfigVersion version_;  // The version of the installed configuration.
   uint64_t next_heartbeat_us_ = 0;
+  std::set<NodeId> stopping_;  // The members that have announced a shutdown, possibly this one.
 
   RecordStore store_;
   LocalMember self_;
   Liveness liveness_;
+  VoterCensus census_{self_, liveness_};
   ClockSync clock_sync_;
   Discovery discovery_;
+  RestoreFormation restore_{settings_, store_, ports_, discovery_};
   ConfigProposer proposer_;
   ConfigSync sync_;
   ConfigVoter voter_;
@@ -164,6 +188,8 @@ class Membership {
   ChangeRequests changes_;
   MoveDriver moves_;
   FlushCoordinator flusher_;
+  AddressSync addresses_{settings_, store_, liveness_, ports_,
+                         std::bind_front(&Membership::on_moved, this)};
 };
 
 }  // namespace kindred::membership

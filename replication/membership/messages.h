@@ -67,6 +67,7 @@ struct Hello {
 struct ConfigOffer {
   Sender sender;
   std::shared_ptr<const ClusterConfig> cluster_config;  // Never null.
+  AddressBook addresses{};  // The sender's book, for a recipient that is not a member yet.
 };
 
 struct ConfigRequest {
@@ -79,6 +80,7 @@ struct Gossip {
   uint64_t unix_ms = 0;  // The sender's wall clock, not adjusted to cluster time.
   ConfigVersion version;
   SwimMessage message;
+  uint64_t address_digest = 0;  // The digest of the sender's AddressBook.
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 
@@ -173,9 +175,40 @@ struct JoinReply {
   uint64_t epoch = 0;
 };
 
-using MembershipMessage = std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery,
-                                       StampAnswer, Flush, FlushAck, Prepare, Prepared, Accept,
-                                       Accepted, Refused, ProgressReport, JoinRequest, JoinReply>;
+/// Announces a clean shutdown, so that the other members do not report it as a failure.
+struct Goodbye {
+  Sender sender;
+};
+
+/// Carries the sender's address book. See docs/design/addresses.md.
+struct AddressUpdate {
+  Sender sender;
+  ConfigNumber config;  // The sender's installed configuration.
+  AddressBook addresses;
+  /// A random id of the sending process at its current address.
+  uint64_t claim_id = 0;
+  bool wants_reply = false;
+  /// If not 0, the process with this claim id must stop, because its member runs at `running_at`.
+  uint64_t refused_claim_id = 0;
+  Address running_at{};
+};
+
+/// Introduces a node that was restored from a backup to the other nodes of that backup. A member of
+/// a cluster answers with a ConfigOffer.
+struct RestoreHello {
+  Sender sender;
+  bool is_reply = false;
+  Address dialed;  // As in Hello.
+  Member member;
+  uint64_t backup = 0;           // The sender's NodeRecord::restored_backup.
+  ConfigNumber version;          // The version of the configuration in the sender's checkpoint.
+  std::vector<Member> accepted;  // The nodes with which the sender would form a cluster.
+};
+
+using MembershipMessage =
+    std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery, StampAnswer, Flush,
+                 FlushAck, Prepare, Prepared, Accept, Accepted, Refused, ProgressReport,
+                 JoinRequest, JoinReply, Goodbye, AddressUpdate, RestoreHello>;
 
 struct MembershipMetrics {
   uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.

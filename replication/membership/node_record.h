@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "replication/membership/addresses/address_book.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/consensus/paxos.h"
 
@@ -35,6 +36,17 @@ struct NodeRecord {
   /// Whether the stored keys must be erased at the next start, because this node was removed from
   /// the cluster or a forced removal overrode its configuration.
   bool must_erase_data = false;
+  /// The cluster that this node left or was removed from, and the peer addresses of its remaining
+  /// members. Both are cleared when the node becomes a member again.
+  ClusterId former_cluster = 0;
+  std::vector<Address> former_peers{};
+  AddressBook addresses{};  // These override the addresses in `cluster_config`.
+  /// After a restore, and until the restored nodes have formed a new cluster, these hold the
+  /// configuration from the backup and a number that is the same on all those nodes.
+  std::shared_ptr<const ClusterConfig> restored_config{};
+  uint64_t restored_backup = 0;
+
+  bool has_left() const { return former_cluster != 0; }
 };
 
 }  // namespace kindred::membership

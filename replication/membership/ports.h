@@ -39,6 +39,8 @@ class MembershipPorts {
   /// their peers before they count in quorums.
   virtual void installed(std::shared_ptr<const ClusterConfig> config, NodeId self,
                          bool replicas_bootstrapping) = 0;
+  /// Reports that members have moved. `config` differs from the last one only in its addresses.
+  virtual void addresses_changed(std::shared_ptr<const ClusterConfig> config) = 0;
   /// Reports that a member went up or down. Members are initially down.
   virtual void alive_changed(NodeId member, bool is_up) = 0;
   /// Queries all local shards for the highest timestamp that they have issued or seen, after they

@@ -15,7 +15,13 @@ std::shared_ptr<const ClusterConfig> RecordStore::install(
                  "A node installs only configurations that list it as a member.");
   KINDRED_ASSERT(installed_ == nullptr || installed_->cluster_id == config->cluster_id,
                  "A running node never changes its cluster.");
-  return std::exchange(installed_, std::move(config));
+  committed_ = std::move(config);
+  return std::exchange(installed_, record_.addresses.apply_to(committed_));
+}
+
+void RecordStore::addresses_changed() {
+  installed_ = record_.addresses.apply_to(committed_);
+  persist();
 }
 
 void RecordStore::persist(Synced synced) {

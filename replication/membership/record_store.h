@@ -37,6 +37,10 @@ class RecordStore {
 
   /// Returns the configuration in effect, or null if the node is not a member yet.
   const std::shared_ptr<const ClusterConfig>& installed() const { return installed_; }
+  /// Returns the same configuration as it was committed, without later changes of address.
+  const std::shared_ptr<const ClusterConfig>& committed() const { return committed_; }
+  /// Applies the record's address book to installed(), and starts writing it to disk.
+  void addresses_changed();
   /// Puts a configuration into effect once it is on disk. Returns the previous one, or null.
   std::shared_ptr<const ClusterConfig> install(std::shared_ptr<const ClusterConfig> config);
 
@@ -60,6 +64,7 @@ class RecordStore {
   std::function<int64_t()> clock_offset_ms_;
   Phase phase_ = Phase::kNew;
   NodeRecord record_;
+  std::shared_ptr<const ClusterConfig> committed_;
   std::shared_ptr<const ClusterConfig> installed_;
   PersistToken last_token_ = 0;
   std::map<PersistToken, Synced> pending_;

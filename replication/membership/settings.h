@@ -9,6 +9,14 @@
 
 namespace kindred::membership {
 
+/// What DNS currently reports for the seeds that are configured as names.
+struct ResolvedSeeds {
+  std::vector<Address> addresses{};
+  std::vector<std::string> unresolved{};  // The names that have never had an address.
+  bool is_pending = false;  // Whether the first lookup of one of those names is still running.
+  bool may_grow = false;    // Whether a name may stand for more nodes than it lists so far.
+};
+
 /// This node's startup settings for cluster membership.
 struct MembershipConfig {
   std::string name;  // If empty, a random name is generated and saved in the node record.
@@ -17,6 +25,8 @@ struct MembershipConfig {
   std::string zone = "default";
   uint32_t weight = 1;
   std::vector<Address> seeds;  // At most kSeedsMax addresses, possibly including our own.
+  /// The least number of nodes that may form a cluster, or 0 if the seeds alone decide.
+  uint32_t bootstrap_expect = 0;
   /// The partition count and `replicas` apply only if this node forms the cluster.
   uint32_t partition_count = 256;
   uint32_t replicas = 3;

@@ -36,7 +36,15 @@ void HintedHandoff::on_peer_up(NodeId peer) {
   must_rescan_ = true;
   if (auto it = targets_.find(peer); it != targets_.end()) {
     it->second.next_us = 0;
+    it->second.next_pass_us = 0;
     it->second.backoff_us = 0;
+  }
+}
+
+void HintedHandoff::on_yield() {
+  must_rescan_ = true;
+  for (auto& [id, target] : targets_) {
+    target.next_us = target.next_pass_us = target.backoff_us = 0;
   }
 }
 
@@ -160,10 +168,15 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
     has_work_ = true;
     return;
   }
+  const uint16_t position = target.partition;
   if (!choose_partition(target_id, target, now)) {
     return;
   }
   has_work_ = true;
+  if (target.partition < position && now.mono_us < target.next_pass_us) {
+    target.next_us = target.next_pass_us;
+    return;
+  }
   if (budget_bytes_ > 0 && core_.budget.may_begin(entropy::BackgroundWork::kHints, now.mono_us)) {
     read_page(target_id, target, now);
   }
@@ -241,6 +254,8 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   if (destination == Destination::kNone ||
       (destination == Destination::kExpiring && !is_old(mark.since_ms, now))) {
     target.has_skipped = true;
+    core_.budget.spend(entropy::BackgroundWork::kHints,
+                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     return;
   }
   const Digest raw = digest(state);
@@ -258,7 +273,7 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
       std::min(quorums.write, core_.topology.replica_count_of(entry.key.partition));
   const size_t needed = destination == Destination::kExpiring ? quorum : nodes.size();
   if (nodes.empty() || nodes.size() < needed) {
-    target.has_failed = true;
+    target.has_skipped = true;  // A backoff would delay the partitions that have enough replicas.
     return;
   }
   Item& item = items_.make();
@@ -289,7 +304,9 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
     }
   }
   if (std::ranges::find(nodes, core_.self) != nodes.end()) {
-    on_ack(core_.self, store_here(message, now), now);
+    const ReplicateAck ack = store_here(message, now);
+    target.has_skipped = target.has_skipped || ack.status == AckStatus::kFailed;
+    on_ack(core_.self, ack, now);
   }
 }
 
@@ -337,7 +354,9 @@ void HintedHandoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return received(*item, now);
   }
   if (item->waiting.size() < item->acks_missing) {
-    finish_item(*item, /*has_failed=*/true, now);
+    // The local replica cannot confirm a key that it must first load from disk. That is no reason
+    // to back off, because the next pass finds the key in memory.
+    finish_item(*item, /*has_failed=*/from != core_.self, now);
   }
 }
 
@@ -424,7 +443,7 @@ void HintedHandoff::finish_page(Target& target, Now now) {
   target.backoff_us = target.has_failed ? doubled_us : 0;
   target.next_us = target.has_failed ? now.mono_us + doubled_us : 0;
   if ((target.destination == Destination::kExpiring || target.has_skipped) && target.page_is_last) {
-    target.next_us = std::max(target.next_us, now.mono_us + kExpiryScanUs);
+    target.next_pass_us = now.mono_us + kExpiryScanUs;
   }
   if (target.page_is_last) {
     ++target.partition;  // After the last partition, choose_partition() starts again at the first.

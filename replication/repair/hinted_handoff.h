@@ -34,7 +34,7 @@ class HintedHandoff {
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_up(NodeId peer);
   /// Called when the node is being drained and stops keeping hints for targets that are down.
-  void on_yield() { must_rescan_ = true; }
+  void on_yield();
   void on_peer_down(NodeId peer, Now now);
   /// Returns whether tick() may have hints to deliver.
   bool active() const;
@@ -45,6 +45,7 @@ class HintedHandoff {
   struct Target {
     uint64_t next_us = 0;  // The earliest time for the next batch of hints.
     uint64_t backoff_us = 0;
+    uint64_t next_pass_us = 0;  // The earliest time to start again at the first partition.
     uint64_t page_deadline_us = 0;
     uint64_t request = 0;  // The id of the pending range read, or 0.
     uint32_t items_left = 0;

@@ -72,6 +72,10 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
     // This node may be joining and about to receive the cluster configuration.
     return refuse(from, message, is_hint ? AckStatus::kNotOwner : AckStatus::kBehind);
   }
+  if (is_hint && from != core_.self && core_.yields) {
+    // A drained node could otherwise never finish handing off its hints.
+    return refuse(from, message, AckStatus::kNotOwner);
+  }
   if (is_hint && from != core_.self && core_.topology.is_leaving()) {
     // A leaving node refuses new hints. It may already have reported that it holds no more data, so
     // it could be removed before delivering them.
@@ -121,13 +125,25 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   refuse(from, message, AckStatus::kFailed);
 }
 
+/// Returns the memory that counts towards ShardConfig::loading_bytes_max. It is capped, so that one
+/// very large record does not cause other writes to be refused.
+size_t Replica::loading_bytes_of(const Task& task) {
+  return task.kind == Task::Kind::kReplicate
+             ? sizeof task + std::min(task.record.size(), kLargeRecordBytes)
+             : 0;
+}
+
 void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
+  if (loading_bytes_ > core_.config.loading_bytes_max && from != core_.self) {
+    return refuse(from, message, AckStatus::kOverloaded);
+  }
   Task& task = make_task(Task::Kind::kReplicate, from);
   task.key.assign(message.key);
   task.record = Value::kept(message.record);
   task.replicate = message;
   task.replicate.key = task.key.ref();
   task.replicate.record = task.record.bytes();
+  loading_bytes_ += loading_bytes_of(task);
   core_.ports.load(message.key, task.id);
 }
 
@@ -321,6 +337,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   if (task == nullptr) {
     return;
   }
+  loading_bytes_ -= loading_bytes_of(*task);
   status = core_.store.quarantine_if_corrupt(task->key.ref(), status);
   const bool is_hint = task->key.ref().hint_for != 0;
   State held = state;
@@ -353,6 +370,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
 
 void Replica::on_large_loaded(uint64_t id, Now now) {
   if (Task* task = table_.find(id); task != nullptr) {
+    loading_bytes_ -= loading_bytes_of(*task);
     task->kind == Task::Kind::kFetch ? read_replica(task->from, task->fetch)
                                      : on_replicate(task->from, task->replicate, now);
     table_.free(*task);

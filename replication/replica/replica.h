@@ -82,6 +82,7 @@ class Replica {
   }
   void apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
+  static size_t loading_bytes_of(const Task& task);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
   bool decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now);
@@ -104,6 +105,7 @@ class Replica {
 
   core::ShardCore& core_;
   core::OpTable<Task> table_;
+  size_t loading_bytes_ = 0;  // The sum of loading_bytes_of() over all tasks.
 };
 
 }  // namespace kindred::replica

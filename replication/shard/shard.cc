@@ -384,6 +384,7 @@ void Shard::tick(Now now) {
   if (anti_entropy_.active()) {
     anti_entropy_.tick(now);
   }
+  resync_.tick(now);
   reaper_.tick(now);
   waits_.tick(now);
   const bool is_ready = core_.topology.has_cluster() && is_ready_to_leave();
@@ -411,8 +412,9 @@ bool Shard::needs_tick() const {
   return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() ||
          bootstrap_.active() || ownership_handoff_.active() || sweep_.active() ||
          hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
-         waits_.active() || catch_ups_.active() || difference_responder_.active() ||
-         core_.large_keys.needs_maintenance() || (core_.topology.has_cluster() && reaper_.active());
+         resync_.active() || waits_.active() || catch_ups_.active() ||
+         difference_responder_.active() || core_.large_keys.needs_maintenance() ||
+         (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -490,7 +492,6 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const FetchRange& body) { replica_.on_fetch_range(from, body, now); },
       [&](const TreeFetch& body) { tree_responder_.on_tree_fetch(from, body); },
       [&](const KeyDigestsFetch& body) { tree_responder_.on_key_digests_fetch(from, body); },
-      [&](const RoundCall& body) { reaper_.on_call(from, body, now); },
       [&](const RoundReply& body) { reaper_.on_reply(from, body, now); },
       [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
       [&](const Await& body) { waits_.on_await(from, body, now); },
@@ -512,6 +513,14 @@ void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
                        [&](repair::Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
   } else {
     coordinator_.on_ack(from, message, now);
+  }
+}
+
+void Shard::receive_one(NodeId from, const RoundCall& message, Now now) {
+  // If a round of tombstone cleanup ran between two nodes' checkpoints, the earlier one would be
+  // erased after a restore for having missed it.
+  if (!leadership_.is_paused()) {
+    reaper_.on_call(from, message, now);
   }
 }
 

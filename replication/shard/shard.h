@@ -24,6 +24,7 @@
 #include "replication/repair/hinted_handoff.h"
 #include "replication/repair/ownership_handoff.h"
 #include "replication/repair/reaping/reaper.h"
+#include "replication/repair/resync.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
 #include "replication/replica/difference_responder.h"
@@ -91,12 +92,36 @@ class Shard {
   /// if any hint is undelivered, or if a key that is about to be migrated has a pending log entry
   /// or atomic command.
   bool has_late_writes() const;
-  /// Prepares for a restart by leaving coordination to other replicas whenever possible, and by
-  /// handing off hints.
-  void yield() {
-    core_.yields = true;
-    hinted_handoff_.on_yield();
+
+  /// Keeps this shard's leaders from starting scripts, transactions and multi-key commands, while
+  /// `nodes` take a backup (docs/design/backups.md). Returns true if none is still running. Call it
+  /// again until it does.
+  bool pause_procedures(const std::vector<NodeId>& nodes) {
+    return leadership_.pause_procedures(nodes);
   }
+  /// Returns true once the writes that were in the logs at the first call of this pause have been
+  /// applied or discarded.
+  bool settle_logs() { return leadership_.settle_logs(); }
+  /// Ends the pause, if any. Returns false if checkpoints that were made during it may contain part
+  /// of a transaction.
+  bool resume_procedures() { return leadership_.resume_procedures(); }
+
+  /// Prepares for a restart by leaving coordination to other replicas whenever possible, and by
+  /// handing off leaderships and hints. Passing false returns the shard to normal service.
+  void yield(bool yields = true) {
+    core_.yields = yields;
+    hinted_handoff_.on_yield();
+    leadership_.on_yield();
+  }
+  /// Counts the partitions that this shard leads and that have another live replica to succeed it.
+  size_t transferable_leaderships() const { return leadership_.count_transferable(); }
+  /// Sets the members that are about to stop. Requests are forwarded to them only as a last resort.
+  void set_departing(std::vector<NodeId> members) {
+    core_.topology.set_departing(std::move(members));
+  }
+  /// Fetches the writes that this node has missed. A later tick() calls `done`, which must not call
+  /// into the shard. Do not call this again before then.
+  void catch_up(std::function<void()> done) { resync_.start(std::move(done)); }
   /// Sets whether the cluster clock is synchronised, which is assumed by default (see
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
   /// wrong, and the caller must not submit any.
@@ -108,6 +133,7 @@ class Shard {
   /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
   /// if the engine still has every acknowledged write; otherwise the node must restart.
   void set_storage(StorageFault storage_fault);
+  bool accepts_writes() const { return core_.storage.accepts_writes(); }
   /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
   void set_config(const core::ShardConfig& config) {
     core_.set_config(config);
@@ -236,6 +262,7 @@ class Shard {
  private:
   bool all_readable(std::span<const RangeEntry> entries);
   void receive_one(NodeId from, const ReplicateAck& message, Now now);
+  void receive_one(NodeId from, const RoundCall& message, Now now);
   void receive_one(NodeId from, const FetchReply& message, Now now);
   void receive_one(NodeId from, const Forward& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
@@ -263,6 +290,7 @@ class Shard {
   repair::TreeKeeper tree_keeper_;
   replica::TreeResponder tree_responder_;
   repair::AntiEntropy anti_entropy_;
+  repair::Resync resync_{core_, anti_entropy_};
   repair::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;

@@ -16,7 +16,7 @@ constexpr AdminPageSpec kPages[] = {
     {AdminPage::kMetrics, "/metrics", "The INFO metrics in Prometheus format.", "info"},
     {AdminPage::kHealth, "/healthz", "Returns 200 while the process is running.", ""},
     {AdminPage::kReadiness, "/readyz",
-     "Returns 200 if the node is ready for clients, otherwise 503 with the reason.", "info"},
+     "Returns 200 if the node is ready for clients, otherwise 503 with the reason.", ""},
     {AdminPage::kRing, "/ring", "RING STATUS as JSON.", "ring|status"},
 };
 

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include <map>
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred::config {
@@ -12,6 +13,7 @@ namespace kindred::config {
 enum class DurabilityDirective : uint8_t { kNone, kAsync, kGroup };
 enum class LogVerbosity : uint8_t { kDebug, kVerbose, kNotice, kWarning };
 
+enum class LogFormat : uint8_t { kText, kJson };
 /// Whether TLS clients must present a certificate.
 enum class TlsClients : uint8_t { kYes, kNo, kOptional };
 
@@ -31,7 +33,7 @@ struct OutputLimits {
   OutputLimitDirective pubsub{32ULL << 20, 8ULL << 20, 60};
 };
 
-/// The value of maxmemory-clients: a percentage of the machine's memory or a size. If both are 0,
+/// The value of maxmemory-clients: a percentage of memory-budget or a size. If both are 0,
 /// there is no limit.
 struct ClientMemoryDirective {
   uint32_t percent = 25;  // If this is 0, `bytes` applies instead.
@@ -43,6 +45,14 @@ struct SeedAddress {
   std::string host;
   uint16_t port = 0;
   friend bool operator==(const SeedAddress&, const SeedAddress&) = default;
+};
+
+/// A password or key, and where it came from.
+struct Secret {
+  std::string value;
+  std::string file;  // The file that `value` is read from, or empty for none.
+  /// True if a flag or the environment provides the secret. CONFIG REWRITE then does not save it.
+  bool is_external = false;
 };
 
 /// The node's settings, with one member per directive. The table in directives.cc parses, prints
@@ -58,15 +68,22 @@ struct Config {
   uint16_t announce_port = 0;
   uint16_t announce_peer_port = 0;
   std::string dir = ".";
-  std::string restore;  // The backup directory to restore from, or empty for none.
+  std::string restore;     // The backup directory to restore from, or empty for none.
+  std::string backup_dir;  // If empty, backups are stored inside `dir`.
+  uint32_t backup_interval_s = 0;
+  uint32_t backup_keep = 7;
   std::string node_name;
   std::string zone = "default";
   uint32_t weight = 1;
   bool auto_join = true;
   std::vector<SeedAddress> seeds;
+  uint32_t bootstrap_expect = 0;  // 0 means that the seeds alone determine the first members.
   std::string storage_engine = "rocksdb";
   std::vector<std::string> plugins;
   std::vector<std::pair<std::string, std::string>> engine_settings;
+  /// The engine settings that come from files or the environment, by name. They are also added to
+  /// `engine_settings`.
+  std::map<std::string, Secret> engine_secrets;
   uint32_t ring_partitions = 256;
   uint32_t replicas = 3;
   uint32_t read_quorum = 2;
@@ -89,6 +106,8 @@ struct Config {
   std::vector<Keyspace> keyspaces;  // The initial keyspaces, used only when forming a new cluster.
   /// The number of worker threads, or 0 to derive it from the number of CPU cores.
   uint32_t workers = 0;
+  /// If this is 0, the node replaces it at startup with a size derived from the available memory.
+  uint64_t memory_budget_bytes = 0;
   uint32_t maxclients = 10000;
   uint64_t proto_max_bulk_len_bytes = 512ULL << 20;
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
@@ -104,20 +123,22 @@ struct Config {
   uint64_t slowlog_max_len = 128;
   uint64_t acllog_max_len = 128;
   uint32_t busy_reply_threshold_ms = 5000;
-  std::string requirepass;
+  Secret requirepass;
   std::vector<std::vector<std::string>> users;  // The arguments of each `user` directive.
   std::string aclfile;
   bool protected_mode = true;
-  std::string cluster_secret;
+  Secret cluster_secret;
+  Secret cluster_secret_alternate;
   uint16_t tls_port = 0;
   std::string tls_cert_file;
   std::string tls_key_file;
-  std::string tls_key_file_pass;
+  Secret tls_key_file_pass;
   std::string tls_ca_cert_file;
   std::string tls_ca_cert_dir;
   TlsClients tls_auth_clients = TlsClients::kYes;
   bool tls_peers = false;
   LogVerbosity loglevel = LogVerbosity::kNotice;
+  LogFormat log_format = LogFormat::kText;
   std::string logfile;
   std::string pidfile;
 

@@ -4,6 +4,7 @@
 #include "protocol/command/keyspace_events.h"
 #include "replication/ports/large_ports.h"
 #include "server/config/directive_setters.h"
+#include "server/config/resources.h"
 
 namespace kindred::config::directive_setters {
 
@@ -70,6 +71,17 @@ std::string print_output_limits(const Config& config) {
          " pubsub " + limit_text(limits.pubsub);
 }
 
+std::string set_memory_budget(Config& config, Words words) {
+  const auto bytes = words.size() == 1 ? parse_memory_size(words[0]) : std::nullopt;
+  if (!bytes || (*bytes != 0 && *bytes < kMemoryBudgetMin)) {
+    return must_be("a memory size of at least " + std::to_string(kMemoryBudgetMin >> 20) +
+                       "mb, or 0 to derive it from the available memory",
+                   words);
+  }
+  config.memory_budget_bytes = *bytes;
+  return "";
+}
+
 std::string set_client_memory(Config& config, Words words) {
   const bool is_share = words.size() == 1 && words[0].ends_with('%');
   if (is_share) {
@@ -82,8 +94,7 @@ std::string set_client_memory(Config& config, Words words) {
     config.client_memory = {0, *bytes};
     return "";
   }
-  return must_be("a memory size such as 1gb, a share of the machine's memory such as 25%, or 0",
-                 words);
+  return must_be("a memory size such as 1gb, a share of memory-budget such as 25%, or 0", words);
 }
 
 std::string print_client_memory(const Config& config) {

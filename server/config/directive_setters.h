@@ -109,6 +109,7 @@ std::string print_choice(const Config& config) {
 std::string set_bulk_limit(Config& config, Words words);
 std::string set_output_limits(Config& config, Words words);
 std::string print_output_limits(const Config& config);
+std::string set_memory_budget(Config& config, Words words);
 std::string set_client_memory(Config& config, Words words);
 std::string print_client_memory(const Config& config);
 std::string set_notify_events(Config& config, Words words);

@@ -11,6 +11,7 @@
 #include "server/access/users.h"
 #include "server/config/directive_setters.h"
 #include "server/config/fixed_directives.h"
+#include "server/config/secrets.h"
 #include "server/config/value_text.h"
 
 namespace kindred::config {
@@ -27,6 +28,8 @@ constexpr Choice<bool> kPipelineOrders[] = {{"partition", false}, {"strict", tru
 constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
 constexpr Choice<TlsClients> kTlsClients[] = {
     {"yes", TlsClients::kYes}, {"no", TlsClients::kNo}, {"optional", TlsClients::kOptional}};
+constexpr Choice<LogFormat> kLogFormats[] = {{"text", LogFormat::kText},
+                                             {"json", LogFormat::kJson}};
 constexpr Choice<LogVerbosity> kLogLevels[] = {{"debug", LogVerbosity::kDebug},
                                                {"verbose", LogVerbosity::kVerbose},
                                                {"notice", LogVerbosity::kNotice},
@@ -112,12 +115,42 @@ std::string print_keyspaces(const Config& config) {
   return out;
 }
 
-std::string set_cluster_secret(Config& config, Words words) {
-  constexpr size_t kBytesMin = 16;
-  if (words.size() != 1 || words[0].size() < kBytesMin) {
-    return "must be one word of at least 16 characters";  // Do not echo the secret.
+// The errors of these setters must not echo the secret.
+template <auto Member>
+std::string set_secret(Config& config, Words words) {
+  if (words.size() != 1) {
+    return "must be one word; put it in quotes if it contains spaces";
   }
-  config.cluster_secret = words[0];
+  config.*Member = {words[0], ""};
+  return "";
+}
+
+std::string set_cluster_secret(Config& config, Words words) {
+  if (words.size() != 1 || words[0].size() < kClusterSecretBytesMin) {
+    return "must be one word of at least 16 characters";
+  }
+  return set_secret<&Config::cluster_secret>(config, words);
+}
+
+template <auto Member>
+std::string set_secret_file(Config& config, Words words) {
+  if (words.size() != 1 || words[0].empty()) {
+    return "must be the path of a file";
+  }
+  config.*Member = {"", words[0]};
+  return "";
+}
+
+template <auto Member, auto Part>
+std::string print_secret(const Config& config) {
+  return config.*Member.*Part;
+}
+
+std::string add_engine_secret(Config& config, Words words) {
+  if (words.size() != 2 || words[1].empty()) {
+    return "must be a name and the path of a file";
+  }
+  config.engine_secrets[words[0]] = {"", words[1]};
   return "";
 }
 
@@ -148,7 +181,7 @@ std::string print_engine_settings(const Config& config) {
   std::string out;
   for (const auto& [name, value] : config.engine_settings) {
     out.append(out.empty() ? "" : " ").append(name).append(" ");
-    out.append(without_secret(name, value));
+    out.append(config.engine_secrets.contains(name) ? "(redacted)" : without_secret(name, value));
   }
   return out;
 }
@@ -180,6 +213,8 @@ template <auto Member, uint64_t Min>
 constexpr DirectiveValue kSize{set_size<Member, Min>, print_number<Member>};
 template <auto Member>
 constexpr DirectiveValue kText{set_text<Member>, print_text<Member>};
+template <auto Member>
+constexpr DirectiveValue kSecretFile{set_secret_file<Member>, print_secret<Member, &Secret::file>};
 template <auto Member, const auto& Choices>
 constexpr DirectiveValue kChoice{set_choice<Member, Choices>, print_choice<Member, Choices>};
 
@@ -193,8 +228,9 @@ constexpr Directive kDirectives[] = {
     {"peer-port", "PORT", "port + 10000", kStart, kOnce,
      "Port for connections from other nodes.",
      {set_number<&Config::peer_port, 1, 65535>, print_peer_port}},
-    {"announce-host", "ADDRESS", "", kStart, kOnce,
-     "Address advertised to other nodes and cluster clients. Defaults to the first bind address.",
+    {"announce-host", "HOST", "", kStart, kOnce,
+     "Address advertised to other nodes and cluster clients, or a DNS name for it. Defaults to the first bind "
+     "address or, if that is a wildcard, to the address from which this machine reaches its seeds.",
      kText<&Config::announce_host>},
     {"announce-port", "PORT", "0", kStart, kOnce,
      "Client port advertised to cluster clients. Use 0 to advertise the listening port.",
@@ -207,11 +243,20 @@ constexpr Directive kDirectives[] = {
      kNumber<&Config::admin_port, 0, 65535>},
     {"dir", "DIRECTORY", ".", kStart, kOnce,
      "Data directory. Each node needs its own.", kText<&Config::dir>},
+    {"backup-dir", "DIRECTORY", "", kStart, kOnce,
+     "Directory for incremental backups, preferably on another disk. Nodes may share one. By default backups are "
+     "stored inside dir.", kText<&Config::backup_dir>},
+    {"backup-interval", "SECONDS", "0", kRuntime, kOnce,
+     "Time between scheduled backups of the cluster. Use 0 to disable them.",
+     kNumber<&Config::backup_interval_s, 0, UINT32_MAX>},
+    {"backup-keep", "COUNT", "7", kRuntime, kOnce,
+     "Number of scheduled or unnamed backups to keep. Use 0 to keep all. Named backups are never removed.",
+     kNumber<&Config::backup_keep, 0, UINT32_MAX>},
     {"restore", "DIRECTORY", "", kStart, kOnce,
-     "Backup made by RING BACKUP or SAVE to copy into dir at startup. The data directory must not already contain a "
-     "node's data.", kText<&Config::restore>},
+     "Backup to copy into an empty dir at startup. Every node of the backup must be restored, and together they "
+     "form a new cluster.", kText<&Config::restore>},
     {"node-name", "NAME", "", kStart, kOnce,
-     "Name of the node. By default a random name is generated and stored in dir.",
+     "Unique name of the node. An empty node replaces the stopped member of that name. By default a random name is generated and stored in dir.",
      {set_name<&Config::node_name>, print_text<&Config::node_name>}},
     {"zone", "NAME", "default", kStart, kOnce,
      "Failure zone of the node, such as a rack. Replicas of a key are placed in different zones if possible. A "
@@ -222,18 +267,34 @@ constexpr Directive kDirectives[] = {
      "moves partitions.", kNumber<&Config::weight, 1, 1000>},
     {"seed", "HOST:PEERPORT", "", kStart, clear_list<&Config::seeds>,
      "Node to contact in order to join a cluster. A node without seeds forms its own cluster. New nodes that list "
-     "each other form one together.", {add_seed, print_seeds}},
+     "each other form one together. A DNS name stands for all its addresses.", {add_seed, print_seeds}},
+    {"bootstrap-expect", "NODES", "0", kStart, kOnce,
+     "Number of new nodes that must find each other before they form a cluster. It has no effect once the cluster "
+     "exists. With 0, the nodes that the seeds list form the cluster.",
+     kNumber<&Config::bootstrap_expect, 0, 1000>},
     {"auto-join", "yes|no", "yes", kStart, kOnce,
      "Whether a new node automatically joins the cluster that it finds through its seeds. With `no` it waits for "
      "RING JOIN.", kChoice<&Config::auto_join, kYesOrNo>},
-    {"cluster-secret", "SECRET", "", kStart, kOnce,
+    {"cluster-secret", "SECRET", "", kRuntime, kOnce,
      "Secret of at least 16 characters, shared by all nodes, that authenticates traffic between them. Required for "
      "non-loopback bind addresses unless tls-peers is enabled.", {set_cluster_secret, nullptr}},
+    {"cluster-secret-file", "PATH", "", kStart, kOnce,
+     "File that contains cluster-secret. It is read at startup and on SIGHUP.",
+     kSecretFile<&Config::cluster_secret>},
+    {"cluster-secret-alternate", "SECRET", "", kRuntime, kOnce,
+     "Second cluster secret, for changing the secret without downtime. Two nodes can connect if they have either of "
+     "their secrets in common.", {set_secret<&Config::cluster_secret_alternate>, nullptr}},
+    {"cluster-secret-alternate-file", "PATH", "", kStart, kOnce,
+     "File that contains cluster-secret-alternate. It is read at startup and on SIGHUP, and may be empty.",
+     kSecretFile<&Config::cluster_secret_alternate>},
     {"storage-engine", "NAME", "rocksdb", kStart, kOnce,
      "Storage engine: rocksdb, lmdb, redis, memory, or an engine from a plugin.",
      {set_name<&Config::storage_engine>, print_text<&Config::storage_engine>}},
     {"storage-engine-setting", "NAME VALUE", "", kStart, clear_list<&Config::engine_settings>,
      "Option to pass to the storage engine.", {add_engine_setting, print_engine_settings}},
+    {"storage-engine-setting-file", "NAME PATH", "", kStart, clear_list<&Config::engine_secrets>,
+     "Option for the storage engine whose value is read from a file, such as a URL that contains a password.",
+     {add_engine_secret, nullptr}},
     {"plugin", "PATH", "", kStart, clear_list<&Config::plugins>,
      "Shared library that provides a storage engine, a conflict resolver, or both.",
      {add_plugin, print_words<&Config::plugins>}},
@@ -302,9 +363,14 @@ constexpr Directive kDirectives[] = {
      "cluster. Use KEYSPACE SET afterwards.", {add_keyspace, print_keyspaces}},
     {"workers", "NUMBER", "0", kStart, kOnce,
      "Number of worker threads, each serving a share of the partitions. Use 0 to derive it from the number of CPU "
-     "cores.", kNumber<&Config::workers, 0, 64>},
+     "cores, the cgroup CPU quota and memory-budget.", kNumber<&Config::workers, 0, 64>},
+    {"memory-budget", "SIZE", "0", kStart, kOnce,
+     "Memory from which the node sizes its caches and buffers, at least 128mb. It does not limit the amount of data. "
+     "Use 0 for three quarters of the cgroup limit or the machine's memory.",
+     {set_memory_budget, print_number<&Config::memory_budget_bytes>}},
     {"maxclients", "NUMBER", "10000", kRuntime, kOnce,
-     "Maximum number of simultaneous client connections.", kNumber<&Config::maxclients, 1, 1'000'000>},
+     "Maximum number of simultaneous client connections. It is reduced at startup if the limit on open files "
+     "cannot be raised far enough.", kNumber<&Config::maxclients, 1, 1'000'000>},
     {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce,
      "Maximum size of a value or argument, up to 1022mb.",
      {set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>}},
@@ -321,7 +387,7 @@ constexpr Directive kDirectives[] = {
     {"maxmemory-clients", "SIZE|PERCENT%", "25%", kRuntime, kOnce,
      "Maximum memory for all client buffers, including pending commands, unread replies and MULTI queues. Above it "
      "the largest clients are disconnected, except those with CLIENT NO-EVICT ON. A percentage refers to the "
-     "machine's memory or the cgroup limit. Use 0 for no limit.", {set_client_memory, print_client_memory}},
+     "value of memory-budget. Use 0 for no limit.", {set_client_memory, print_client_memory}},
     {"timeout", "SECONDS", "0", kRuntime, kOnce,
      "Idle time after which a client is disconnected. Use 0 to keep idle clients.",
      kNumber<&Config::timeout_s, 0, INT32_MAX>},
@@ -330,7 +396,10 @@ constexpr Directive kDirectives[] = {
      "connections.", kNumber<&Config::tcp_keepalive_s, 0, 32'767>},
     {"requirepass", "PASSWORD", "", kRuntime, kOnce,
      "Password that clients must send with AUTH. If it is empty, no password is required.",
-     kText<&Config::requirepass>},
+     {set_secret<&Config::requirepass>, print_secret<&Config::requirepass, &Secret::value>}},
+    {"requirepass-file", "PATH", "", kStart, kOnce,
+     "File that contains requirepass. It is read at startup and on SIGHUP.",
+     kSecretFile<&Config::requirepass>},
     {"user", "NAME RULES", "", kStart, clear_list<&Config::users>,
      "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", {add_user, nullptr}},
     {"aclfile", "PATH", "", kStart, kOnce,
@@ -347,7 +416,10 @@ constexpr Directive kDirectives[] = {
      "PEM file with the certificate's private key.", kText<&Config::tls_key_file>},
     {"tls-key-file-pass", "PASSWORD", "", kRuntime, kOnce,
      "Passphrase of the private key.",
-     {set_text<&Config::tls_key_file_pass>, nullptr}},
+     {set_secret<&Config::tls_key_file_pass>, nullptr}},
+    {"tls-key-file-pass-file", "PATH", "", kStart, kOnce,
+     "File that contains tls-key-file-pass. It is read at startup and on SIGHUP.",
+     kSecretFile<&Config::tls_key_file_pass>},
     {"tls-ca-cert-file", "PATH", "", kRuntime, kOnce,
      "PEM file with the CA certificates used to verify clients and peers.", kText<&Config::tls_ca_cert_file>},
     {"tls-ca-cert-dir", "PATH", "", kRuntime, kOnce,
@@ -386,8 +458,11 @@ constexpr Directive kDirectives[] = {
      "busy-reply-threshold"},
     {"loglevel", "debug|verbose|notice|warning", "notice", kRuntime, kOnce,
      "Minimum severity of the messages to log.", kChoice<&Config::loglevel, kLogLevels>},
+    {"log-format", "text|json", "text", kStart, kOnce,
+     "Whether each log line is text as in Redis, or one JSON object.", kChoice<&Config::log_format, kLogFormats>},
     {"logfile", "PATH", "", kStart, kOnce,
-     "Path of the log file. If it is empty, the node logs to standard output.", kText<&Config::logfile>},
+     "Path of the log file, which is reopened on SIGHUP. If it is empty, the node logs to standard output.",
+     kText<&Config::logfile>},
     {"pidfile", "PATH", "", kStart, kOnce, "A file that holds the process id while the node runs.",
      kText<&Config::pidfile>},
 };
@@ -397,6 +472,18 @@ bool matches(std::string_view name, const std::vector<std::string>& globs) {
   return std::any_of(globs.begin(), globs.end(), [name](const std::string& glob) {
     return resp::glob_match(glob, name, resp::GlobCase::kInsensitive);
   });
+}
+
+/// Returns why CONFIG SET cannot change a secret, or an empty string if it can.
+std::string why_secret_is_fixed(const Config& config, std::string_view directive) {
+  const auto member = secret_member(directive);
+  if (member != nullptr && !(config.*member).file.empty()) {
+    return "it is read from '" + (config.*member).file + "'; change that file and send SIGHUP";
+  }
+  if (member == &Config::cluster_secret && config.cluster_secret.value.empty()) {
+    return "the cluster has no secret yet; stop all nodes and start them with one";
+  }
+  return "";
 }
 
 std::string refused_setting(const std::string& name, const std::string& why) {
@@ -447,6 +534,12 @@ std::string set_directive(Config& config, std::string_view name,
                           std::span<const std::string> words) {
   const Directive* directive = find_directive(name);
   if (directive == nullptr) {
+    // In "requirepass=hunter2", the rest of the name is a secret.
+    const size_t end = name.find_first_of("= ");
+    if (end != std::string_view::npos) {
+      return "directive '" + std::string(name.substr(0, end)) +
+             "' and its value must be separate words";
+    }
     return "unknown directive '" + std::string(name) + "' (kindred-server --help lists them)";
   }
   const std::string subject = "directive '" + std::string(directive->name) + "' ";
@@ -482,6 +575,9 @@ std::string set_at_runtime(Config& config,
     if (!directive->settable_at_runtime) {
       return refused_setting(name, "can't set immutable config");
     }
+    if (const std::string why = why_secret_is_fixed(config, directive->name); !why.empty()) {
+      return refused_setting(name, why);
+    }
     std::vector<std::string> words = {value};
     if (directive->argument.find(' ') != std::string_view::npos) {
       const std::vector<std::string_view> parts = access::words_of(value, " ");
@@ -495,6 +591,9 @@ std::string set_at_runtime(Config& config,
   const QuorumConfigError quorum = quorum_above_replicas(changed);
   if (!quorum.name.empty()) {
     return refused_setting(std::string(quorum.name), quorum.why);
+  }
+  if (const std::string error = check_cluster_secrets(changed); !error.empty()) {
+    return refused_setting("cluster-secret-alternate", error);
   }
   config = std::move(changed);
   return "";

@@ -8,8 +8,10 @@
 #include <set>
 #include <sstream>
 
+#include "protocol/resp/ascii.h"
 #include "protocol/resp/inline_request.h"
 #include "server/config/directives.h"
+#include "server/io/interfaces.h"
 #include "server/io/tcp.h"
 
 namespace kindred::config {
@@ -46,7 +48,15 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
   return "";
 }
 
+/// Parsing continues after an error, so that a later log-format directive applies to its report.
+void keep_first(std::string* first, std::string error) {
+  if (first->empty()) {
+    *first = std::move(error);
+  }
+}
+
 std::string apply_flags(const Flags& flags, Config* config) {
+  std::string error;
   std::set<const Directive*> cleared;
   for (const auto& [name, words] : flags.directives) {
     const Directive* const directive = find_directive(name);
@@ -55,10 +65,13 @@ std::string apply_flags(const Flags& flags, Config* config) {
     }
     const std::string wrong = set_directive(*config, name, words);
     if (!wrong.empty()) {
-      return std::string("command line, --").append(name).append(": ").append(wrong);
+      keep_first(&error,
+                 "command line, --" + name.substr(0, name.find_first_of("= ")) + ": " + wrong);
+    } else if (const auto secret = secret_member(resp::lower_case(name))) {
+      (config->*secret).is_external = true;
     }
   }
-  return "";
+  return error;
 }
 
 std::string make_numeric(std::string* host, std::string_view directive) {
@@ -70,14 +83,14 @@ std::string make_numeric(std::string* host, std::string_view directive) {
   return "";
 }
 
-// Checks the constraints that involve several directives, and resolves host names.
+// Checks the constraints that involve several directives, and resolves the names in `bind`.
 std::string check_across_directives(Config* config) {
   for (std::string& host : config->bind) {
     std::string error = make_numeric(&host, "bind");
     if (!error.empty()) {
       return error;
     }
-    if (!io::is_loopback(host) && config->cluster_secret.empty() && !config->tls_peers) {
+    if (!io::is_loopback(host) && config->cluster_secret.value.empty() && !config->tls_peers) {
       return "directive 'bind' beyond loopback ('" + host +
              "') needs a cluster-secret or tls-peers: otherwise anyone who can reach the peer "
              "port could join the cluster";
@@ -105,22 +118,11 @@ std::string check_across_directives(Config* config) {
   if (!config->users.empty() && !config->aclfile.empty()) {
     return "directives 'user' and 'aclfile' can't be given together";
   }
-  const bool listens_everywhere = config->bind.front() == "0.0.0.0" || config->bind.front() == "::";
-  if (listens_everywhere && config->announce_host.empty()) {
-    return "directive 'announce-host' must be given if bind is '" + config->bind.front() +
-           "': other nodes cannot connect to a wildcard address";
+  if (!config->announce_host.empty() && io::is_wildcard(config->announce_host)) {
+    return "directive 'announce-host' can't be a wildcard address; omit it to let the node choose";
   }
-  if (!config->announce_host.empty()) {
-    std::string error = make_numeric(&config->announce_host, "announce-host");
-    if (!error.empty()) {
-      return error;
-    }
-  }
-  for (SeedAddress& seed : config->seeds) {
-    std::string error = make_numeric(&seed.host, "seed");
-    if (!error.empty()) {
-      return error;
-    }
+  if (config->bootstrap_expect > 1 && config->seeds.empty()) {
+    return "directive 'bootstrap-expect' needs a seed through which the nodes find each other";
   }
   const QuorumConfigError quorum = quorum_above_replicas(*config);
   return quorum.name.empty() ? "" : "directive '" + std::string(quorum.name) + "' " + quorum.why;
@@ -129,6 +131,7 @@ std::string check_across_directives(Config* config) {
 }  // namespace
 
 std::string apply_config_text(const std::string& file, std::string_view text, Config* config) {
+  std::string error;
   size_t line_number = 0;
   while (!text.empty()) {
     ++line_number;
@@ -142,7 +145,8 @@ std::string apply_config_text(const std::string& file, std::string_view text, Co
     const std::string where = file + ", line " + std::to_string(line_number) + ": ";
     std::vector<std::string_view> views;
     if (!resp::split_inline_request(line.data(), line.size(), views)) {
-      return where + "unbalanced quotes";
+      keep_first(&error, where + "unbalanced quotes");
+      continue;
     }
     if (views.empty()) {
       continue;
@@ -150,13 +154,14 @@ std::string apply_config_text(const std::string& file, std::string_view text, Co
     const std::vector<std::string> words(views.begin() + 1, views.end());
     const std::string wrong = set_directive(*config, views[0], words);
     if (!wrong.empty()) {
-      return where + wrong;
+      keep_first(&error, where + wrong);
     }
   }
-  return "";
+  return error;
 }
 
-LoadedConfig load_config(const std::vector<std::string>& arguments) {
+LoadedConfig load_config(const std::vector<std::string>& arguments,
+                         const Environment& environment) {
   LoadedConfig loaded;
   Flags flags;
   loaded.error = parse_flags(arguments, &flags, &loaded.action);
@@ -168,13 +173,14 @@ LoadedConfig load_config(const std::vector<std::string>& arguments) {
     std::ostringstream text;
     if (!stream || !(text << stream.rdbuf())) {
       loaded.error = flags.file + ": can't be read: " + std::strerror(errno);
-      return loaded;
     }
-    loaded.error = apply_config_text(flags.file, text.str(), &loaded.config);
+    keep_first(&loaded.error, apply_config_text(flags.file, text.str(), &loaded.config));
     loaded.config.config_file = std::filesystem::absolute(flags.file).string();
   }
+  keep_first(&loaded.error, apply_environment(environment, &loaded.config));
+  keep_first(&loaded.error, apply_flags(flags, &loaded.config));
   if (loaded.error.empty()) {
-    loaded.error = apply_flags(flags, &loaded.config);
+    loaded.error = read_secret_files(&loaded.config);
   }
   if (loaded.error.empty()) {
     const std::string wrong = check_across_directives(&loaded.config);

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/config/config.h"
+#include "server/config/secrets.h"
 
 namespace kindred::config {
 
@@ -17,8 +18,10 @@ struct [[nodiscard]] LoadedConfig {
 };
 
 /// Parses the command line `[FILE.conf] [--directive value ...]`, reads the file and resolves host
-/// names. Flags override the file.
-LoadedConfig load_config(const std::vector<std::string>& arguments);
+/// names. Flags override the environment, which overrides the file. `config.log_format` is set even
+/// after an error.
+LoadedConfig load_config(const std::vector<std::string>& arguments,
+                         const Environment& environment = {});
 
 /// Applies the text of a configuration file without checking constraints between directives. `file`
 /// is used only in error messages.

@@ -6,6 +6,7 @@
 
 #include "server/config/directives.h"
 #include "server/config/load.h"
+#include "server/config/secrets.h"
 
 namespace kindred::config {
 
@@ -33,11 +34,17 @@ std::string quoted_word(std::string_view text) {
   return out + "\"";
 }
 
-/// Returns the value to write. tls-key-file-pass has no printer because CONFIG GET hides it, but it
-/// must still be saved.
+/// Returns the value to write, even for the secrets that CONFIG GET hides.
 std::string value_of(const Directive& directive, const Config& config) {
-  return directive.value.print != nullptr ? directive.value.print(config)
-                                          : config.tls_key_file_pass;
+  const auto secret = secret_member(directive.name);
+  return secret != nullptr ? (config.*secret).value : directive.value.print(config);
+}
+
+/// Returns whether the directive is a secret that the operator keeps outside the configuration
+/// file.
+bool is_kept_elsewhere(const Directive& directive, const Config& config) {
+  const auto secret = secret_member(directive.name);
+  return secret != nullptr && ((config.*secret).is_external || !(config.*secret).file.empty());
 }
 
 std::string line_of(const Directive& directive, const Config& config) {
@@ -79,6 +86,7 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
   std::map<std::string_view, std::string> changed;  // Maps directive names to their new lines.
   for (const Directive& directive : directives()) {
     if (directive.settable_at_runtime && directive.alias_of.empty() &&
+        !is_kept_elsewhere(directive, config) &&
         value_of(directive, config) != value_of(directive, as_written)) {
       changed.emplace(directive.name, line_of(directive, config));
     }

@@ -2,6 +2,8 @@
 
 #include <jemalloc/jemalloc.h>
 
+#include <unistd.h>
+#include <fstream>
 #include <string_view>
 
 // As weak symbols, these functions are null in a program that is not linked with jemalloc.
@@ -60,6 +62,14 @@ std::string allocator_report() {
       [](void* out, const char* text) { static_cast<std::string*>(out)->append(text); }, &report,
       nullptr);
   return report;
+}
+
+uint64_t resident_bytes() {
+  std::ifstream stream("/proc/self/statm");
+  uint64_t total = 0;
+  uint64_t resident = 0;
+  stream >> total >> resident;
+  return resident * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
 }
 
 void purge_allocator() {

@@ -22,5 +22,7 @@ AllocatorStats allocator_stats();
 std::string allocator_report();
 /// Returns all unused pages to the operating system at once.
 void purge_allocator();
+/// Returns the process's resident memory, whichever allocator it uses.
+uint64_t resident_bytes();
 
 }  // namespace kindred::io

@@ -1,10 +1,13 @@
 #include "server/io/socket_address.h"
 
-#include <netdb.h>
 #include <netinet/in.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <cstring>
+
+#include "server/io/interfaces.h"
+#include "server/io/resolver.h"
 
 namespace kindred::io {
 
@@ -37,28 +40,11 @@ std::string to_text(const SocketAddress& address) {
 }
 
 std::string resolve_host(const std::string& host) {
-  sockaddr_storage numeric;
-  if (to_sockaddr({host, 0}, &numeric)) {
+  if (is_numeric(host)) {
     return host;
   }
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0 || found == nullptr) {
-    return "";
-  }
-  const addrinfo* chosen = found;
-  for (const addrinfo* candidate = found; candidate != nullptr; candidate = candidate->ai_next) {
-    if (candidate->ai_family == AF_INET) {
-      chosen = candidate;
-      break;
-    }
-  }
-  sockaddr_storage address{};
-  std::memcpy(&address, chosen->ai_addr, chosen->ai_addrlen);
-  freeaddrinfo(found);
-  return from_sockaddr(address).host;
+  const std::vector<std::string> found = resolve_all(host).addresses;
+  return found.empty() ? "" : std::ranges::min(found, {}, is_ipv6);
 }
 
 bool is_loopback(const std::string& numeric_host) {

@@ -26,6 +26,9 @@ std::string resolve_host(const std::string& host);
 /// Returns whether an address is a loopback address, including IPv4-mapped ones (::ffff:127.0.0.1).
 bool is_loopback(const std::string& numeric_host);
 
+/// The reason that TcpHandler::closed() receives if nothing listens at the dialed address.
+inline constexpr std::string_view kConnectionRefused = "connection refused";
+
 /// Receives the events of a connection. Any of these callbacks may destroy the connection.
 class TcpHandler {
  public:

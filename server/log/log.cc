@@ -1,62 +1,139 @@
 #include "server/log/log.h"
 
+#include <spdlog/logger.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <ctime>
+#include <nlohmann/json.hpp>
 
 namespace kindred::logging {
-
 namespace {
 
 struct LevelStyle {
-  spdlog::level::level_enum level;
-  char mark;  // The character that shows the level in a log line, as in Redis.
+  std::string_view name;
+  char mark;  // The character that shows the level in a text line, as in Redis.
 };
 
 LevelStyle style_of(config::LogVerbosity level) {
   switch (level) {
     case config::LogVerbosity::kDebug:
-      return {spdlog::level::debug, '.'};
+      return {"debug", '.'};
     case config::LogVerbosity::kVerbose:
-      return {spdlog::level::info, '-'};
+      return {"verbose", '-'};
     case config::LogVerbosity::kNotice:
-      return {spdlog::level::warn, '*'};
+      return {"notice", '*'};
     case config::LogVerbosity::kWarning:
       break;
   }
-  return {spdlog::level::err, '#'};
+  return {"warning", '#'};
+}
+
+/// Returns the current time in RFC 3339 format.
+std::string utc_time() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+  tm parts{};
+  char seconds[32];
+  const size_t size =
+      std::strftime(seconds, sizeof seconds, "%FT%T", ::gmtime_r(&now.tv_sec, &parts));
+  return fmt::format("{}.{:03}Z", std::string_view(seconds, size), now.tv_nsec / 1'000'000);
+}
+
+/// Bytes that are not valid UTF-8 become U+FFFD, so the result is always valid JSON.
+std::string json_line(std::string_view level, std::string_view text,
+                      const nlohmann::ordered_json& fields = nlohmann::ordered_json::object()) {
+  nlohmann::ordered_json line = {
+      {"time", utc_time()}, {"level", level}, {"pid", ::getpid()}, {"message", text}};
+  line.update(fields);
+  return line.dump(-1, ' ', /*ensure_ascii=*/true,
+                   nlohmann::ordered_json::error_handler_t::replace);
+}
+
+/// Escapes line breaks, so that text from a client or a script cannot pass for another log entry.
+std::string text_line(config::LogVerbosity level, std::string_view text) {
+  std::string line = {style_of(level).mark, ' '};
+  for (const char byte : text) {
+    if (byte == '\n' || byte == '\r') {
+      line += byte == '\n' ? "\\n" : "\\r";
+    } else {
+      line += byte;
+    }
+  }
+  return line;
+}
+
+ssize_t write_json_error(void* stream, const char* bytes, size_t size) {
+  std::string_view text(bytes, size);
+  text.remove_suffix(text.ends_with('\n') ? 1 : 0);
+  const std::string line = json_line("error", text) + '\n';
+  return std::fputs(line.c_str(), static_cast<std::FILE*>(stream)) < 0 ? 0
+                                                                       : static_cast<ssize_t>(size);
 }
 
 }  // namespace
 
 std::unique_ptr<Log> Log::open(config::LogVerbosity level, const std::string& file,
-                               std::string* error) {
-  spdlog::sink_ptr target;
-  try {
-    if (file.empty()) {
-      target = std::make_shared<spdlog::sinks::stdout_sink_mt>();
-    } else {
-      target = std::make_shared<spdlog::sinks::basic_file_sink_mt>(file);
-    }
-  } catch (const spdlog::spdlog_ex& failed) {
-    *error = failed.what();
-    return nullptr;
-  }
-  std::unique_ptr<Log> log(new Log);
-  log->logger_ = std::make_shared<spdlog::logger>("kindred", target);
-  log->logger_->set_pattern("%P:M %d %b %Y %H:%M:%S.%e %v");
-  log->logger_->flush_on(spdlog::level::trace);
-  log->set_level(level);
-  return log;
+                               std::string* error, config::LogFormat format) {
+  std::unique_ptr<Log> log(new Log(level, file, format));
+  *error = log->open_file();
+  return error->empty() ? std::move(log) : nullptr;
 }
 
-void Log::set_level(config::LogVerbosity level) {
-  logger_->set_level(style_of(level).level);
+std::string Log::open_file() {
+  spdlog::sink_ptr target;
+  try {
+    if (file_.empty()) {
+      target = std::make_shared<spdlog::sinks::stdout_sink_st>();
+    } else {
+      target = std::make_shared<spdlog::sinks::basic_file_sink_st>(file_);
+    }
+  } catch (const spdlog::spdlog_ex& failed) {
+    return failed.what();
+  }
+  const std::lock_guard lock(mutex_);
+  logger_ = std::make_shared<spdlog::logger>("kindred", target);
+  logger_->set_pattern(is_json_ ? "%v" : "%P:M %d %b %Y %H:%M:%S.%e %v");
+  logger_->flush_on(spdlog::level::trace);
+  return "";
+}
+
+void Log::reopen() {
+  if (const std::string error = open_file(); !error.empty()) {
+    warning("Could not reopen the log file; correct this and send SIGHUP again: " + error);
+  }
+}
+
+void Log::append(std::string_view line) {
+  const std::lock_guard lock(mutex_);
+  logger_->info("{}", line);
 }
 
 void Log::write(config::LogVerbosity level, std::string_view text) {
-  const LevelStyle style = style_of(level);
-  logger_->log(style.level, "{} {}", style.mark, text);
+  if (level >= level_.load()) {
+    append(is_json_ ? json_line(style_of(level).name, text) : text_line(level, text));
+  }
+}
+
+void Log::audit(std::string_view user, std::string_view address, uint8_t database,
+                std::string_view command) {
+  const std::string text =
+      fmt::format("Audit: user={} addr={} db={} requested {}", user, address, database, command);
+  append(is_json_ ? json_line("notice", text,
+                              {{"user", user},
+                               {"address", address},
+                               {"database", database},
+                               {"command", command}})
+                  : text_line(config::LogVerbosity::kNotice, text));
+}
+
+void format_stderr_as_json() {
+  if (std::FILE* json = ::fopencookie(stderr, "w", {nullptr, write_json_error, nullptr, nullptr})) {
+    std::setvbuf(json, nullptr, _IOLBF, BUFSIZ);
+    stderr = json;
+  }
 }
 
 }  // namespace kindred::logging

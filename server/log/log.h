@@ -1,6 +1,9 @@
 #pragma once
 
+#include <atomic>
+#include <cstdint>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <string_view>
 
@@ -12,24 +15,47 @@ class logger;
 
 namespace kindred::logging {
 
-/// The server's log. Lines have the same format as in Redis and are flushed immediately. All
-/// methods except set_level() may be called from any thread.
+/// The server's log. Each line has the same format as in Redis or is one JSON object, and is
+/// flushed immediately. All methods may be called from any thread.
 class Log {
  public:
   /// Opens a log that writes to `file`, or to standard output if `file` is empty. Returns null and
   /// sets `error` if the file cannot be opened for writing.
   static std::unique_ptr<Log> open(config::LogVerbosity level, const std::string& file,
-                                   std::string* error);
+                                   std::string* error,
+                                   config::LogFormat format = config::LogFormat::kText);
 
-  void set_level(config::LogVerbosity level);
+  /// Opens the file again by name, because it may have been rotated. If that fails, this logs a
+  /// warning and keeps the previous file.
+  void reopen();
+  void set_level(config::LogVerbosity level) { level_ = level; }
+
   void write(config::LogVerbosity level, std::string_view text);
   void debug(std::string_view text) { write(config::LogVerbosity::kDebug, text); }
   void notice(std::string_view text) { write(config::LogVerbosity::kNotice, text); }
   void warning(std::string_view text) { write(config::LogVerbosity::kWarning, text); }
+  /// Records a destructive command as a notice, whatever the log level is.
+  void audit(std::string_view user, std::string_view address, uint8_t database,
+             std::string_view command);
 
  private:
-  Log() = default;
+  Log(config::LogVerbosity level, std::string file, config::LogFormat format)
+      : level_(level), file_(std::move(file)), is_json_(format == config::LogFormat::kJson) {}
+
+  /// Returns an error message, or an empty string on success.
+  std::string open_file();
+  void append(std::string_view line);
+
+  std::atomic<config::LogVerbosity> level_;
+  const std::string file_;
+  const bool is_json_;
+  std::mutex mutex_;  // Guards `logger_`.
   std::shared_ptr<spdlog::logger> logger_;
 };
+
+/// Turns each line that is written to `stderr` from now on into a JSON object. This covers code
+/// that cannot use a Log, such as assertions, libraries and plugins. Call it before any thread
+/// starts.
+void format_stderr_as_json();
 
 }  // namespace kindred::logging

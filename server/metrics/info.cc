@@ -82,6 +82,7 @@ void server_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "server_time_usec", metrics.unix_ms * 1000);
   line(out, "uptime_in_seconds", metrics.uptime_s);
   line(out, "uptime_in_days", metrics.uptime_s / 86400);
+  line(out, "workers", uint64_t{metrics.workers});
   line(out, "io_threads_active", uint64_t{metrics.workers > 1});
   std::error_code unknown;
   line(out, "executable", std::filesystem::read_symlink("/proc/self/exe", unknown).string());
@@ -133,7 +134,13 @@ void memory_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "maxmemory", uint64_t{0});
   line(out, "maxmemory_human", human_bytes(0));
   line(out, "maxmemory_policy", "noeviction");
-  line(out, "maxmemory_clients", metrics.client_bytes_max);
+  line(out, "maxmemory_clients", metrics.memory_plan.clients);
+  line(out, "memory_budget", metrics.memory_plan.budget);
+  line(out, "memory_budget_human", human_bytes(metrics.memory_plan.budget));
+  for (const auto& [name, bytes] : metrics.memory_plan.parts()) {
+    line(out, "memory_budget_" + std::string(name), bytes);
+  }
+  line(out, "mem_storage_queue", metrics.storage_queue_bytes);
   line(out, "mem_clients_slaves", uint64_t{0});
   line(out, "mem_clients_normal", metrics.client_bytes);
   overhead_lines(out, "mem_fragmentation", process.resident_bytes, process.used_bytes);
@@ -168,6 +175,13 @@ void persistence_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "rdb_current_bgsave_time_sec",
        saves.begun_us != 0 ? std::to_string(metrics.save_elapsed_s) : "-1");
   line(out, "rdb_saves", saves.count);
+  const BackupMetrics& backups = metrics.backups;
+  line(out, "backup_in_progress", uint64_t{backups.is_running});
+  line(out, "backup_last_success_time", backups.last_success_s);
+  line(out, "backup_last_success_age_seconds", std::to_string(backups.last_success_age_s));
+  line(out, "backup_failures", backups.failures);
+  line(out, "backup_last_pause_ms", backups.last_pause_ms);
+  line(out, "backup_last_added_bytes", backups.last_added_bytes);
   line(out, "aof_enabled", uint64_t{0});
   line(out, "aof_rewrite_in_progress", uint64_t{0});
   line(out, "aof_rewrite_scheduled", uint64_t{0});
@@ -216,6 +230,7 @@ void stats_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "peer_output_bytes", metrics.links.bytes_sent);
   line(out, "peer_frames_received", metrics.links.frames_received);
   line(out, "peer_frames_sent", metrics.links.frames_sent);
+  line(out, "replica_writes_shed", metrics.shed_writes);
   line(out, "peer_frames_dropped", metrics.links.frames_dropped);
   line(out, "operations_in_flight", metrics.sum.operations_in_flight);
 }
@@ -338,6 +353,9 @@ void kindred_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "ring_hash", session::hex(metrics.ring_hash));
   line(out, "members_up", metrics.members_up);
   line(out, "members_down", metrics.members_down);
+  line(out, "partitions_unavailable", metrics.partitions_unavailable);
+  line(out, "ready", metrics.why_not_ready.empty() ? "1" : "0");
+  line(out, "not_ready_reason", metrics.why_not_ready.substr(0, metrics.why_not_ready.find(':')));
   line(out, "clock_offset_ms", std::to_string(metrics.clock_offset_ms));
   line(out, "clock_error_ms", std::to_string(metrics.clock_error_ms));
   line(out, "gossip_messages_sent", metrics.gossip.all_sent().messages);

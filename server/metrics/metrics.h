@@ -10,6 +10,7 @@
 #include "protocol/command/command_table.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/shard/shard.h"
+#include "server/config/resources.h"
 #include "server/metrics/gossip_count.h"
 #include "server/metrics/peer_link_metrics.h"
 #include "server/session/diagnostics/stats.h"
@@ -104,6 +105,16 @@ struct SaveMetrics {
   bool last_failed = false;
 };
 
+/// The state of RING BACKUP and scheduled backups.
+struct BackupMetrics {
+  bool is_running = false;
+  uint64_t last_success_s = 0;      // The Unix time of the cluster's last backup, or 0 for none.
+  int64_t last_success_age_s = -1;  // -1 if there has been no backup.
+  uint64_t failures = 0;            // The failed backups that this node began.
+  uint64_t last_pause_ms = 0;
+  uint64_t last_added_bytes = 0;
+};
+
 /// A snapshot of the node's metrics, as reported by INFO.
 struct NodeMetrics {
   WorkerMetrics sum;
@@ -121,6 +132,8 @@ struct NodeMetrics {
   uint64_t ring_hash = 0;
   uint64_t members_up = 0;
   uint64_t members_down = 0;
+  uint64_t partitions_unavailable = 0;
+  std::string why_not_ready;  // Empty if /readyz reports that the node is ready.
   int64_t clock_offset_ms = 0;
   uint32_t clock_error_ms = 0;
   uint64_t membership_rejected = 0;
@@ -130,9 +143,11 @@ struct NodeMetrics {
   uint64_t maxclients = 0;
   uint64_t scripts = 0;  // The number of cached scripts.
   uint64_t functions = 0;
-  uint64_t libraries = 0;         // The number of function libraries.
-  uint64_t client_bytes = 0;      // The total size of all client buffers.
-  uint64_t client_bytes_max = 0;  // 0 means no limit.
+  uint64_t libraries = 0;     // The number of function libraries.
+  uint64_t client_bytes = 0;  // The total size of all client buffers.
+  config::MemoryPlan memory_plan;
+  uint64_t storage_queue_bytes = 0;
+  uint64_t shed_writes = 0;
   uint64_t rejected_connections = 0;
   uint64_t inventory_damaged = 0;
   uint16_t port = 0;
@@ -142,6 +157,7 @@ struct NodeMetrics {
   StorageFault storage_fault = StorageFault::kNone;
   std::string storage_error;  // The storage engine's error message.
   SaveMetrics saves;
+  BackupMetrics backups;
   uint64_t save_elapsed_s = 0;  // The elapsed time of the running save.
 };
 

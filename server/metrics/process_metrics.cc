@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <fstream>
 
 #include "server/io/allocator.h"
 
@@ -14,14 +13,6 @@ namespace {
 
 uint64_t page_bytes() {
   return static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
-}
-
-uint64_t resident_bytes() {
-  std::ifstream stream("/proc/self/statm");
-  uint64_t total = 0;
-  uint64_t resident = 0;
-  stream >> total >> resident;
-  return resident * page_bytes();
 }
 
 uint64_t microseconds(const timeval& time) {
@@ -36,7 +27,7 @@ ProcessMetrics process_metrics() {
   ::getrusage(RUSAGE_SELF, &usage);
   ProcessMetrics metrics;
   metrics.used_bytes = heap.allocated_bytes;
-  metrics.resident_bytes = resident_bytes();
+  metrics.resident_bytes = io::resident_bytes();
   metrics.resident_peak_bytes =
       std::max(metrics.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) * 1024);
   metrics.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page_bytes();

@@ -70,29 +70,22 @@ void CatalogService::save(catalog::CatalogKind kind, Done done) {
   });
 }
 
-void CatalogService::send(const membership::Address& to, catalog::CatalogSync::Messages messages) {
+void CatalogService::send(NodeId to, catalog::CatalogSync::Messages messages) {
   for (catalog::CatalogMessage& message : messages) {
-    channel_.send_to(to, peer::control_frame(channel_.origin(), std::move(message)));
+    channel_.send_frame(to, peer::control_frame(channel_.origin(), std::move(message)));
   }
 }
 
 void CatalogService::replicate(const catalog::CatalogUpdate& update, Done done) {
   for (const NodeId peer : channel_.live_peers()) {
-    if (const membership::Address* address = channel_.peer_address_of(peer)) {
-      send(*address, sync_.push(peer, update, io::Loop::mono_us()));
-    }
+    send(peer, sync_.push(peer, update, io::Loop::mono_us()));
   }
   save(update.kind, std::move(done));
 }
 
-void CatalogService::compare_with(const membership::Address& peer) {
-  send(peer, store_->with_lock(catalog::CatalogSync::compare));
-}
-
 void CatalogService::compare_with(NodeId peer) {
-  const membership::Address* address = channel_.peer_address_of(peer);
-  if (peer != channel_.self_id() && address != nullptr) {
-    compare_with(*address);
+  if (peer != channel_.self_id()) {
+    send(peer, store_->with_lock(catalog::CatalogSync::compare));
   }
 }
 
@@ -109,7 +102,7 @@ bool CatalogService::receive(const peer::LinkHello& from, const peer::ControlMes
   if (const auto* update = std::get_if<catalog::CatalogUpdate>(received)) {
     merge(*update);
   } else {
-    send(from.peer_address, store_->with_lock([&](const catalog::Catalog& catalog) {
+    send(from.node, store_->with_lock([&](const catalog::Catalog& catalog) {
       return sync_.answer(catalog, from.node, *received, io::Loop::mono_us());
     }));
   }

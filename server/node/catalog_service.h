@@ -41,7 +41,6 @@ class CatalogService {
   /// Sends a local change to the live peers and saves it. `done` receives the result of the save.
   void replicate(const catalog::CatalogUpdate& update, Done done = ignore_result);
   /// Starts a comparison, after which both nodes have each other's changes.
-  void compare_with(const membership::Address& peer);
   void compare_with(NodeId peer);
   /// Starts a comparison with a member that has come back up.
   void resync(NodeId peer);
@@ -53,7 +52,7 @@ class CatalogService {
   uint64_t version(catalog::CatalogKind kind) const;
   void merge(const catalog::CatalogUpdate& update);
   void save(catalog::CatalogKind kind, Done done);
-  void send(const membership::Address& to, catalog::CatalogSync::Messages messages);
+  void send(NodeId to, catalog::CatalogSync::Messages messages);
 
   const NodeDirectory& directory_;
   ControlChannel& channel_;

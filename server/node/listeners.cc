@@ -19,6 +19,17 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
+/// Without a cluster secret, the certificate alone makes a peer a member. If clients hold
+/// certificates from the same authorities, only the subject distinguishes them from nodes.
+tls::Accepted accepted_peers(const config::Config& config) {
+  if (!config.cluster_secret.value.empty()) {
+    return tls::Accepted::kAny;
+  }
+  const bool has_client_certificates =
+      config.tls_port != 0 && config.tls_auth_clients != config::TlsClients::kNo;
+  return has_client_certificates ? tls::Accepted::kOwnSubject : tls::Accepted::kServers;
+}
+
 }  // namespace
 
 std::string Listeners::listen() {
@@ -45,7 +56,7 @@ std::string Listeners::load_tls(const config::Config& config) {
   tls::TlsFiles files;
   files.certificate = config.tls_cert_file;
   files.key = config.tls_key_file;
-  files.key_password = config.tls_key_file_pass;
+  files.key_password = config.tls_key_file_pass.value;
   files.authorities = config.tls_ca_cert_file;
   files.authorities_folder = config.tls_ca_cert_dir;
   const bool asks_for_certificates =
@@ -57,7 +68,9 @@ std::string Listeners::load_tls(const config::Config& config) {
   std::string error;
   std::shared_ptr<const tls::TlsContext> for_peers;
   if (config.tls_peers) {
-    for_peers = tls::TlsContext::load(files, &error);
+    tls::TlsFiles peer_files = files;
+    peer_files.accepted = accepted_peers(config);
+    for_peers = tls::TlsContext::load(peer_files, &error);
   }
   std::shared_ptr<const tls::TlsContext> for_clients;
   if (error.empty() && config.tls_port != 0) {

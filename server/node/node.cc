@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "protocol/peer/membership/node_record_codec.h"
+#include "server/config/machine.h"
+#include "server/config/resources.h"
 #include "server/node/disk/backup_files.h"
 #include "server/node/service_manager.h"
 #include "server/storage/saved_replicas.h"
@@ -22,16 +24,15 @@ constexpr uint64_t kStopSlackMs = 500;
 /// The interval at which a node compares its libraries and scripts with a random peer.
 constexpr uint64_t kCompareUs = 1'000'000;
 
-/// Returns the number of worker threads. By default, workers get three quarters of the cores, which
-/// leaves the rest to the storage threads. Two kinds of engine get one worker per core. A
-/// non-blocking engine has no storage threads. An engine with one instance per worker divides its
-/// data by worker, so its default worker count must not change.
+/// Returns the number of worker threads. A persistent engine with one instance per worker divides
+/// its data by worker, so existing data determines the default for such an engine.
 uint8_t workers_wanted(const config::Config& config, const plugins::EngineFactory* engine) {
-  const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
-  const bool uses_all_cores =
-      engine != nullptr && (engine->capabilities.nonblocking || engine->capabilities.thread_bound);
-  const uint32_t usual = uses_all_cores ? cores : std::max(1U, cores * 3 / 4);
-  return static_cast<uint8_t>(std::min(config.workers == 0 ? usual : config.workers, 64U));
+  const plugins::Capabilities can =
+      engine != nullptr ? engine->capabilities : plugins::Capabilities{};
+  const uint8_t required = workers_required_by_data(config, can);
+  return config.workers == 0 && required != 0
+             ? required
+             : config::worker_count(config, config::usable_cores(), !can.nonblocking);
 }
 
 }  // namespace
@@ -59,7 +60,9 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
     *error = node->storage_.open(std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
   }
   if (error->empty()) {
-    node->users_.start(node->storage_.loaded_record().cluster_config.get());
+    const membership::NodeRecord& record = node->storage_.loaded_record();
+    node->users_.start(
+        (record.restored_config ? record.restored_config : record.cluster_config).get());
     node->make_components();
     node->access_log_->set_entries_max(node->config_->acllog_max_len);
     node->catalog_->load();
@@ -77,6 +80,7 @@ int Node::run() {
   channel_.close();
   workers_.close();
   save_trees();
+  backups_->stop();
   checkpoints_->stop_thread();
   background_.reset();
   const bool may_have_lost_writes = next_run_ && next_run_->replicas_bootstrapping;
@@ -115,22 +119,23 @@ void Node::make_components() {
   };
   sources.scripts_file = [this] { return catalog_->file_contents(catalog::CatalogKind::kScripts); };
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
-  backups_.emplace(storage_.directory(), *checkpoints_, channel_);
+  backups_.emplace(context_, storage_, *checkpoints_, channel_);
   queries_.emplace(context_, channel_, views_, *backups_);
   dispatcher_.emplace(context_, channel_,
-                      PeerDispatcher::Receivers{data_frames_, membership_, views_, *queries_,
+                      PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
                                                 notifications_, *catalog_});
-  status_.emplace(
-      context_, channel_,
-      NodeStatus::Sources{version_, started_us_, membership_, storage_, *checkpoints_, listeners_,
-                          users_, *catalog_, [this] { return why_not_ready(); }});
+  status_.emplace(context_, channel_,
+                  NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
+                                      *checkpoints_, *backups_, listeners_, users_, *catalog_,
+                                      [this] { return why_not_ready(); }});
 }
 
 void Node::make_workers() {
+  shared_.sessions.audit = std::bind_front(&logging::Log::audit, &log_);
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
-      membership_, views_,          *queries_, keyspaces_, notifications_,    *checkpoints_,
+      membership_, health_,         *queries_, keyspaces_, notifications_,    *checkpoints_,
       users_,      runtime_config_, *status_,  *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
     log_.write(static_cast<config::LogVerbosity>(level), text);
@@ -155,10 +160,14 @@ std::string Node::listen() {
 void Node::start() {
   background_.emplace();
   checkpoints_->start_thread();
+  backups_->start();
   for (const int number : {SIGTERM, SIGINT}) {
     signals_.emplace_back(workers_.main_loop(), number, [this] { stop(); });
   }
-  signals_.emplace_back(workers_.main_loop(), SIGHUP, [this] { listeners_.reload_tls(); });
+  signals_.emplace_back(workers_.main_loop(), SIGHUP, [this] { runtime_config_.reload_files(); });
+  if (take_deferred_hangup()) {
+    run_on_main([this] { runtime_config_.reload_files(); });
+  }
   notifications_.set_config(*config_, /*sets_events_for_all=*/false);
   status_->record_startup_memory();
   write_pidfile();
@@ -234,9 +243,6 @@ std::string Node::why_not_ready() {
   if (state_.is_stopping) {
     return "stopping";
   }
-  if (views_.is_drained()) {
-    return "drained: other nodes coordinate";
-  }
   if (channel_.cluster_config() == nullptr) {
     return "not in a cluster yet";
   }
@@ -246,7 +252,8 @@ std::string Node::why_not_ready() {
   if (!state_.is_ready) {
     return "waiting for the clocks of other members";
   }
-  return ready_timer_.active() ? "waiting for the other members" : "";
+  return ready_timer_.active() ? "waiting for the other members"
+                               : std::string(health_.why_not_ready());
 }
 
 void Node::notify_manager(std::string_view state) {
@@ -263,12 +270,15 @@ void Node::stop() {
   state_.is_stopping = true;
   log_.notice("Shutting down: finishing the requests in flight");
   notify_manager("STOPPING=1");
+  membership_.announce_stop();
   ready_timer_.stop();
   listeners_.close();
   // Shut down in two phases. A command in progress on one worker may need keys that belong to
   // another, so no worker may refuse requests until all workers have finished their commands.
   stop_workers(&worker::WorkerShutdown::finish_in_flight, [this] {
-    stop_workers(&worker::WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
+    health_.announce_stop([this] {
+      stop_workers(&worker::WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
+    });
   });
 }
 
@@ -341,7 +351,6 @@ void Node::alive_changed(NodeId member, bool is_up) {
 }
 
 void Node::membership_stepped() {
-  views_.announce_drain();
   if (scans_missing_ == 0) {
     membership_.set_bootstrapped(workers_.all_replicas_bootstrapped());
     if (!state_.is_ready && !state_.is_stopping && membership_.state().knows_time()) {
@@ -351,7 +360,7 @@ void Node::membership_stepped() {
       ready_timer_.start(0, kReadyCheckMs);
     }
   }
-  views_.refresh();
+  health_.refresh();
   refresh_notifications_peers();
   compare_catalogs();
 }

@@ -11,6 +11,7 @@
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/data_frame_router.h"
+#include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
@@ -54,6 +55,8 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   int run();
   /// After run() has returned, holds a value if the node must be reopened and run again.
   const std::optional<NextRun>& next_run() const { return next_run_; }
+  /// Returns the settings, including changes made while the node ran.
+  const config::Config& current_config() const { return *config_; }
 
  private:
   explicit Node(Setup setup);
@@ -130,7 +133,8 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   StorageMonitor monitor_{context_, storage_, channel_, std::bind_front(&Node::restart_node, this)};
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};
-  ViewPublisher views_{context_, channel_, membership_.state()};
+  HealthHost health_{context_, channel_, membership_.state(), [this] { views_.refresh(); }};
+  ViewPublisher views_{context_, channel_, membership_.state(), health_.state()};
   NotificationService notifications_{
       workers_, shared_, channel_,
       std::bind_front(&RuntimeConfig::adopt_event_classes, &runtime_config_)};

@@ -95,6 +95,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
     metrics.ring_hash = ring_hash(cluster->ring);
     metrics.members_up = membership.members_up();
     metrics.members_down = cluster->members.size() - metrics.members_up;
+    metrics.partitions_unavailable = sources_.health.unavailable_partitions().size();
     const membership::Member* holder = cluster->find_member(sum.shard.reap_held_up_by);
     metrics.reap_held_up_by = holder != nullptr ? holder->name : std::string();
   }
@@ -112,11 +113,14 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   metrics.functions = libraries->functions.size();
   metrics.libraries = libraries->libraries.size();
   metrics.client_bytes = context_.shared.sessions.client_memory.bytes();
-  metrics.client_bytes_max = context_.workers.main().hub().settings().client_bytes_max;
+  metrics.memory_plan = config::memory_plan(config);
+  metrics.storage_queue_bytes = context_.shared.sessions.storage_queue_bytes;
+  metrics.shed_writes = context_.shared.shed_writes;
   metrics.rejected_connections = sources_.listeners.rejected_connections();
   metrics.inventory_damaged = inventory_damaged_ + sources_.storage.salvaged_ranges_lost();
   metrics.storage_fault = sources_.storage.worst_fault();
   metrics.storage_error = sources_.storage.fault_text();
+  metrics.backups = sources_.backups.metrics();
   metrics.saves = sources_.checkpoints.metrics();
   if (metrics.saves.begun_us != 0) {
     metrics.save_elapsed_s = (io::Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
@@ -124,6 +128,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   metrics.port = config.client_port();
   metrics.workers = context_.workers.size();
   metrics.loading = !context_.state.is_ready;
+  metrics.why_not_ready = sources_.why_not_ready();
   return metrics;
 }
 

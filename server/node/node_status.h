@@ -5,11 +5,13 @@
 #include <string>
 #include <vector>
 
+#include "replication/health/cluster_health.h"
 #include "server/admin/admin_server.h"
 #include "server/metrics/process_metrics.h"
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
+#include "server/node/disk/backups.h"
 #include "server/node/disk/checkpoints.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/listeners.h"
@@ -25,8 +27,10 @@ class NodeStatus {
     std::string version;
     uint64_t started_us;
     const MembershipHost& membership;
+    const health::ClusterHealth& health;
     const StorageLifecycle& storage;
     const Checkpoints& checkpoints;
+    const Backups& backups;
     const Listeners& listeners;
     const UserDirectory& users;
     CatalogService& catalog;

@@ -10,7 +10,9 @@
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/ascii.h"
 #include "server/config/directives.h"
+#include "server/config/resources.h"
 #include "server/config/rewrite.h"
+#include "server/config/secrets.h"
 #include "server/node/disk/backup_files.h"
 #include "server/worker/settings.h"
 
@@ -34,6 +36,30 @@ std::string rewrite_file(const config::Config& config) {
   return error.empty() ? "" : std::string(kFailed) + error;
 }
 
+constexpr char kRequirepassOverridden[] =
+    "requirepass no longer applies, because ACL SETUSER or ACL LOAD has defined the default user "
+    "for the whole cluster; change the password with ACL SETUSER default";
+
+bool is_default_user_committed(const membership::ClusterConfig* cluster) {
+  return cluster != nullptr && std::ranges::count(cluster->users, access::kDefaultUser,
+                                                  &membership::CommittedUser::name) != 0;
+}
+
+constexpr char kSecretIsolates[] =
+    "the new cluster secret cuts this node off from members that have only the old one; set "
+    "cluster-secret-alternate to the old secret at the same time, and remove it when all nodes "
+    "have the new one";
+
+/// Returns whether two nodes with these settings can connect.
+bool share_cluster_secret(const config::Config& one, const config::Config& other) {
+  const auto is_known = [&](const config::Secret& secret) {
+    return !secret.value.empty() && (secret.value == other.cluster_secret.value ||
+                                     secret.value == other.cluster_secret_alternate.value);
+  };
+  return one.cluster_secret.value.empty() || is_known(one.cluster_secret) ||
+         is_known(one.cluster_secret_alternate);
+}
+
 bool has_setting(const RuntimeConfig::Settings& settings, std::string_view name) {
   return std::ranges::any_of(
       settings, [name](const auto& setting) { return resp::lower_case(setting.first) == name; });
@@ -41,6 +67,16 @@ bool has_setting(const RuntimeConfig::Settings& settings, std::string_view name)
 
 std::string set_failure(const std::string& directive, const std::string& reason) {
   return "ERR CONFIG SET failed (possibly related to argument '" + directive + "') - " + reason;
+}
+
+std::string make_room_for_clients(const config::Config& changed) {
+  const config::ClientCapacity capacity = config::reserve_descriptors(changed);
+  return capacity.advice.empty()
+             ? ""
+             : set_failure("maxclients",
+                           "The operating system is not able to handle the specified number of "
+                           "clients, try with " +
+                               std::to_string(capacity.maxclients) + ": " + capacity.advice);
 }
 
 }  // namespace
@@ -53,6 +89,13 @@ void RuntimeConfig::set(worker::Requester requester, Settings settings) {
   const bool weakens_durability = durability < parts_.storage.least_durability();
   if (error.empty()) {
     error = find_conflict(settings, weakens_durability);
+  }
+  if (error.empty() && changed.maxclients > config_->maxclients) {
+    error = make_room_for_clients(changed);
+  }
+  if (error.empty() && !share_cluster_secret(*config_, changed) &&
+      !has_setting(settings, "cluster-secret-alternate")) {
+    error = set_failure("cluster-secret", kSecretIsolates);
   }
   if (error.empty() && weakens_durability) {
     return record_durability(requester, std::move(settings), durability);
@@ -85,6 +128,33 @@ void RuntimeConfig::rewrite(worker::Requester requester) {
   });
 }
 
+void RuntimeConfig::reload_files() {
+  context_.log.reopen();
+  reload_secrets();
+  parts_.listeners.reload_tls();
+  context_.log.notice("Finished reloading after SIGHUP");
+}
+
+void RuntimeConfig::reload_secrets() {
+  auto changed = std::make_shared<config::Config>(*config_);
+  if (const std::string error = config::reread_secret_files(changed.get()); !error.empty()) {
+    return context_.log.warning("Could not reload the secrets; keeping the previous ones: " +
+                                error);
+  }
+  if (!share_cluster_secret(*config_, *changed)) {
+    context_.log.warning(kSecretIsolates);
+  }
+  const bool has_new_password = changed->requirepass.value != config_->requirepass.value;
+  config_ = std::move(changed);
+  publish();
+  if (has_new_password) {
+    parts_.users.apply_requirepass();
+    if (is_default_user_committed(parts_.channel.cluster_config().get())) {
+      context_.log.warning(kRequirepassOverridden);
+    }
+  }
+}
+
 void RuntimeConfig::adopt_event_classes(uint32_t classes) {
   if (classes == config_->notify_events) {
     return;
@@ -98,17 +168,13 @@ void RuntimeConfig::adopt_event_classes(uint32_t classes) {
 }
 
 std::string RuntimeConfig::find_conflict(const Settings& settings, bool weakens_durability) const {
-  const auto cluster = parts_.channel.cluster_config();
-  if (has_setting(settings, "requirepass") && cluster != nullptr &&
-      std::ranges::count(cluster->users, access::kDefaultUser, &membership::CommittedUser::name) !=
-          0) {
-    return set_failure(
-        "requirepass",
-        "requirepass no longer applies, because ACL SETUSER or ACL LOAD has defined the default "
-        "user for the whole cluster; change the password with ACL SETUSER default");
+  if (has_setting(settings, "requirepass") &&
+      is_default_user_committed(parts_.channel.cluster_config().get())) {
+    return set_failure("requirepass", kRequirepassOverridden);
   }
   if (weakens_durability && parts_.storage.are_writes_held()) {
-    return set_failure("durability", "the disk is not writable");
+    return set_failure("durability",
+                       "the disk is not writable; free space or repair it, and retry");
   }
   return "";
 }
@@ -164,6 +230,7 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings)
 }
 
 void RuntimeConfig::publish() {
+  parts_.channel.apply_secrets();
   context_.workers.post_to_all(
       [config = config_](worker::Worker& worker) { worker.set_config(config); });
 }

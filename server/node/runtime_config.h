@@ -23,7 +23,7 @@ class RuntimeConfig {
 
   /// The parts of the node that must validate or apply a change.
   struct Parts {
-    ControlChannel& channel;
+    PeerChannel& channel;
     StorageLifecycle& storage;
     StorageMonitor& monitor;
     Listeners& listeners;
@@ -40,6 +40,8 @@ class RuntimeConfig {
   /// Applies either all the settings or none, and replies to the client.
   void set(worker::Requester requester, Settings settings);
   void rewrite(worker::Requester requester);
+  /// Handles SIGHUP: reopens the log, and reads the secret files and the TLS files again.
+  void reload_files();
   /// Applies a notify-keyspace-events value that was set on another node.
   void adopt_event_classes(uint32_t classes);
 
@@ -50,6 +52,7 @@ class RuntimeConfig {
   /// Reloads the certificates if a tls-* directive is set. Returns an error reply on failure.
   std::string update_tls(const Settings& settings, const config::Config& changed);
   void apply(worker::Requester requester, const Settings& settings);
+  void reload_secrets();
   void publish();
 
   const NodeContext& context_;

@@ -11,8 +11,7 @@ namespace kindred::node {
 
 /// Runs a node on this thread until it stops, reopening it whenever it requests a restart. Returns
 /// the process exit code. Sets `error` if the node cannot be opened.
-int serve(const config::Config& config, const std::string& version,
-          const plugins::Registry& engines, const plugins::ResolverRegistry& resolvers,
-          logging::Log& log, std::string* error);
+int serve(config::Config config, const std::string& version, const plugins::Registry& engines,
+          const plugins::ResolverRegistry& resolvers, logging::Log& log, std::string* error);
 
 }  // namespace kindred::node

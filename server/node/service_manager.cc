@@ -4,11 +4,27 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <atomic>
+#include <csignal>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
 
 namespace kindred::node {
+
+namespace {
+
+std::atomic<bool> has_deferred_hangup = false;
+
+}  // namespace
+
+void defer_hangup() {
+  std::signal(SIGHUP, [](int) { has_deferred_hangup = true; });
+}
+
+bool take_deferred_hangup() {
+  return has_deferred_hangup.exchange(false);
+}
 
 bool notify_service_manager(std::string_view state) {
   const char* name = std::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe)

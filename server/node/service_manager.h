@@ -9,4 +9,10 @@ namespace kindred::node {
 /// blocks, and is thread-safe as long as the environment is not being modified.
 bool notify_service_manager(std::string_view state);
 
+/// Makes the process remember SIGHUP instead of ending, until another handler is installed. A log
+/// can be rotated while the node is still opening its data.
+void defer_hangup();
+/// Returns whether such a signal has arrived since the last call.
+bool take_deferred_hangup();
+
 }  // namespace kindred::node

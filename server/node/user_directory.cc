@@ -15,15 +15,15 @@ namespace {
 
 constexpr std::string_view kTooManyUsers =
     "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
-    "bytes of rules per user";
+    "bytes of rules per user; shorten the rules, or reuse an existing user";
 
 }  // namespace
 
 std::string UserDirectory::load() {
   auto users = std::make_shared<access::Users>();
-  if (!config_->requirepass.empty()) {
+  if (!config_->requirepass.value.empty()) {
     access::User user = users->default_user();
-    user.set_only_password(config_->requirepass);
+    user.set_only_password(config_->requirepass.value);
     users->put(std::move(user));
   }
   for (const auto& words : config_->users) {
@@ -151,7 +151,7 @@ void UserDirectory::save_acl_file(const Done& answer) {
 
 void UserDirectory::apply_requirepass() {
   access::User changed_user = local_users_->default_user();
-  changed_user.set_only_password(config_->requirepass);
+  changed_user.set_only_password(config_->requirepass.value);
   auto users = std::make_shared<access::Users>(*local_users_);
   users->put(std::move(changed_user));
   local_users_ = std::move(users);

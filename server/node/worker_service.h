@@ -11,9 +11,9 @@
 
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/cluster_queries.h"
+#include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/view_publisher.h"
 #include "server/node/disk/checkpoints.h"
 #include "server/node/node_status.h"
 #include "server/node/notification_service.h"
@@ -30,7 +30,7 @@ class WorkerService final : public session::NodeService {
   /// These may be used only on the main thread.
   struct NodeParts {
     MembershipHost& membership;
-    ViewPublisher& views;
+    HealthHost& health;
     ClusterQueries& queries;
     KeyspaceChanges& keyspaces;
     NotificationService& notifications;
@@ -70,8 +70,14 @@ class WorkerService final : public session::NodeService {
   void info(ClientToken token, std::vector<std::string> sections) override {
     on_main([=, this] { node_.status.report_info(requester(token), sections); });
   }
-  void drain(ClientToken token) override {
-    on_main([=, this] { node_.views.drain(requester(token)); });
+  void can_stop(ClientToken token, std::string node) override {
+    on_main([=, this] { node_.health.can_stop(requester(token), node); });
+  }
+  void drain(ClientToken token, bool is_forced) override {
+    on_main([=, this] { node_.health.drain(requester(token), is_forced); });
+  }
+  void undrain(ClientToken token) override {
+    on_main([=, this] { node_.health.undrain(requester(token)); });
   }
   void clear_gossip(ClientToken token) override {
     on_main([=, this] { node_.membership.clear_gossip(requester(token)); });
@@ -127,6 +133,10 @@ class WorkerService final : public session::NodeService {
   NodeId self() override { return view().self; }
   bool ready() override { return view().ready; }
   std::vector<NodeId> first_live_holders() override { return view().first_live_holders; }
+  std::vector<PartitionIndex> unavailable_partitions() override {
+    return view().unavailable_partitions;
+  }
+  bool serves_any_key() override { return view().serves_any_key; }
   std::vector<session::MemberStatus> member_statuses() override {
     return worker_.state().shared.member_statuses();
   }

@@ -177,7 +177,7 @@ bool IncomingLink::send_challenge() {
   if (is_authenticated_) {
     return true;
   }
-  handshake_.emplace(context_.secret);
+  handshake_.emplace(context_.secret, context_.alternate_secret);
   return send_handshake(peer::FrameKind::kChallenge, handshake_->challenge());
 }
 
@@ -195,9 +195,13 @@ bool IncomingLink::authenticate(const peer::Frame& frame) {
     return false;
   }
   reader_.expect_tags(handshake_->frame_mac());
-  handshake_.reset();
   is_authenticated_ = true;
-  return true;
+  return !is_revoked();  // The secrets may have changed since the challenge.
+}
+
+bool IncomingLink::is_revoked() const {
+  return is_authenticated_ && handshake_ && !handshake_->peer_knows(context_.secret) &&
+         !handshake_->peer_knows(context_.alternate_secret);
 }
 
 bool IncomingLink::handle_frame(const peer::Frame& frame) {

@@ -37,6 +37,8 @@ class IncomingLink final : public io::TcpHandler {
   }
   bool adopt(int socket);
   bool is_unidentified() const { return !is_identified_; }
+  /// Returns whether the peer has authenticated only with secrets that are no longer valid.
+  bool is_revoked() const;
   uint64_t accepted_us() const { return accepted_us_; }
   void set_cluster(membership::ClusterId cluster_id);
   std::span<char> read_buffer() override;
@@ -81,7 +83,7 @@ class IncomingLink final : public io::TcpHandler {
   peer::PartReader large_;
   peer::LinkHello from_;
   const uint64_t accepted_us_ = io::Loop::mono_us();
-  std::optional<peer::LinkHandshake> handshake_;  // Present until the peer has authenticated.
+  std::optional<peer::LinkHandshake> handshake_;  // Present if there is a cluster secret.
   bool is_authenticated_ = false;
   bool is_identified_ = false;
   /// The number of has_stalled() checks since the link last made progress. Progress means

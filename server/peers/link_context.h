@@ -22,6 +22,8 @@ class PeerLinkEvents {
   /// to connect.
   virtual void link_up(const membership::Address& address) = 0;
   virtual void link_down(const membership::Address& address) = 0;
+  /// Reports that nothing listens at the address. This is never called from within a send.
+  virtual void link_refused(const membership::Address& /*address*/) {}
   /// Reports that the large frame of message `id` is making progress, so that its request does not
   /// time out. This is also called while the frame is queued behind another one that is being sent.
   virtual void note_frame_progress(MessageId /*id*/) {}
@@ -52,6 +54,9 @@ struct LinkContext {
   /// liveness probe never waits behind a large value.
   static constexpr size_t kQueuedBytesMax = size_t{64} << 20;
   static constexpr size_t kLargeBytesMax = size_t{1} << 30;
+  /// A link accepts this many large frames even beyond `queue_budget_bytes`, so that one very large
+  /// value does not cause the frames behind it to be dropped.
+  static constexpr size_t kLargeFramesMin = 24;
   /// A link with a full queue is closed if it makes no progress for this long.
   static constexpr uint64_t kStuckUsMax = 5'000'000;
   /// An incoming link is closed if it stalls for this long in the middle of a frame. The limit is
@@ -90,9 +95,11 @@ struct LinkContext {
   const uint64_t stuck_us_max;
   PeerLinkEvents& events;
   membership::ClusterId cluster_id = 0;
+  size_t queue_budget_bytes = SIZE_MAX;  // Lowers both queue limits of each link.
   std::string secret{};
+  std::string alternate_secret{};  // A second valid secret, or empty.
   std::shared_ptr<const tls::TlsContext> tls{};
-  std::string hello_frame{};
+  peer::LinkHello hello{};
   std::map<membership::Address, InterruptedFrame> interrupted{};
   metrics::PeerLinkMetrics metrics{};
   /// The time at which each pair of host and rejection reason was last logged.

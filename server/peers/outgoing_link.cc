@@ -10,7 +10,8 @@
 namespace kindred::peers {
 
 void OutgoingLink::send(std::string_view frame) {
-  if (!admit(frame.size(), queue_.size() - queue_sent_, LinkContext::kQueuedBytesMax,
+  if (!admit(frame.size(), queue_.size() - queue_sent_,
+             std::min(LinkContext::kQueuedBytesMax, context_.queue_budget_bytes),
              is_essential(frame))) {
     return;
   }
@@ -25,7 +26,10 @@ void OutgoingLink::send(std::string_view frame) {
 }
 
 void OutgoingLink::send_large(peer::LargeFrame frame) {
-  if (admit(frame.size(), large_.waiting_bytes(), LinkContext::kLargeBytesMax,
+  const size_t budget = large_.frames().size() < LinkContext::kLargeFramesMin
+                            ? SIZE_MAX
+                            : context_.queue_budget_bytes;
+  if (admit(frame.size(), large_.waiting_bytes(), std::min(LinkContext::kLargeBytesMax, budget),
             /*ignores_limit=*/false)) {
     large_.push(std::move(frame));
     drained();
@@ -37,6 +41,36 @@ void OutgoingLink::drop_large() {
     large_.clear();
     fail();  // Reset the link, because the peer may have received part of a dropped frame.
   }
+}
+
+bool OutgoingLink::set_recipient(NodeId recipient) {
+  if (recipient == recipient_) {
+    return true;
+  }
+  if (recipient_ != 0 && !large_.empty()) {
+    ++context_.metrics.frames_dropped;
+    return false;
+  }
+  if (recipient_ != 0 && !up_) {
+    clear_queue();  // These frames would follow a hello that names the new recipient.
+  }
+  recipient_ = recipient;
+  send_hello();
+  return true;
+}
+
+void OutgoingLink::send_hello() {
+  if (up_) {
+    send(hello_frame());
+  }
+}
+
+std::string OutgoingLink::hello_frame() const {
+  peer::LinkHello hello = context_.hello;
+  hello.recipient = recipient_;
+  std::string frame;
+  peer::encode_frame(peer::FrameKind::kHello, {}, peer::encode_hello(hello), &frame);
+  return frame;
 }
 
 void OutgoingLink::reconnect_now() {
@@ -52,7 +86,7 @@ void OutgoingLink::connected() {
     begin();
     return;
   }
-  handshake_.emplace(context_.secret);
+  handshake_.emplace(context_.secret, context_.alternate_secret);
   reader_.emplace(peer::LinkHandshake::kPayloadBytesMax);
   connect_timer_.start(kHandshakeMsMax);
 }
@@ -106,6 +140,9 @@ void OutgoingLink::drained() {
 }
 
 void OutgoingLink::closed(std::string_view reason) {
+  if (reason == io::kConnectionRefused) {
+    context_.events.link_refused(address_);
+  }
   if (reason.starts_with("TLS")) {
     fail_authentication(reason);
   } else if (reader_ && !up_) {
@@ -187,7 +224,7 @@ void OutgoingLink::begin() {
   up_ = true;
   pause_ms_ = kFirstPauseMs;
   connect_timer_.stop();
-  std::string gathered = context_.hello_frame + queue_;
+  std::string gathered = hello_frame() + queue_;
   queue_.clear();
   for (std::string_view rest = gathered; !rest.empty();) {
     peer::FrameHeader header;
@@ -229,6 +266,10 @@ void OutgoingLink::append_part() {
 }
 
 void OutgoingLink::append(std::string_view frame) {
+  if (queue_sent_ > queue_.size() / 2) {
+    // The queue of a busy link may never become empty, so discard the sent part here.
+    queue_.erase(0, std::exchange(queue_sent_, 0));
+  }
   queue_.append(frame);
   if (mac_) {
     const peer::FrameMac::Tag tag = mac_->next_tag(frame);
@@ -253,13 +294,7 @@ void OutgoingLink::fail_authentication(std::string_view why) {
 void OutgoingLink::fail() {
   const uint64_t now_us = io::Loop::mono_us();
   is_reconnecting_ = up_ && now_us > reconnected_us_ + kReconnectAgainUs;
-  connection_.reset();
-  connect_timer_.stop();
-  handshake_.reset();
-  mac_.reset();
-  reader_.reset();
-  up_ = false;
-  clear_queue();
+  disconnect();
   if (is_reconnecting_) {
     large_.restart_front();
     reconnected_us_ = now_us;
@@ -270,6 +305,31 @@ void OutgoingLink::fail() {
     redial_later();
     context_.events.link_down(address_);
   }
+}
+
+void OutgoingLink::disconnect() {
+  renew_timer_.stop();
+  connection_.reset();
+  connect_timer_.stop();
+  handshake_.reset();
+  mac_.reset();
+  reader_.reset();
+  up_ = false;
+  clear_queue();
+}
+
+void OutgoingLink::renew() {
+  if (connection_ == nullptr) {
+    return reconnect_now();
+  }
+  if (!up_ || !queue_.empty() || !large_.empty() || connection_->draining()) {
+    return renew_timer_.start(kRenewCheckMs);
+  }
+  // The kernel still delivers what it has accepted, and new frames are queued during the handshake.
+  disconnect();
+  is_reconnecting_ = true;
+  connect_timer_.start(kHandshakeMsMax);
+  dial();
 }
 
 void OutgoingLink::redial_later() {

@@ -26,9 +26,16 @@ class OutgoingLink final : public io::TcpHandler {
   void send(std::string_view frame);
   void send_large(peer::LargeFrame frame);
   void drop_large();
+  /// Declares for which node the following frames are meant. Returns false if they must be dropped,
+  /// because large frames for another node are still queued.
+  [[nodiscard]] bool set_recipient(NodeId recipient);
+  /// Repeats the hello frame, if the link is established.
+  void send_hello();
   void skip_to(const peer::ResumeOffset& offset) { large_.skip_to(offset); }
   /// Reconnects without waiting for the backoff, because the peer is known to be up.
   void reconnect_now();
+  /// Authenticates again on a new connection, as soon as no frame is waiting for the current one.
+  void renew();
   bool is_unused(uint64_t now_us) const { return now_us > used_us_ + kUnusedUsMax; }
   bool up() const { return up_; }
   void connected() override;
@@ -42,6 +49,7 @@ class OutgoingLink final : public io::TcpHandler {
   static constexpr uint64_t kPauseMsMax = 1000;
   static constexpr uint64_t kUnusedUsMax = 10'000'000;
   static constexpr uint64_t kHandshakeMsMax = 3000;
+  static constexpr uint64_t kRenewCheckMs = 5;
   static constexpr uint64_t kReconnectMsMax = 250;
   static constexpr uint64_t kReconnectAgainUs = 1'000'000;
   /// The number of parts of a large frame that are sent before yielding to other work on the event
@@ -55,6 +63,7 @@ class OutgoingLink final : public io::TcpHandler {
   /// dropped. `waiting` is the number of bytes already in its queue.
   bool admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit);
   void dial();
+  std::string hello_frame() const;
   /// Processes one handshake frame. Returns false if the peer fails authentication.
   bool handle_handshake_frame(const peer::Frame& frame);
   /// Marks the link as up, then sends the hello frame followed by the queued frames.
@@ -72,11 +81,13 @@ class OutgoingLink final : public io::TcpHandler {
   /// frame, so an established link is first reconnected immediately. It is reported as down only if
   /// that attempt fails too, or if it breaks again within a second.
   void fail();
+  void disconnect();
   void redial_later();
   void clear_queue();
 
   LinkContext& context_;
   const membership::Address address_;
+  NodeId recipient_ = 0;
   io::Timer redial_;
   io::Timer resume_timer_;  // Resumes sending a large frame after a pause.
   std::unique_ptr<io::Connection> connection_;
@@ -95,6 +106,7 @@ class OutgoingLink final : public io::TcpHandler {
   char unexpected_[16];
   // The members below hold the state of the cluster-secret handshake.
   io::Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
+  io::Timer renew_timer_{context_.loop, [this] { renew(); }};
   std::optional<peer::LinkHandshake> handshake_;
   std::optional<peer::FrameReader> reader_;
   /// Computes the authentication tags of outgoing frames. It is present once the peer has

@@ -9,12 +9,22 @@ PeerLinks::PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& eve
     : context_{loop, std::move(local_host), stuck_us_max, events},
       stall_check_(loop, [this] { drop_stalled(); }) {}
 
-void PeerLinks::set_hello(const peer::LinkHello& hello) {
-  peer::encode_frame(peer::FrameKind::kHello, {}, peer::encode_hello(hello), &context_.hello_frame);
+void PeerLinks::set_secret(const std::string& secret, const std::string& alternate) {
+  if (secret == context_.secret && alternate == context_.alternate_secret) {
+    return;
+  }
+  context_.secret = secret;
+  context_.alternate_secret = alternate;
+  incoming_.remove_if([](const auto& link) { return link->is_revoked(); });
   for (auto& [address, link] : outgoing_) {
-    if (link.up()) {
-      link.send(context_.hello_frame);
-    }
+    link.renew();
+  }
+}
+
+void PeerLinks::set_hello(const peer::LinkHello& hello) {
+  context_.hello = hello;
+  for (auto& [address, link] : outgoing_) {
+    link.send_hello();
   }
 }
 

@@ -22,15 +22,24 @@ class PeerLinks final : private IncomingLinkPorts {
   PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
             uint64_t stuck_us_max = LinkContext::kStuckUsMax);
 
-  /// Requires both ends of each link to prove that they know `secret`, and authenticates every
-  /// frame. Call this before any link is opened. An empty secret disables authentication.
-  void set_secret(std::string secret) { context_.secret = std::move(secret); }
+  /// Requires both ends of each link to prove that they know `secret` or `alternate`, and
+  /// authenticates every frame. An empty `secret` disables authentication, which cannot be turned
+  /// on or off while links are open. If the secrets change, outgoing links reconnect without losing
+  /// frames, and incoming links that proved neither secret are closed.
+  void set_secret(const std::string& secret, const std::string& alternate = "");
+  /// Limits the bytes that each link queues for a slow peer.
+  void set_queue_budget(size_t bytes) { context_.queue_budget_bytes = bytes; }
   /// Enables mutual TLS for new links, or disables it if `tls` is null.
   void set_tls(std::shared_ptr<const tls::TlsContext> tls) { context_.tls = std::move(tls); }
   /// Sets the hello message that starts every link, and sends it on the established links.
   void set_hello(const peer::LinkHello& hello);
   /// Rejects data frames from any other cluster from now on.
   void set_cluster(membership::ClusterId cluster_id);
+  /// Declares for which node the next frames to an address are meant, so that any other node there
+  /// ignores them. Returns false if they must not be sent.
+  [[nodiscard]] bool set_recipient(const membership::Address& to, NodeId recipient) {
+    return link_to(to).set_recipient(recipient);
+  }
   /// Sends a complete frame, including its header and checksum, connecting first if there is no
   /// link yet. Delivery is not guaranteed. In particular, frames are dropped while a link is
   /// waiting to reconnect.

@@ -89,6 +89,7 @@ void SessionHub::begin_iteration() {
 }
 
 void SessionHub::resume() {
+  window_.resume();
   scheduler_.resume();
   if (gateway_.router().is_migrating()) {
     gateway_.router().advance(service_->mono_ms());

@@ -11,6 +11,7 @@
 #include "server/access/users.h"
 #include "server/session/clients/blocked_clients.h"
 #include "server/session/clients/client_pause.h"
+#include "server/session/clients/request_window.h"
 #include "server/session/clients/scheduler.h"
 #include "server/session/clients/session_table.h"
 #include "server/session/diagnostics/command_metrics.h"
@@ -119,6 +120,7 @@ class SessionHub final : public ServiceClient {
 
   SessionTable& sessions() { return sessions_; }
   SessionScheduler& scheduler() { return scheduler_; }
+  RequestWindow& window() { return window_; }
   StoreGateway& gateway() { return gateway_; }
   ClientPause& client_pause() { return pause_; }
   SharedCounters& counters() { return counters_; }
@@ -163,6 +165,7 @@ class SessionHub final : public ServiceClient {
   bool is_stopping_ = false;
   SessionTable sessions_;
   SessionScheduler scheduler_;
+  RequestWindow window_{*this};
   ClientPause pause_;
   BlockedClients blocked_;
   StoreGateway gateway_;

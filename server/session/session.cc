@@ -196,13 +196,36 @@ bool Session::run() {
         return false;
       }
       if (!parse_batch() && (lifecycle_.is_closing() || !reader_.take_waiting_input())) {
-        return true;
+        return lifecycle_.is_closing() || reserve_input();
       }
     } else if (replies_.is_behind_barrier() || !execute_next()) {
       return false;
     }
   }
   return true;
+}
+
+/// Prepares to receive more input. Returns false if a large argument has to wait for memory.
+bool Session::reserve_input() {
+  constexpr size_t kUnreservedBytesMax = 16 * 1024;
+  if (window_share_.next_bytes == 0 &&
+      hub_.counters().client_memory.bytes() > hub_.settings().request_bytes_max) {
+    last_write_.copy_key();
+    reader_.trim();
+  }
+  const size_t bytes = std::max(reader_.parser().announced_bytes(), reader_.buffered_bytes());
+  return bytes <= kUnreservedBytesMax || login_needed() || hub_.window().reserve(*this, bytes);
+}
+
+/// Returns false if a command has to wait for memory. The commands of a running transaction or
+/// script never do.
+bool Session::reserve_command(std::span<const std::string_view> args, bool returns_data) {
+  size_t bytes = returns_data ? window_share_.reply_bytes : 0;
+  for (const std::string_view arg : args) {
+    bytes += arg.size();
+  }
+  return bytes < RequestWindow::kReservedBytesMin || is_internal() || transaction_.running() ||
+         hub_.window().reserve(*this, bytes);
 }
 
 /// If the session has used up its budget of requests and has more to do, pauses it until the
@@ -219,7 +242,7 @@ bool Session::yield_if_over_budget() {
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
 bool Session::execute_next() {
-  if (!limiter_.has_capacity()) {
+  if (!limiter_.has_capacity() || window_share_.waits_for_room) {
     return false;
   }
   const ParsedRequest& parsed = reader_.current();
@@ -228,13 +251,25 @@ bool Session::execute_next() {
   if (hub_.client_pause().hold(*this, spec)) {
     return false;
   }
+  const bool writes =
+      spec != nullptr && spec->has(commands::CommandFlag::kWrite) && !transaction_.queueing();
+  const RequestWindow::Write verdict =
+      writes ? hub_.window().admit_write(*this) : RequestWindow::Write::kRuns;
+  if (verdict == RequestWindow::Write::kWaits) {
+    return false;
+  }
   if (const std::string error = admit_request(*this, spec, args); !error.empty()) {
     reject(spec, error);
+  } else if (verdict == RequestWindow::Write::kFails) {
+    reject(spec,
+           "TRYAGAIN this node's disk is not keeping up with writes; nothing was done. Retry, or "
+           "use another node");
   } else if (transaction_.queueing() && !bypasses_queue(spec->id)) {
     queue(*spec, args);
   } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr, spec->run)) {
     return false;
   }
+  window_share_.next_bytes = 0;
   reader_.advance();
   return true;
 }
@@ -295,6 +330,11 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
       return false;
     }
   }
+  const bool may_block = spec.has(commands::CommandFlag::kBlocking);
+  const bool returns_data = spec.needs_cluster && !may_block && may_have_large_reply(spec, args);
+  if (spec.needs_cluster && !reserve_command(args, returns_data)) {
+    return false;
+  }
   if ((spec.needs_cluster || spec.id == commands::CommandId::kExec) &&
       hub_.scheduler().is_full_for(*this)) {
     hub_.scheduler().wait_for_capacity(*this);
@@ -305,6 +345,7 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
       hub_.pubsub().is_monitored() && !spec.has(commands::CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
   slots().at(sequence).started_us = hub_.service().mono_us();
+  slots().at(sequence).returns_data = returns_data;
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
@@ -325,6 +366,9 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
     replies_.set_skips_next(skipped);
     return false;
   }
+  if (spec.audited) [[unlikely]] {
+    audit_command(*this, spec, args, database_);
+  }
   // MONITOR shows EXEC after the queued commands, as in Redis.
   const bool shown_later = spec.id == commands::CommandId::kExec &&
                            (transaction_.running() || !slots().at(sequence).ready);
@@ -335,8 +379,12 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   hub_.metrics().count_call(spec.id);
   if (ReplySlot& slot = slots().at(sequence); slot.ready) {
     note_latency(*this, slot, args);
-  } else if (hub_.settings().slow_log_us >= 0) {
-    pack_slow_args(spec, args, &slot.shown);
+  } else {
+    slot.reserved_bytes = static_cast<uint32_t>(window_share_.next_bytes);
+    window_share_.running_bytes += slot.reserved_bytes;
+    if (hub_.settings().slow_log_us >= 0) {
+      pack_slow_args(spec, args, &slot.shown);
+    }
   }
   flush_ready();
   return true;
@@ -518,6 +566,11 @@ void Session::close_reply(uint32_t sequence) {
     auth_.user()->meter().add_reply(auth_.user()->limits(), bytes, hub_.service().mono_us());
   }
   limiter_.note_reply(bytes);
+  ReplySlot& slot = slots().at(sequence);
+  window_share_.running_bytes -= std::exchange(slot.reserved_bytes, 0);
+  if (slot.returns_data) {
+    window_share_.reply_bytes = std::max(bytes, window_share_.reply_bytes / 4 * 3);
+  }
 }
 
 void Session::flush_ready() {
@@ -644,12 +697,13 @@ void Session::disconnect() {
 
 size_t Session::memory_bytes() const {
   return sizeof(*this) + reader_.memory_bytes() + replies_.memory_bytes() +
-         limiter_.undelivered_bytes() + order_.bytes() + transaction_.queued_bytes() +
+         limiter_.copied_bytes() + order_.bytes() + transaction_.queued_bytes() +
          subscriber_.subscriptions().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 
 void Session::count_memory() {
+  hub_.window().settle(*this, replies_.held_bytes() + limiter_.copied_bytes());
   // A closed or killed session counts as zero bytes, because its buffers are about to be freed.
   const ClientMemory::Share now = lifecycle_.is_gone()
                                       ? ClientMemory::Share()

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/session/clients/client_memory.h"
+#include "server/session/clients/request_window.h"
 #include "server/session/clients/waiter.h"
 #include "server/session/connection/authentication.h"
 #include "server/session/connection/client_info.h"
@@ -129,6 +130,7 @@ class Session final : private resp::LargeBulkSender {
   const Subscriber& subscriber() const { return subscriber_; }
   Authentication& auth() { return auth_; }
   ScheduleFlags& schedule() { return schedule_; }
+  WindowShare& window_share() { return window_share_; }
   const Lifecycle& lifecycle() const { return lifecycle_; }
   const InternalMode& internal() const { return internal_; }
   /// Returns the CLIENT TRACKING state, which the hub owns, or null if tracking is off.
@@ -208,6 +210,8 @@ class Session final : private resp::LargeBulkSender {
   bool run();
   bool yield_if_over_budget();
   bool execute_next();
+  bool reserve_input();
+  bool reserve_command(std::span<const std::string_view> args, bool returns_data);
   void reject(const commands::CommandSpec* spec, std::string_view text);
   void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
   bool execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
@@ -234,6 +238,7 @@ class Session final : private resp::LargeBulkSender {
   OutputLimiter limiter_;
   Lifecycle lifecycle_;
   ScheduleFlags schedule_;
+  WindowShare window_share_;
   InternalMode internal_;
   PipelineOrder order_;
   LastWrite last_write_;

@@ -32,6 +32,10 @@ struct SessionSettings {
   size_t output_backlog_bytes = size_t{1} << 20;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
+  /// The limit on this worker's large requests and replies in progress. See RequestWindow.
+  size_t request_bytes_max = SIZE_MAX;
+  /// Writes wait while more than this is queued for the node's storage engine.
+  size_t storage_queue_bytes_max = SIZE_MAX;
   /// A command whose reply may be large, such as GET, waits if its connection has too many commands
   /// in flight. That limit starts at `long_replies_first`. It then adapts to the number of replies
   /// of the recent size that fit in `output_backlog_bytes`, up to `long_replies_max`.

@@ -3,6 +3,8 @@
 #include <atomic>
 #include <cstdint>
 
+#include <functional>
+#include <string_view>
 #include "server/session/clients/client_memory.h"
 #include "server/session/transactions/together_advisor.h"
 
@@ -20,8 +22,14 @@ struct SharedCounters {
   /// A bit mask of the keyspace event classes that any node has enabled, plus kWantChangedKeys if
   /// any node needs cache invalidations.
   std::atomic<uint32_t> wanted_changes{0};
-  ClientMemory client_memory;
+  /// The size of the writes that wait for the storage engine.
+  alignas(64) std::atomic<size_t> storage_queue_bytes{0};
+  alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;
+  /// Logs a destructive command, if set. Any worker may call it.
+  std::function<void(std::string_view user, std::string_view address, uint8_t database,
+                     std::string_view command)>
+      audit;
 };
 
 }  // namespace kindred::session

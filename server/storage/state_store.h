@@ -10,6 +10,7 @@
 #include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
+#include "server/storage/queue_meter.h"
 
 namespace kindred::storage {
 
@@ -122,11 +123,16 @@ class StateStore {
   record::LargeRecords& large_records() { return large_records_; }
   /// Returns the number of writes that the engine rejected. The count is final after stop().
   uint64_t failed_writes() const { return failed_writes_; }
+  QueueMeter& queue() { return queue_; }
+  /// Returns the meter for the part of queue() that other nodes sent to this node's replicas.
+  QueueMeter& replica_queue() { return replica_queue_; }
 
  protected:
   KeyPartitions partitions_;
   record::LargeRecords large_records_;
   uint64_t failed_writes_ = 0;
+  QueueMeter queue_;
+  QueueMeter replica_queue_;
 };
 
 }  // namespace kindred::storage

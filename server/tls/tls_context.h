@@ -9,6 +9,13 @@ struct ssl_st;
 
 namespace kindred::tls {
 
+/// Which certificates from a trusted CA the other end may present.
+enum class Accepted {
+  kAny,
+  kServers,     // Those that are valid for a TLS server.
+  kOwnSubject,  // Those that are valid for a TLS server and have this end's subject.
+};
+
 /// The TLS files and options given by the tls-* directives.
 struct TlsFiles {
   std::string certificate;  // The path of the PEM certificate chain.
@@ -20,6 +27,7 @@ struct TlsFiles {
   // certificate.
   bool asks_for_certificate = true;
   bool requires_certificate = true;  // Applies only if a certificate is asked for.
+  Accepted accepted = Accepted::kAny;
 };
 
 /// A loaded certificate, private key and set of trusted CAs, for TLS 1.2 or later. A connection

@@ -20,13 +20,6 @@ constexpr int kAttemptsMax = 12;
 constexpr std::chrono::milliseconds kFirstPause(100);
 constexpr std::chrono::milliseconds kLongestPause(10'000);
 
-/// Returns true for transient errors, caused by overload or unavailable nodes.
-bool is_transient_error(std::string_view error) {
-  constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
-  return std::ranges::any_of(kErrors,
-                             [error](std::string_view known) { return error.starts_with(known); });
-}
-
 /// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
 uint64_t max_bulk_length(Connection& target) {
   constexpr uint64_t kRedisDefault = 512ULL << 20;
@@ -46,6 +39,12 @@ bool makes_string(const std::vector<std::string>& words) {
 
 }  // namespace
 
+bool is_transient_error(std::string_view error) {
+  constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
+  return std::ranges::any_of(kErrors,
+                             [error](std::string_view known) { return error.starts_with(known); });
+}
+
 CommandSender::CommandSender(Connection& target, Progress& progress, Retries retries,
                              Bookmark::ResumePoint resume_point)
     : target_(target),
@@ -57,7 +56,8 @@ CommandSender::CommandSender(Connection& target, Progress& progress, Retries ret
 
 void CommandSender::fail(const Command& command, std::string_view why) {
   left_over_.insert(command.position);
-  progress_.failed(command.words.size() > 1 ? command.words[1] : "", why);
+  const size_t key_at = command.words[0] == "EVAL" ? 3 : 1;
+  progress_.failed(command.words.size() > key_at ? command.words[key_at] : "", why);
 }
 
 /// Switches databases once all earlier commands, including retries, have finished.
@@ -136,6 +136,8 @@ bool CommandSender::drain(size_t commands_left, size_t bytes_left) {
     bytes_ -= command.bytes;
     if (reply->type != REDIS_REPLY_ERROR) {
       progress_.moved(command.bytes);
+    } else if (retries_ == Retries::kYes && text_of(*reply).starts_with("BUSYKEY")) {
+      progress_.kept();
     } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
                is_transient_error(text_of(*reply))) {
       retry_bytes_ += command.bytes;

@@ -15,13 +15,16 @@
 
 namespace kindred::transfer {
 
+/// Returns true for error replies that are caused by overload or unavailable nodes.
+bool is_transient_error(std::string_view error);
+
 /// Pipelines commands to the target server, with limits on the commands and bytes in flight. Each
 /// success or failure is reported to Progress. Commands that restore strings and collections are
 /// batched separately, because alternating between the two can stall a Kindred node's pipeline.
 class CommandSender {
  public:
   /// Whether commands may be reordered, and retried after transient errors such as TRYAGAIN or
-  /// NOQUORUM.
+  /// NOQUORUM. With retries, BUSYKEY means that the key was kept, and is not a failure.
   enum class Retries : uint8_t { kNo, kYes };
 
   /// `resume_point` is the saved progress if an import is being resumed.

@@ -1,7 +1,8 @@
-// kindred-transfer imports, exports and copies keys using ordinary Redis commands.
+// kindred-transfer imports, exports, copies and restores keys using ordinary Redis commands.
 #include <charconv>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <fstream>
 #include <map>
 #include <memory>
@@ -10,6 +11,14 @@
 #include <string_view>
 #include <vector>
 
+#include <algorithm>
+#include <cstdlib>
+#include "plugins/api/loader.h"
+#include "plugins/buffer/buffered_engine.h"
+#include "plugins/large/large_values.h"
+#include "plugins/lmdb/lmdb_engine.h"
+#include "plugins/rocksdb/rocksdb_engine.h"
+#include "server/transfer/backup_restore.h"
 #include "server/transfer/copying.h"
 #include "server/transfer/rdb_import.h"
 
@@ -22,16 +31,26 @@ constexpr char kUsage[] =
     "       kindred-transfer export HOST:PORT > FILE   Export keys as RESP commands, which\n"
     "                                                  redis-cli --pipe also accepts.\n"
     "       kindred-transfer import HOST:PORT < FILE   Import an export or an RDB file.\n"
+    "       kindred-transfer restore BACKUP... HOST:PORT\n"
+    "                                                  Load a backup into a cluster of any size.\n"
     "Options:\n"
     "  --match PATTERN   Transfer only matching keys (default: all).\n"
     "  --database N      Transfer only this database (default: all).\n"
     "  --to-database N   Write to this database (default: the same as in the source).\n"
     "  --auth FILE       Read 'password' or 'user password' for HOST or FROM from FILE.\n"
     "  --to-auth FILE    Read the credentials for TO from FILE.\n"
+    "                    The variables KINDRED_AUTH and KINDRED_TO_AUTH can hold them instead.\n"
     "Options for RDB files:\n"
     "  --prefix TEXT     Prepend TEXT to every key name.\n"
     "  --resume          Continue an interrupted import of FILE.\n"
     "  --unchecked       Import the readable keys of a corrupt file.\n"
+    "Options for restore:\n"
+    "  --existing keep|replace  Allow a target that has keys, and keep or replace those that\n"
+    "                    are also in the backup.\n"
+    "  --same-cluster    Allow the target to be the cluster that was backed up.\n"
+    "  --work-dir DIR    Unpack the backup in DIR (default: $TMPDIR or /var/tmp).\n"
+    "  --plugin FILE     Load the storage engine that wrote the backup.\n"
+    "  --unchecked       Go on without the parts of nodes that are missing or damaged.\n"
     "Progress is printed to stderr. The exit code is 0 if every key was transferred.\n";
 
 struct Arguments {
@@ -39,11 +58,14 @@ struct Arguments {
   std::string file;
   std::vector<Endpoint> endpoints;
   ImportOptions import;
+  RestoreOptions restore;
+  std::string existing;
+  std::string plugin;
 };
 
 bool read_endpoint(const std::string& text, Endpoint* endpoint) {
   const size_t colon = text.rfind(':');
-  if (colon == std::string::npos) {
+  if (colon == std::string::npos || text.find('/') != std::string::npos) {
     return false;
   }
   endpoint->host = text.substr(0, colon);
@@ -52,11 +74,19 @@ bool read_endpoint(const std::string& text, Endpoint* endpoint) {
   return error == std::errc() && parsed_to == end && endpoint->port != 0;
 }
 
-bool read_password(const std::string& path, Endpoint* endpoint) {
-  std::ifstream stream(path);
+/// Reads 'password' or 'user password' from the file at `path` or, if `path` is empty, from an
+/// environment variable, which may be unset. Returns false if the file cannot be read.
+bool read_password(const std::string& path, const char* variable, Endpoint* endpoint) {
   std::string line;
-  if (!std::getline(stream, line)) {
+  if (char* const value = std::getenv(variable)) {  // NOLINT(concurrency-mt-unsafe)
+    line = value;
+    std::fill_n(value, line.size(), '*');  // Hide it from `ps e`.
+  }
+  if (std::ifstream stream(path); !path.empty() && !std::getline(stream, line)) {
     return false;
+  }
+  if (line.empty()) {
+    return true;
   }
   const size_t space = line.find(' ');
   endpoint->user = space == std::string::npos ? "" : line.substr(0, space);
@@ -74,6 +104,28 @@ bool read_number(const std::string& text, std::optional<uint64_t>* number) {
   return error == std::errc() && parsed_to == end;
 }
 
+/// Returns an error message if the servers and options do not suit the action.
+std::string check_action(const Arguments& arguments) {
+  const std::string& action = arguments.action;
+  if (action != "export" && action != "import" && action != "copy" && action != "restore") {
+    return "expected copy, import, export or restore";
+  }
+  if (arguments.endpoints.size() != (action == "copy" ? 2U : 1U)) {
+    return "wrong number of servers";
+  }
+  if (action != "restore") {
+    return arguments.existing.empty() ? "" : "--existing applies only to restore";
+  }
+  if (!arguments.existing.empty() && arguments.existing != "keep" &&
+      arguments.existing != "replace") {
+    return "--existing must be keep or replace";
+  }
+  if (!arguments.import.prefix.empty()) {
+    return "--prefix requires an RDB file";
+  }
+  return arguments.restore.paths.empty() ? "restore requires the directory of a backup" : "";
+}
+
 /// Parses the command line. Returns an error message, or an empty string on success.
 std::string read_arguments(const std::vector<std::string>& words, Arguments* arguments) {
   std::string auth;
@@ -87,8 +139,12 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
       {"--database", &database},
       {"--to-database", &to_database},
       {"--prefix", &arguments->import.prefix},
+      {"--existing", &arguments->existing},
+      {"--work-dir", &arguments->restore.work_directory},
+      {"--plugin", &arguments->plugin},
   };
   const std::map<std::string_view, bool*> switches = {
+      {"--same-cluster", &arguments->restore.allows_source_cluster},
       {"--resume", &arguments->import.resume},
       {"--unchecked", &arguments->import.is_unchecked},
   };
@@ -107,15 +163,14 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
       arguments->endpoints.push_back(endpoint);
     } else if (arguments->action == "import" && arguments->file.empty()) {
       arguments->file = word;
+    } else if (arguments->action == "restore" && !word.starts_with("--")) {
+      arguments->restore.paths.push_back(word);
     } else {
       return "'" + word + "' is not a valid HOST:PORT";
     }
   }
-  const bool is_known =
-      arguments->action == "export" || arguments->action == "import" || arguments->action == "copy";
-  const size_t wanted = arguments->action == "copy" ? 2 : 1;
-  if (!is_known || arguments->endpoints.size() != wanted) {
-    return is_known ? "wrong number of servers" : "expected copy, import or export";
+  if (std::string error = check_action(*arguments); !error.empty()) {
+    return error;
   }
   if (!read_number(database, &arguments->import.keys.database)) {
     return "'" + database + "' is not a valid database number";
@@ -123,10 +178,11 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
   if (!read_number(to_database, &arguments->import.keys.to_database)) {
     return "'" + to_database + "' is not a valid database number";
   }
-  if (!auth.empty() && !read_password(auth, &arguments->endpoints.front())) {
+  if (!read_password(auth, "KINDRED_AUTH", &arguments->endpoints.front())) {
     return "can't read '" + auth + "'";
   }
-  if (!to_auth.empty() && !read_password(to_auth, &arguments->endpoints.back())) {
+  if ((arguments->endpoints.size() == 2 || !to_auth.empty()) &&
+      !read_password(to_auth, "KINDRED_TO_AUTH", &arguments->endpoints.back())) {
     return "can't read '" + to_auth + "'";
   }
   return "";
@@ -171,6 +227,33 @@ int fail(const std::string& error) {
   return 1;
 }
 
+int run_restore(const Arguments& arguments) {
+  plugins::Registry engines;
+  plugins::ResolverRegistry resolvers;
+  plugins::Status status = engines.register_engine(
+      "rocksdb", plugins::large::with_large_values(
+                     plugins::buffer::with_buffer(plugins::rocks::rocksdb_engine_factory())));
+  if (status.ok()) {
+    status = engines.register_engine("lmdb", plugins::lmdb::lmdb_engine_factory());
+  }
+  if (status.ok() && !arguments.plugin.empty()) {
+    status = plugins::register_plugin(arguments.plugin, &engines, &resolvers);
+  }
+  RestoreOptions options = arguments.restore;
+  options.keys = arguments.import.keys;
+  options.is_unchecked = arguments.import.is_unchecked;
+  if (!arguments.existing.empty()) {
+    options.existing = arguments.existing == "keep" ? ExistingKeys::kKeep : ExistingKeys::kReplace;
+  }
+  if (options.work_directory.empty()) {
+    const char* temporary = std::getenv("TMPDIR");
+    options.work_directory = temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
+  }
+  const std::string error =
+      status.ok() ? restore_backup(options, engines, arguments.endpoints.front()) : status.text();
+  return error.empty() ? 0 : fail(error);
+}
+
 int run(const std::vector<std::string>& words) {
   if (words.empty() || words.front() == "--help") {
     std::fputs(kUsage, words.empty() ? stderr : stdout);
@@ -180,6 +263,9 @@ int run(const std::vector<std::string>& words) {
   std::string error = read_arguments(words, &arguments);
   if (!error.empty()) {
     return fail(error + "; see --help");
+  }
+  if (arguments.action == "restore") {
+    return run_restore(arguments);
   }
   std::vector<std::unique_ptr<Connection>> connections;
   for (const Endpoint& endpoint : arguments.endpoints) {

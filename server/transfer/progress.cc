@@ -38,6 +38,9 @@ void Progress::failed(std::string_view key, std::string_view why) {
 
 void Progress::finish() {
   show(true);
+  if (kept_ > 0) {
+    std::fprintf(stderr, "kept: %" PRIu64 " keys that the target already had\n", kept_);
+  }
   for (const std::string& reason : reasons_) {
     std::fprintf(stderr, "failed: %s\n", reason.c_str());
   }

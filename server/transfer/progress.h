@@ -14,7 +14,10 @@ class Progress {
   /// `expected` is the estimated number of keys, or 0 if unknown.
   explicit Progress(uint64_t expected) : expected_(expected) {}
 
+  void expect(uint64_t keys) { expected_ = keys; }
   void moved(uint64_t bytes);
+  /// Records a key that was left as it is in the target.
+  void kept() { ++kept_; }
   void failed(std::string_view key, std::string_view why);
   /// Records a failure that does not concern a particular key.
   void failed(std::string_view why) { failed({}, why); }
@@ -29,7 +32,8 @@ class Progress {
   using Clock = std::chrono::steady_clock;
   const Clock::time_point started_ = Clock::now();
   Clock::time_point shown_ = started_;
-  const uint64_t expected_;
+  uint64_t expected_;
+  uint64_t kept_ = 0;
   uint64_t keys_ = 0;
   uint64_t bytes_ = 0;
   uint64_t failures_ = 0;

@@ -208,6 +208,9 @@ void ClientConnections::schedule_timers() {
   if (!paused_.empty() && !pause_end_.active()) {
     pause_end_.start(pause_ms_);
   }
+  if (hub_.window().needs_polling() && !window_poll_.active()) {
+    window_poll_.start(session::RequestWindow::kPollMs);
+  }
   if (hub_.any_yields() && !yield_timer_.active()) {
     yield_timer_.start(0);
   }

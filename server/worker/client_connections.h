@@ -80,6 +80,7 @@ class ClientConnections {
       paused_;             // The sessions pausing between chunks of a very large value.
   uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
   io::Timer pause_end_;
+  io::Timer window_poll_{loop_, before_commands_};  // Starts an iteration for the RequestWindow.
   BatchDelay batch_delay_;
   size_t open_count_ = 0;
   bool stopping_ = false;

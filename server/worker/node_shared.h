@@ -19,6 +19,8 @@ struct ClusterView {
   /// The first live replica of each partition, or 0 if all its replicas are down.
   std::vector<NodeId> first_live_holders;
   bool ready = false;
+  std::vector<PartitionIndex> unavailable_partitions = {};
+  bool serves_any_key = false;
 };
 
 /// The thread-safe state shared by all workers of a node.
@@ -31,7 +33,10 @@ struct NodeShared {
   std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
   session::SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
-  std::atomic<uint64_t> last_save_s{0};  // The Unix time in seconds that LASTSAVE returns.
+  /// The number of peers' writes that were dropped because the storage queue was full.
+  std::atomic<uint64_t> shed_writes{0};
+  std::atomic<size_t> replica_queue_bytes{0};  // See StateStore::replica_queue().
+  std::atomic<uint64_t> last_save_s{0};        // The Unix time in seconds that LASTSAVE returns.
   peers::TransferProgress transfers;
   peers::LargeValueThrottle large_value_throttle;
 

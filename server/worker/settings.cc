@@ -2,17 +2,12 @@
 
 #include <algorithm>
 
-#include "server/config/machine_memory.h"
+#include "server/config/resources.h"
 
 namespace kindred::worker {
 namespace {
 
 constexpr uint32_t kLoginDelayMs = 100;
-/// The cached large collections of all workers may use at most 1/kLargeShare of the memory.
-constexpr uint64_t kLargeShare = 8;
-// Cached huge collections (kHugeElements or more) have a separate limit of 1/kHugeShare of the
-// memory.
-constexpr uint64_t kHugeShare = 4;
 
 }  // namespace
 
@@ -38,7 +33,10 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   const auto& [normal, replica, pubsub] = config.output_limits;
   settings.output_limit = {normal.hard_bytes, normal.soft_bytes, normal.soft_s};
   settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
-  settings.client_bytes_max = config::client_bytes_max(config);
+  const config::MemoryPlan memory = config::memory_plan(config);
+  settings.client_bytes_max = memory.clients;
+  settings.request_bytes_max = memory.requests / worker_count;
+  settings.storage_queue_bytes_max = memory.storage_queue;
   settings.notify_events = config.notify_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.workers = worker_count;
@@ -54,15 +52,19 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   return settings;
 }
 
+core::QuorumDefaults quorum_defaults(const config::Config& config) {
+  return {.read = static_cast<uint8_t>(config.read_quorum),
+          .write = static_cast<uint8_t>(config.write_quorum),
+          .durable = static_cast<uint8_t>(config.durable_quorum),
+          .is_sloppy = config.sloppy_quorum};
+}
+
 core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
                                uint8_t index, uint8_t worker_count) {
   core::ShardConfig shard;
   shard.shard_index = index;
   shard.shard_count = worker_count;
-  shard.quorum.read = static_cast<uint8_t>(config.read_quorum);
-  shard.quorum.write = static_cast<uint8_t>(config.write_quorum);
-  shard.quorum.durable = static_cast<uint8_t>(config.durable_quorum);
-  shard.quorum.is_sloppy = config.sloppy_quorum;
+  shard.quorum = quorum_defaults(config);
   shard.tombstone_grace_ms = config.tombstone_grace_ms;
   shard.hint_ttl_ms = config.hint_ttl_ms;
   shard.hint_bytes_max = config.hint_store_bytes_max;
@@ -74,9 +76,14 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.request_timeout_ms = config.request_timeout_ms;
   shard.siblings_max = config.max_siblings;
   shard.value_bytes_max = config.proto_max_bulk_len_bytes;
-  shard.large_bytes_max = std::min<uint64_t>(
-      shard.large_bytes_max, config::usable_memory_bytes() / (kLargeShare * worker_count));
-  shard.huge_bytes_max = config::usable_memory_bytes() / (kHugeShare * worker_count);
+  const config::MemoryPlan memory = config::memory_plan(config);
+  shard.large_bytes_max =
+      std::min<uint64_t>(shard.large_bytes_max, memory.collections / worker_count / 2);
+  shard.huge_bytes_max = memory.collections / worker_count - shard.large_bytes_max;
+  shard.tree_bytes_max = memory.merkle_trees;
+  shard.expiry_bytes_max = memory.expiry_index / worker_count;
+  shard.loading_bytes_max = memory.storage_queue;
+  shard.settling_bytes_max = memory.storage_queue / 2 / worker_count;
   return shard;
 }
 

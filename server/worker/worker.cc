@@ -52,6 +52,10 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop
           loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
           std::bind_front(&Worker::client_closed, this)),
       shard_host_(state_, mail_, engine_, *store_, setup.resolvers, hub_, requests_, reporter_) {
+  store_->queue().share(setup.shared.sessions.storage_queue_bytes,
+                        settings_.storage_queue_bytes_max, worker_count);
+  store_->replica_queue().share(setup.shared.replica_queue_bytes, settings_.storage_queue_bytes_max,
+                                worker_count);
   state_.refresh_now();
   update_throttle();
   watch_idle_clients();

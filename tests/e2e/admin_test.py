@@ -207,7 +207,7 @@ class ReadinessTest(unittest.TestCase):
             wait_until(lambda: redis_cli(node.port, *join).isdigit(), TIMEOUT_S,
                        "it has found the cluster, and joins")
             wait_until(lambda: self.readiness(admin) == (200, "ready\n"), TIMEOUT_S, "it is ready")
-            self.assertEqual(redis_cli(node.port, "RING", "DRAIN"), "OK")
+            self.assertEqual(redis_cli(node.port, "RING", "DRAIN", "FORCE"), "OK")
             self.assertEqual(self.readiness(admin), (503, "drained: other nodes coordinate\n"))
             self.assertEqual(get(admin, "/healthz")[0], 200)
             self.assertEqual(node.stop(), 0)

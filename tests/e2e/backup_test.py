@@ -64,7 +64,8 @@ class BackupTest(unittest.TestCase):
         after = {f"k{number}": b"after" for number in range(0, KEYS, 2)}
         write(client_of(nodes[0]), after)
         client_of(nodes[0]).hset(f"hash:{HUGE}", "after", "the backup")
-        self.assertIn("already", self.backup(nodes[2], "first")[0]["result"])
+        with self.assertRaisesRegex(redis.ResponseError, "already"):
+            self.backup(nodes[2], "first")
         backup_paths = {row["node"]: row["directory"] for row in rows}
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
         for node in nodes:
@@ -90,12 +91,12 @@ class BackupTest(unittest.TestCase):
                 collections.change(nodes[2])
                 self.assertEqual(self.cluster.stop(), [0, 0, 0])
 
-    def test_a_node_restored_from_before_a_keyspace_had_its_own_n(self):
+    def test_a_disk_snapshot_from_before_a_keyspace_had_its_own_n(self):
         nodes = self.start(4)
         expected = {f"{name}:{number}": b"before-%d" % number
                     for name in ("cart", "k") for number in range(KEYS // 4)}
         write(client_of(nodes[0]), expected)
-        backup_paths = {row["node"]: row["directory"] for row in self.backup(nodes[2], "first")}
+        client_of(nodes[3]).save()
         client_of(nodes[0]).execute_command("KEYSPACE", "SET", "cart:*", "n", 2)
 
         def wait_until_bootstrapped():
@@ -111,9 +112,10 @@ class BackupTest(unittest.TestCase):
         restored = nodes[3]
         self.assertEqual(restored.stop(), 0)
         backup_copy = restored.folder / "aside"
-        shutil.copytree(backup_paths[restored.name], backup_copy)
+        shutil.copytree(next((restored.data / "saves").iterdir()), backup_copy)
         shutil.rmtree(restored.data)
-        restored.start(extra=["--restore", str(backup_copy)])
+        backup_copy.rename(restored.data)
+        restored.start()
         restored.wait_ready()
         wait_until_bootstrapped()
         for node in nodes:
@@ -154,7 +156,8 @@ class BackupTest(unittest.TestCase):
         for command in ("SAVE", "BGSAVE"):
             with self.assertRaisesRegex(redis.ResponseError, "'memory' does not support checkpoints"):
                 client_of(node).execute_command(command)
-        self.assertIn("does not support checkpoints", self.backup(node, "b")[0]["result"])
+        with self.assertRaisesRegex(redis.ResponseError, "does not support checkpoints"):
+            self.backup(node, "b")
         for name in ("", "a/b", "..", "x" * 65):
             with self.assertRaisesRegex(redis.ResponseError, "name"):
                 self.backup(node, name)

@@ -105,6 +105,9 @@ class StorageErrorTest(DisksTest):
         self.assertEqual(errors, [], "a node whose disk is full passes writes on")
         acknowledged.update(more)
         self.assert_values(nodes[2], acknowledged)
+        with self.assertRaisesRegex(redis.ResponseError, "UNSAFE .*node-3 cannot write to its disk"):
+            client_of(nodes[0]).execute_command("RING", "CANSTOP", "node-2")
+        self.assertEqual(info(nodes[2], "kindred")["not_ready_reason"], "storage refuses writes")
         disk.empty()
         wait_until(lambda: storage_status(nodes[2]) == "ok", 30, "the disk takes writes again")
         self.wait_equal(nodes[2], acknowledged, 30)

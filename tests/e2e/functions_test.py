@@ -331,6 +331,8 @@ class JoiningTest(unittest.TestCase):
             node.command[node.command.index(f"127.0.0.1:{left.nodes[0].peer_port}")] = \
                 f"127.0.0.1:{found.nodes[0].peer_port}"
             node.start()
+            wait_until(lambda: redis_cli(found.nodes[0].port, "RING", "JOIN", node.name, "NOW").isdigit(), 30,
+                       "the other cluster has heard of the node and admits it")
             node.wait_ready()
             wait_until(lambda: client.function_list() != [], 20, "it knows the functions")
             for each in (client, second):

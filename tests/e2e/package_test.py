@@ -47,7 +47,7 @@ class PackageTest(unittest.TestCase):
         for library in ("librocksdb", "libuv1", "libhiredis"):
             self.assertIn(library, needed)
         self.assertEqual(output_of("dpkg-deb", "--info", self.package, "conffiles"),
-                         "/etc/kindred/kindred.conf\n")
+                         "/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
         for script in ("postinst", "prerm", "postrm"):
             output_of("sh", "-n", ROOT / "conf" / "debian" / script)
 

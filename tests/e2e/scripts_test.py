@@ -9,7 +9,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
-from harness.side_by_side import SideBySide, encoded
+from harness.side_by_side import SideBySide, encoded, needs_redis_7_0
 from harness.wait import wait_until
 
 # Each runs with KEYS {t}a, {t}b, {t}c and ARGV 7, x, 3.5.
@@ -281,6 +281,7 @@ KEYS = ["{t}a", "{t}b", "{t}c"]
 ARGS = ["7", "x", "3.5"]
 
 
+@needs_redis_7_0
 class RedisCompatibilityTest(unittest.TestCase):
     """Runs the same scripts on Kindred and on redis-server, and expects identical replies."""
 

@@ -12,8 +12,9 @@ import unittest
 import redis
 import stored_data
 from harness.clients import connect
-from harness.cluster import READY, redis_cli
+from harness.cluster import READY, Cluster, redis_cli
 from harness.process import Process, free_port
+from harness.restoring import restore
 from harness.wait import wait_until
 
 COMMIT = "01626a1"
@@ -91,6 +92,13 @@ class StoredDataTest(unittest.TestCase):
             self.assertEqual(write_atomically(node), write_atomically(self.reference))
         self.assertEqual(cluster.stop(), [0, 0, 0])
         self.start_and_compare(cluster)
+
+    def test_backups_load_into_a_single_node(self):
+        for engine in ("rocksdb", "lmdb"):
+            with tarfile.open(stored_data.FIXTURES / f"{COMMIT}-{engine}.tar.xz") as archive, Cluster(1) as cluster:
+                archive.extractall(self.folder / engine)
+                restore(cluster.nodes[0], *self.folder.glob(f"{engine}/*/backups/{stored_data.BACKUP}"))
+                self.start_and_compare(cluster)
 
     def test_rocksdb_directories(self):
         self.assert_opens("rocksdb", from_backup=False)

@@ -173,6 +173,24 @@ class TlsTest(unittest.TestCase):
         for link in silent:
             link.close()
 
+    def test_a_client_certificate_does_not_pass_as_a_peer_certificate(self):
+        with Cluster(1, self.directives(tls_peers="yes", tls_port=free_port())) as cluster:
+            certificate, key = self.authority.sign("client")
+            cluster.add_node({"tls-port": 0, "tls-cert-file": certificate, "tls-key-file": key}).start()
+            cluster.nodes[0].wait_for_log("the certificate may be a client's", 20)
+            member = cluster.add_node({"tls-port": free_port()})
+            member.start()
+            member.wait_ready()
+            self.assertNotIn("node-2", redis_cli(member.port, "RING", "MEMBERS"))
+
+    def test_the_key_password_can_come_from_a_file(self):
+        password, locked = self.folder / "password", self.folder / "locked.key"
+        password.write_text("open sesame\n")
+        subprocess.run(["openssl", "pkey", "-in", self.key, "-aes256", "-passout", f"file:{password}",
+                        "-out", locked], check=True)
+        _, port = self.node(tls_key_file=locked, tls_key_file_pass_file=password)
+        self.assertEqual(self.cli(port, "PING", certificate=(self.certificate, self.key)), "PONG")
+
     def test_only_peers_with_certificates_can_join(self):
         for secret in ({}, {"cluster_secret": "a secret of these nodes"}):
             with Cluster(3, self.directives(tls_peers="yes", **secret)) as cluster:

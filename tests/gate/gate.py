@@ -19,11 +19,14 @@ from runner import ROOT, RESULTS
 from tally import Tally
 
 PYTHON = "/usr/bin/python3"
+CI_GCC_VERSION = "12"
+FORMATTER = "clang-format-14"  # Other versions format some code differently.
 # The seeds of the default stage, and the clients. The stage simulator-long runs five times as many.
 SIMULATOR_RUNS = (
     (140, []),
     (60, ["--clients", "serial"]),
     (60, ["--clients", "bank"]),
+    (20, ["--clients", "serial,bank", "--address-changes"]),
     (40, ["--clients", "counters,fields,carts,queues,boards,visitors"]),
     (40, ["--clients", "transactions,scripts,moves"]),
     (20, ["--clients", "locks,resets"]),
@@ -48,7 +51,9 @@ def tracked(*patterns):
 
 
 def configure(log, preset):
-    return runner.run(log, ["cmake", "--preset", preset, "-DKINDRED_WERROR=ON", "-Wno-dev", "--log-level=WARNING"])[0]
+    """Warnings are errors only with CI's compiler, because each GCC version has its own false positives."""
+    strict = subprocess.check_output(["c++", "-dumpversion"], text=True).strip() == CI_GCC_VERSION
+    return runner.run(log, ["cmake", "--preset", preset, f"-DKINDRED_WERROR={strict}", "-Wno-dev", "--log-level=WARNING"])[0]
 
 
 def build(log, preset, targets=()):
@@ -106,10 +111,13 @@ def stage_format(log):
     """clang-format over every C++ file, shellcheck over the scripts."""
     total = Tally()
     cpp = tracked("*.cc", "*.h")
-    if cpp:
+    if not shutil.which(FORMATTER):
+        log.write(f"{FORMATTER} is not installed, so the C++ files are not checked.")
+        total += Tally(skipped=1)
+    elif cpp:
         total += tally.of_exit_code(
-            runner.run(log, ["clang-format-14", "--dry-run", "-Werror", *cpp])[0])
-    scripts = ["kindred", ".ci/run", *tracked("*.sh")]
+            runner.run(log, [FORMATTER, "--dry-run", "-Werror", *cpp])[0])
+    scripts = ["kindred", ".ci/run", *tracked("*.sh", "conf/container/bin")]
     return total + tally.of_exit_code(runner.run(log, ["shellcheck", *scripts])[0])
 
 
@@ -137,7 +145,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """Simulates a cluster with faults for 360 seeds."""
+    """Simulates a cluster with faults for 380 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     return sum((simulate(log, "release", ["--seeds", seeds * factor, "--seconds", 30, *clients])
@@ -145,7 +153,7 @@ def stage_simulator(log, factor=1):
 
 
 def stage_simulator_long(log):
-    """1,800 seeds of the simulator."""
+    """1,900 seeds of the simulator."""
     return stage_simulator(log, factor=5)
 
 
@@ -154,6 +162,13 @@ def stage_compilers(log):
     if configure(log, "release") != 0:
         return Tally(failed=1)
     return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/gate/compilers.py", "build/release"]))
+
+
+def stage_deploy(log):
+    """Checks the Helm chart and the Compose file with their own tools; skipped without them."""
+    if not build(log, "release", ["kindred-server"]):
+        return Tally(failed=1)
+    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/deploy/run.py"]))
 
 
 def stage_bug_bank(log):
@@ -238,6 +253,7 @@ CI_STAGES = {
 }
 SLOW_STAGES = {
     "compilers": stage_compilers,
+    "deploy": stage_deploy,
     "tidy": stage_tidy,
     "simulator-long": stage_simulator_long,
     "bug-bank": stage_bug_bank,

@@ -18,8 +18,8 @@ import subprocess
 
 from runner import ROOT
 
-TIDY = "clang-tidy-14"
-PARSER = "clang++-14"
+TIDY = "clang-tidy"
+PARSER = "clang++"
 BUILD = ROOT / "build" / "tidy"  # configured, never built
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([^"]+)"', re.MULTILINE)
 EXCLUDED = ("tests", "bench", "examples")

@@ -4,12 +4,20 @@ import concurrent.futures
 import threading
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 TIMEOUT_S = 60
 
 
 def connect(node, **options):
-    return redis.Redis("127.0.0.1", node.port, decode_responses=True, socket_timeout=TIMEOUT_S, **options)
+    return connect_to("127.0.0.1", node.port, **options)
+
+
+def connect_to(host, port, **options):
+    """Returns a client that never repeats a request, which redis-py 6 would do by default."""
+    options.setdefault("retry", Retry(NoBackoff(), 0))
+    return redis.Redis(host, port, decode_responses=True, socket_timeout=TIMEOUT_S, **options)
 
 
 def race(*functions):

@@ -4,6 +4,7 @@ import itertools
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import tempfile
 
@@ -12,6 +13,7 @@ from harness.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY = "Ready to accept connections"
+RELOADED = "Finished reloading"
 READY_TIMEOUT_S = 30
 SEEDS_MAX = 64  # The most seed addresses that a server accepts.
 
@@ -29,9 +31,10 @@ def redis_cli(port, *arguments, stdin=None, timeout_s=60):
 
 
 class Node(Process):
-    """One Kindred server with a directory, ports and seeds that stay the same over restarts."""
+    """One Kindred server with a directory, ports and seeds that stay the same until it is moved."""
 
     def __init__(self, name, folder, port, peer_port, seeds, directives, prefix=()):
+        self.host = "127.0.0.1"
         self.port = port
         self.peer_port = peer_port
         self.data = pathlib.Path(folder) / "data"
@@ -52,6 +55,34 @@ class Node(Process):
     def use_program(self, program):
         """Sets the server binary to use from the next start."""
         self.command[self.command.index(self._program)] = self._program = str(program)
+
+    def set_option(self, name, *values):
+        """Replaces a one-word option from the next start. It is given once for each of the values."""
+        while "--" + name in self.command:
+            at = self.command.index("--" + name)
+            del self.command[at:at + 2]
+        for value in values:
+            self.command += ["--" + name, str(value)]
+
+    def move(self, port=None, peer_port=None, host=None):
+        """Gives a stopped node another address. The ports default to free ones."""
+        self.port = port or free_port()
+        self.peer_port = peer_port or free_port()
+        self.set_option("port", self.port)
+        self.set_option("peer-port", self.peer_port)
+        if host:
+            self.host = host
+            self.set_option("bind", host)
+
+    def set_seeds(self, nodes):
+        """Makes the nodes' current addresses the seeds from the next start."""
+        self.set_option("seed", *(f"{node.host}:{node.peer_port}" for node in nodes[:SEEDS_MAX]))
+
+    def reload(self):
+        """Sends SIGHUP and waits until the node has read its files again."""
+        before = self.log().count(RELOADED)
+        os.kill(self.pid, signal.SIGHUP)
+        wait_until(lambda: self.log().count(RELOADED) > before, READY_TIMEOUT_S, f"{self.name} reloads")
 
     def wait_ready(self, timeout_s=READY_TIMEOUT_S):
         self.wait_for_log(READY, timeout_s)
@@ -90,6 +121,13 @@ class Cluster:
                                [self.nodes[0].peer_port], directives or {})
         self.nodes.append(node)
         return node
+
+    def move(self, nodes=None):
+        """Gives the stopped nodes, by default all, new ports, and updates every node's seeds."""
+        for node in self.nodes if nodes is None else nodes:
+            node.move()
+        for node in self.nodes:
+            node.set_seeds(self.nodes)
 
     def __enter__(self):
         self.start()

@@ -33,7 +33,7 @@ def free_port():
     """Reserves a free loopback port below the ephemeral range.
 
     The reservation holds across processes. Otherwise a node could take the port of another test's
-    stopped node, and exit because two clusters list its address.
+    stopped node, which could then not start again.
     """
     while True:
         port = random.randint(12000, 31000)

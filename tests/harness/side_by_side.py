@@ -2,9 +2,17 @@
 
 import contextlib
 import socket
+import subprocess
+import unittest
 
 from .cluster import Cluster
 from .process import Process, free_port
+
+
+def needs_redis_7_0(test):
+    """Skips a comparison of replies that have changed since the version that Kindred follows."""
+    version = subprocess.check_output(["redis-server", "--version"], text=True)
+    return unittest.skipUnless(" v=7.0." in version, "this comparison needs redis-server 7.0")(test)
 
 
 def encoded(words):

@@ -156,6 +156,7 @@
   X(truncated_before_applied, "an entry is dropped before a majority has applied it")              \
   X(recovering_replica_votes, "a replica that lost data counts towards a majority")                \
   X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \
+  X(drain_request_hidden, "a node checks whether it may drain without telling its peers")          \
   X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")           \
   X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
   X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
@@ -163,6 +164,8 @@
   X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
   X(doubtful_request_falls_back, "a request falls back after it may have been executed")           \
   X(expired_read_skips_leader, "a key that just expired is read without the leader")               \
+  X(backup_skips_logs, "a backup does not wait for logged transactions")                           \
+  X(backup_without_pause, "transactions start during a backup")                                    \
   X(write_ignores_lock, "a single write does not wait for a prepared key")                         \
   X(holder_not_wounded, "an older transaction waits for a younger one")                            \
   X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \

@@ -28,6 +28,8 @@ set_tests_properties(sim_repeats_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_contests_test
   COMMAND kindred-sim --seeds 200 --seconds 5 --peaceful --clients counters)
 set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
+add_test(NAME sim_addresses_test COMMAND kindred-sim --seeds 40 --seconds 20 --address-changes)
+set_tests_properties(sim_addresses_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_transactions_test
   COMMAND kindred-sim --seeds 40 --seconds 10 --clients bank,serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)

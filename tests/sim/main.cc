@@ -43,6 +43,7 @@ constexpr const char* kUsage =
     "  --seconds 30                simulated time per seed\n"
     "  --clients KIND[,...]        contention workloads, such as counters, bank or all\n"
     "  --ring-changes              change the ring in every seed (default: every fourth)\n"
+    "  --address-changes           also restart members at other addresses\n"
     "  --peaceful                  run only the seeds without faults\n"
     "  --keep-going                list failing seeds instead of stopping at the first\n"
     "  --resume FILE               save progress in FILE, and resume from it\n"
@@ -87,6 +88,8 @@ bool activate(const std::string& name) {
 
 /// Set by --ring-changes, which changes the ring in every seed instead of every fourth.
 bool with_ring_changes = false;
+/// Set by --address-changes.
+bool with_address_changes = false;
 /// Set by --peaceful, which runs only the seeds without faults.
 bool is_peaceful_only = false;
 
@@ -138,6 +141,9 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   if ((with_ring_changes || seed % kRingChangesEvery == 0) && !plan.is_fault_free) {
     add_ring_changes(plan);
   }
+  if (with_address_changes && !plan.is_fault_free) {
+    plan.address_change_every_ms = static_cast<uint32_t>(3'000 + seed % 7 * 1'000);
+  }
   return plan;
 }
 
@@ -179,9 +185,10 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
   if (again != verdict) {
     std::printf("NOT DETERMINISTIC: a second run of the seed had a different result\n");
   }
-  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s\n",
+  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s%s\n",
               static_cast<unsigned long long>(seed), options.seconds,
               with_ring_changes ? " --ring-changes" : "",
+              with_address_changes ? " --address-changes" : "",
               workload_list.empty() ? "" : " --clients ", workload_list.c_str(),
               options.bug.empty() ? "" : " --bug ", options.bug.c_str());
 }
@@ -464,6 +471,8 @@ int main(int argc, char** argv) {
       options.resume = value();
     } else if (name == "--ring-changes") {
       sim::with_ring_changes = true;
+    } else if (name == "--address-changes") {
+      sim::with_address_changes = true;
     } else if (name == "--peaceful") {
       sim::is_peaceful_only = true;
     } else if (name == "--clients") {

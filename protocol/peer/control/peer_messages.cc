@@ -1,5 +1,8 @@
 #include "protocol/peer/control/peer_messages.h"
 
+#include <algorithm>
+
+#include "protocol/peer/control/backup_messages.h"
 #include "protocol/record/bytes.h"
 #include "protocol/scripts/catalog_bytes.h"
 #include "replication/ring/slot.h"
@@ -18,9 +21,8 @@ enum class ControlKind : uint8_t {
   kCountKeysReply = 2,
   kActorsRequest = 3,
   kActorsReply = 4,
-  kDrainNotice = 5,
-  kMakeBackup = 6,
-  kBackupReply = 7,
+  kHealth = 5,
+  kBackup = 6,
   kProgressNotice = 8,
   kCatalog = 17,
 };
@@ -43,6 +45,41 @@ std::vector<ActorId> read_actors(record::ByteReader& reader) {
   return actors;
 }
 
+void write_health(record::ByteWriter& writer, const health::HealthMessage& message) {
+  const health::Report& report = message.report;
+  writer.u8(static_cast<uint8_t>(message.kind));
+  writer.u64(message.id);
+  writer.u32(report.generation);
+  writer.u64(report.epoch);
+  writer.u8(static_cast<uint8_t>(report.lifecycle));
+  writer.boolean(report.refuses_writes);
+  writer.varint(report.bootstrapping.size());
+  for (const uint16_t partition : report.bootstrapping) {
+    writer.u16(partition);
+  }
+  writer.varint(report.unreachable.size());
+  for (const NodeId member : report.unreachable) {
+    writer.u64(member);
+  }
+}
+
+bool read_health(record::ByteReader& reader, health::HealthMessage* message) {
+  health::Report& report = message->report;
+  message->kind = static_cast<health::HealthMessage::Kind>(reader.u8());
+  message->id = reader.u64();
+  report.generation = reader.u32();
+  report.epoch = reader.u64();
+  report.lifecycle = static_cast<health::Lifecycle>(reader.u8());
+  report.refuses_writes = reader.boolean();
+  report.bootstrapping.resize(reader.count(sizeof(uint16_t), size_t{UINT16_MAX} + 1));
+  std::ranges::generate(report.bootstrapping, [&] { return reader.u16(); });
+  report.unreachable.resize(reader.count(sizeof(NodeId), membership::kMembersMax));
+  std::ranges::generate(report.unreachable, [&] { return reader.u64(); });
+  return reader.complete() && message->kind <= health::HealthMessage::Kind::kReply &&
+         report.lifecycle <= health::Lifecycle::kStopping &&
+         std::ranges::is_sorted(report.bootstrapping) && std::ranges::is_sorted(report.unreachable);
+}
+
 }  // namespace
 
 std::string encode_hello(const LinkHello& hello) {
@@ -51,6 +88,7 @@ std::string encode_hello(const LinkHello& hello) {
   writer.u64(hello.node);
   writer.sized(hello.peer_address.host);
   writer.u16(hello.peer_address.port);
+  writer.u64(hello.recipient);
   return bytes;
 }
 
@@ -59,6 +97,7 @@ bool decode_hello(std::string_view bytes, LinkHello* hello) {
   hello->node = reader.u64();
   hello->peer_address.host = reader.sized();
   hello->peer_address.port = reader.u16();
+  hello->recipient = reader.u64();
   return reader.complete() && hello->peer_address.host.size() <= kHostBytesMax;
 }
 
@@ -81,20 +120,15 @@ std::string encode_control(const ControlMessage& message) {
     write_actors(writer, ControlKind::kActorsRequest, asked->id, asked->actors);
   } else if (const auto* known = std::get_if<ActorsReply>(&message)) {
     write_actors(writer, ControlKind::kActorsReply, known->id, known->own);
-  } else if (const auto* backup = std::get_if<MakeBackup>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kMakeBackup));
-    writer.u64(backup->id);
-    writer.sized(backup->name);
-  } else if (const auto* made = std::get_if<BackupReply>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kBackupReply));
-    writer.u64(made->id);
-    writer.sized(made->error);
-    writer.sized(made->directory);
+  } else if (const auto* backup = std::get_if<snapshot::BackupMessage>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kBackup));
+    write_backup_message(writer, *backup);
   } else if (const auto* work = std::get_if<ProgressNotice>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kProgressNotice));
     writer.u64(work->id);
-  } else if (std::holds_alternative<DrainNotice>(message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kDrainNotice));
+  } else if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kHealth));
+    write_health(writer, *condition);
   } else {
     writer.u8(static_cast<uint8_t>(ControlKind::kCatalog));
     scripts::write_catalog_message(writer, std::get<catalog::CatalogMessage>(message));
@@ -132,16 +166,10 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     case ControlKind::kActorsReply:
       *message = ActorsReply{reader.u64(), read_actors(reader)};
       return reader.complete();
-    case ControlKind::kDrainNotice:
-      *message = DrainNotice{};
-      return reader.complete();
-    case ControlKind::kMakeBackup:
-      *message = MakeBackup{reader.u64(), std::string(reader.sized())};
-      return reader.complete();
-    case ControlKind::kBackupReply:
-      *message =
-          BackupReply{reader.u64(), std::string(reader.sized()), std::string(reader.sized())};
-      return reader.complete();
+    case ControlKind::kHealth:
+      return read_health(reader, &message->emplace<health::HealthMessage>());
+    case ControlKind::kBackup:
+      return read_backup_message(reader, &message->emplace<snapshot::BackupMessage>());
     case ControlKind::kProgressNotice:
       *message = ProgressNotice{reader.u64()};
       return reader.complete();

@@ -9,8 +9,10 @@
 #include "protocol/peer/framing/frame.h"
 #include "replication/catalog/messages.h"
 #include "replication/causal/dot.h"
+#include "replication/health/report.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
+#include "replication/snapshot/messages.h"
 
 namespace kindred::peer {
 
@@ -18,6 +20,8 @@ namespace kindred::peer {
 struct LinkHello {
   NodeId node = 0;
   membership::Address peer_address;
+  /// The node for which the following frames are meant. Membership frames ignore it.
+  NodeId recipient = 0;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 
@@ -54,29 +58,10 @@ struct ProgressNotice {
   friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
-/// Announces that RING DRAIN is in effect on the sender, so it should not coordinate requests. The
-/// announcement expires quickly, so the sender repeats it periodically until shutdown.
-struct DrainNotice {
-  friend bool operator==(const DrainNotice&, const DrainNotice&) = default;
-};
-
-/// Asks a peer to back up its data under `name`, for RING BACKUP.
-struct MakeBackup {
-  uint64_t id = 0;
-  std::string name;
-  friend bool operator==(const MakeBackup&, const MakeBackup&) = default;
-};
-struct BackupReply {
-  uint64_t id = 0;
-  std::string error;      // Empty on success.
-  std::string directory;  // The backup's path on the sender's machine.
-  friend bool operator==(const BackupReply&, const BackupReply&) = default;
-};
-
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
-    std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, DrainNotice, MakeBackup,
-                 BackupReply, ProgressNotice, catalog::CatalogMessage>;
+    std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, health::HealthMessage,
+                 snapshot::BackupMessage, ProgressNotice, catalog::CatalogMessage>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders
 /// return false for malformed input.

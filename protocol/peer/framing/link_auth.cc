@@ -13,6 +13,7 @@ constexpr std::string_view kKeyLabel = "kindred link 1";
 constexpr std::string_view kConnectorLabel = "dialler";
 constexpr std::string_view kAcceptorLabel = "dialled";
 constexpr std::string_view kFramesLabel = "frames";
+constexpr size_t kProofBytes = sizeof(hmac::Hmac::Digest);
 
 hmac::Hmac::Digest derived(const hmac::Hmac::Digest& key, std::string_view label) {
   return hmac::Hmac(hmac::as_bytes(key)).digest({label});
@@ -38,12 +39,16 @@ bool FrameMac::accepts_next(std::string_view frame, std::string_view tag) {
   return hmac::constant_time_equals({expected.data(), expected.size()}, tag);
 }
 
-LinkHandshake::LinkHandshake(std::string_view secret) : secret_(secret) {
+LinkHandshake::LinkHandshake(std::string_view secret, std::string_view alternate)
+    : secrets_{std::string(secret)} {
+  if (!alternate.empty()) {
+    secrets_.emplace_back(alternate);
+  }
   hmac::fill_random(own_.data(), own_.size());
 }
 
-void LinkHandshake::derive(const Nonce& acceptor_nonce, const Nonce& connector_nonce) {
-  key_ = secret_.digest({kKeyLabel, view(acceptor_nonce), view(connector_nonce)});
+hmac::Hmac::Digest LinkHandshake::link_key(std::string_view secret) const {
+  return hmac::Hmac(secret).digest({kKeyLabel, nonces_});
 }
 
 std::string LinkHandshake::challenge() const {
@@ -54,30 +59,54 @@ std::optional<std::string> LinkHandshake::answer(std::string_view challenge) {
   if (challenge.size() != 1 + kNonceBytes || challenge[0] != static_cast<char>(kVersion)) {
     return std::nullopt;
   }
-  Nonce acceptor_nonce;
-  std::copy_n(challenge.begin() + 1, kNonceBytes, acceptor_nonce.begin());
-  derive(acceptor_nonce, own_);
-  return std::string(view(own_)).append(hmac::as_bytes(derived(*key_, kConnectorLabel)));
+  nonces_.assign(challenge.substr(1)).append(view(own_));
+  std::string reply(view(own_));
+  for (const std::string& secret : secrets_) {
+    reply.append(hmac::as_bytes(derived(link_key(secret), kConnectorLabel)));
+  }
+  return reply;
 }
 
 std::optional<std::string> LinkHandshake::welcome(std::string_view answer) {
-  if (answer.size() != kNonceBytes + sizeof(hmac::Hmac::Digest)) {
+  key_.reset();
+  if (answer.size() != kNonceBytes + kProofBytes &&
+      answer.size() != kNonceBytes + 2 * kProofBytes) {
     return std::nullopt;
   }
-  Nonce connector_nonce;
-  std::copy_n(answer.begin(), kNonceBytes, connector_nonce.begin());
-  derive(own_, connector_nonce);
-  if (!hmac::constant_time_equals(answer.substr(kNonceBytes),
-                                  hmac::as_bytes(derived(*key_, kConnectorLabel)))) {
-    key_.reset();
-    return std::nullopt;
+  nonces_.assign(view(own_)).append(answer.substr(0, kNonceBytes));
+  proofs_ = answer.substr(kNonceBytes);
+  for (const std::string& secret : secrets_) {
+    if (peer_knows(secret)) {
+      key_ = link_key(secret);
+      return std::string(hmac::as_bytes(derived(*key_, kAcceptorLabel)));
+    }
   }
-  return std::string(hmac::as_bytes(derived(*key_, kAcceptorLabel)));
+  return std::nullopt;
+}
+
+bool LinkHandshake::peer_knows(std::string_view secret) const {
+  if (secret.empty()) {
+    return false;
+  }
+  const hmac::Hmac::Digest expected = derived(link_key(secret), kConnectorLabel);
+  for (size_t at = 0; at < proofs_.size(); at += kProofBytes) {
+    if (hmac::constant_time_equals(proofs_.substr(at, kProofBytes), hmac::as_bytes(expected))) {
+      return true;
+    }
+  }
+  return false;
 }
 
 bool LinkHandshake::accepts(std::string_view welcome) {
-  return key_ &&
-         hmac::constant_time_equals(welcome, hmac::as_bytes(derived(*key_, kAcceptorLabel)));
+  key_.reset();
+  for (const std::string& secret : secrets_) {
+    const hmac::Hmac::Digest key = link_key(secret);
+    if (!nonces_.empty() &&
+        hmac::constant_time_equals(welcome, hmac::as_bytes(derived(key, kAcceptorLabel)))) {
+      key_ = key;
+    }
+  }
+  return key_.has_value();
 }
 
 FrameMac LinkHandshake::frame_mac() const {

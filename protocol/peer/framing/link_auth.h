@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include <vector>
 #include "protocol/hmac/hmac.h"
 
 namespace kindred::peer {
@@ -33,19 +34,23 @@ class FrameMac {
 /// Mutual authentication with the cluster secret at the start of a link:
 ///
 ///   1. The accepting node sends a challenge with its nonce.
-///   2. The connecting node sends an answer with its nonce and its proof.
-///   3. The accepting node sends a welcome with its proof.
+///   2. The connecting node sends an answer with its nonce and a proof for each of its secrets.
+///   3. The accepting node sends a welcome with its proof for a secret that both have.
 ///
 /// Keys are derived from the secret and both nonces, which prevents replay on another link. Each
 /// proof includes the sender's role, which prevents reflection. Not thread-safe.
 class LinkHandshake {
  public:
-  explicit LinkHandshake(std::string_view secret);
+  /// `alternate` is a second secret that is equally valid, or empty.
+  explicit LinkHandshake(std::string_view secret, std::string_view alternate = {});
 
   // The accepting node calls challenge() and then welcome().
   std::string challenge() const;
   /// Verifies the answer and returns the welcome message, or nullopt if the answer is invalid.
   std::optional<std::string> welcome(std::string_view answer);
+  /// Returns whether the answer proved knowledge of `secret`, which need not be one of this end's
+  /// secrets.
+  bool peer_knows(std::string_view secret) const;
 
   // The connecting node calls answer() and then accepts().
   /// Returns the answer to a challenge, or nullopt if the challenge is malformed.
@@ -64,11 +69,13 @@ class LinkHandshake {
   static constexpr size_t kNonceBytes = 32;
   using Nonce = std::array<char, kNonceBytes>;
 
-  void derive(const Nonce& acceptor_nonce, const Nonce& connector_nonce);
+  hmac::Hmac::Digest link_key(std::string_view secret) const;
 
-  hmac::Hmac secret_;
+  std::vector<std::string> secrets_;
   Nonce own_{};
-  std::optional<hmac::Hmac::Digest> key_;  // The link key, set once both nonces are known.
+  std::string nonces_;  // The acceptor's nonce and then the connector's, once both are known.
+  std::string proofs_;  // The proofs in the answer that this end has received.
+  std::optional<hmac::Hmac::Digest> key_;  // The link key, set once the peer is verified.
 };
 
 }  // namespace kindred::peer

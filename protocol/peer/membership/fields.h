@@ -109,6 +109,18 @@ void visit_fields(auto& io, MaybeConst<membership::Address> auto& address) {
   io(address.host, address.port);
 }
 
+void visit_fields(auto& io, MaybeConst<membership::MemberAddress> auto& entry) {
+  io(entry.node, entry.version, entry.peer_address, entry.client_address);
+  for (const membership::Address* address : {&entry.peer_address, &entry.client_address}) {
+    io.require(!address->host.empty() && address->port != 0);
+  }
+}
+
+void visit_fields(auto& io, MaybeConst<membership::AddressBook> auto& book) {
+  constexpr size_t kEntryBytesMin = 24;
+  io.list(book.entries, kEntryBytesMin, membership::kMembersMax);
+}
+
 void visit_fields(auto& io, MaybeConst<membership::Promise> auto& promise) {
   io(promise.node, promise.directory, promise.address, promise.cluster);
 }

@@ -34,17 +34,25 @@ void visit_fields(auto& io, MaybeConst<membership::ConfigVersion> auto& version)
 
 void visit_fields(auto& io, MaybeConst<membership::Hello> auto& hello) {
   io(hello.is_reply, hello.dialed, hello.member);
-  io.list(hello.seeds, kAddressBytesMin, membership::kSeedsMax);
+  io.list(hello.seeds, kAddressBytesMin, membership::kMembersMax);
   io(hello.promised_to);
   io.choice(hello.joining, membership::Joining::kAtOnce);
   io(hello.joining_cluster);
 }
 
+void visit_fields(auto& io, MaybeConst<membership::RestoreHello> auto& hello) {
+  io(hello.is_reply, hello.dialed, hello.member, hello.backup, hello.version);
+  io.list(hello.accepted, 2 * kAddressBytesMin, membership::kMembersMax);
+}
+
 void visit_fields(auto& io, MaybeConst<membership::ConfigOffer> auto& offer) {
   io.required_config(offer.cluster_config);
+  io(offer.addresses);
 }
 
 void visit_fields(auto& /*io*/, MaybeConst<membership::ConfigRequest> auto& /*request*/) {}
+
+void visit_fields(auto& /*io*/, MaybeConst<membership::Goodbye> auto& /*goodbye*/) {}
 
 void visit_fields(auto& io, MaybeConst<membership::Rumour> auto& rumour) {
   io(rumour.node, rumour.incarnation);
@@ -64,7 +72,12 @@ void visit_fields(auto& io, MaybeConst<membership::SwimMessage> auto& message) {
 }
 
 void visit_fields(auto& io, MaybeConst<membership::Gossip> auto& gossip) {
-  io(gossip.unix_ms, gossip.version, gossip.message);
+  io(gossip.unix_ms, gossip.version, gossip.message, gossip.address_digest);
+}
+
+void visit_fields(auto& io, MaybeConst<membership::AddressUpdate> auto& update) {
+  io(update.config, update.addresses, update.claim_id, update.wants_reply, update.refused_claim_id,
+     update.running_at);
 }
 
 void visit_fields(auto& io, MaybeConst<membership::StampQuery> auto& query) {

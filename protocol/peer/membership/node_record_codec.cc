@@ -9,7 +9,8 @@ namespace {
 using namespace membership_codec;
 
 constexpr std::string_view kNodeRecordMagic = "KINDREDN";
-constexpr uint16_t kVersion = 2;
+constexpr uint16_t kVersion = 3;
+constexpr uint16_t kVersionWithoutFormerCluster = 2;
 constexpr uint16_t kVersionWithoutAcceptor = 1;  // An older format that is still readable.
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 
@@ -31,6 +32,12 @@ void visit_record_fields(auto& io, MaybeConst<membership::NodeRecord> auto& reco
   if (version > kVersionWithoutAcceptor) {
     visit_fields(io, record.acceptor);
     io(record.must_erase_data);
+  }
+  if (version > kVersionWithoutFormerCluster) {
+    io(record.addresses, record.former_cluster);
+    io.list(record.former_peers, 1, membership::kMembersMax);
+    io.optional_config(record.restored_config);
+    io(record.restored_backup);
   }
   io.require(record.node_id != 0 && record.directory_id != 0 &&
              record.clock_offset_ms <= kOffsetMsMax && record.clock_offset_ms >= -kOffsetMsMax);

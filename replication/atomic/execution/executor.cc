@@ -187,6 +187,9 @@ bool Executor::try_execute(Request& request, Now now) {
       operation.key.partition != term_.partition() || operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
   }
+  if (is_procedure && term_.context.pause) {
+    return false;
+  }
   // Start loading the keys before checking whether the request must wait, so that the loads of all
   // queued requests overlap.
   if (!load_declared_keys(request, now) || follows_queued(request)) {
@@ -505,6 +508,15 @@ bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const
                   (attempt != nullptr && attempt->remote() != nullptr &&
                    attempt->remote()->uses_any(matches));
          });
+}
+
+bool Executor::has_started_procedures() const {
+  return std::ranges::any_of(requests_, [](const auto& one) {
+    const Request& request = one.second;
+    return request.message.step == nullptr &&
+           request.operation().modification == Modification::kProcedure &&
+           (request.run != nullptr || request.phase != Phase::kQueued);
+  });
 }
 
 void Executor::resign() {

@@ -63,6 +63,8 @@ class Executor {
   /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
   bool runs_procedure() const { return running_ != nullptr; }
+  /// Returns true if any procedure has started and has not been answered yet.
+  bool has_started_procedures() const;
   /// Returns the commit decisions in progress, or null until run() has restored those of earlier
   /// leaders from the log.
   const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }

@@ -20,6 +20,7 @@ constexpr size_t kTailBytesMax = size_t{64} << 20;
 constexpr size_t kRetainedEntriesMax = 128;
 constexpr size_t kRetainedLargeEntriesMax = 8;
 constexpr size_t kRememberedResolutionsMax = 1024;
+constexpr uint64_t kHandoverPauseUsMax = 500'000;
 
 }  // namespace
 
@@ -82,7 +83,8 @@ void Leader::run(Now now) {
   truncate();
   if (executor_ && is_established() && can_continue(now)) {
     executor_->run(relog_limit(), now);
-    if (executor_->has_open_batch() && !awaits_majority() && !is_log_full() && can_continue(now)) {
+    if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() && !awaits_majority() &&
+        !is_log_full() && can_continue(now)) {
       seal(now);
     }
   }
@@ -90,6 +92,28 @@ void Leader::run(Now now) {
   // would otherwise have to wait for it.
   followers_.send(now);
   answer(now);
+  hand_over(now);
+}
+
+uint64_t Leader::handover_pause_us() const {
+  return std::min(context_.request_timeout_us() / 5, kHandoverPauseUsMax);
+}
+
+/// Asks the successor to take over once the logged requests have been answered. The successor could
+/// not answer all of them, because the log omits large replies.
+void Leader::hand_over(Now now) {
+  if (successor_ == 0) {
+    return;
+  }
+  // A leader whose disk has stalled would wait in vain.
+  const bool is_planned =
+      log_.is_suitable_leader() || context_.core.yields || context_.core.draining;
+  if (is_planned && !batches_.empty() && now.mono_us < paused_until_us_) {
+    return;
+  }
+  paused_until_us_ = now.mono_us + handover_pause_us();
+  context_.network.send(std::exchange(successor_, 0), log_.partition(),
+                        FindLeader{.failed_term = log_.promise().term, .is_transfer = true});
 }
 
 void Leader::commit(Now now) {
@@ -239,11 +263,12 @@ void Leader::tick(Now now) {
     return;
   }
   executor_->tick(now);
+  // After a failed handover, serve requests for a while before pausing for the next attempt.
   if (is_established() && !executor_->runs_procedure() && !executor_->working_set().is_sealing() &&
-      !followers_.is_transferring(now)) {
+      !followers_.is_transferring(now) && now.mono_us >= paused_until_us_ + handover_pause_us()) {
     if (const NodeId successor = followers_.take_successor(now); successor != 0) {
-      context_.network.send(successor, log_.partition(),
-                            FindLeader{.failed_term = log_.promise().term, .is_transfer = true});
+      successor_ = successor;
+      paused_until_us_ = now.mono_us + handover_pause_us();
     }
   }
 }
@@ -278,7 +303,7 @@ bool Leader::is_progressing(Now now) const {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
            (log_.is_applying() && !context_.core.large_work.long_loads().empty());
   }
-  return executor_->runs_procedure() || executor_->awaits_transactions() ||
+  return context_.pause || executor_->runs_procedure() || executor_->awaits_transactions() ||
          now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
          now.mono_us < context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
 }

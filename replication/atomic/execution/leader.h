@@ -60,6 +60,8 @@ class Leader {
   bool is_log_full() const;
   void seal(Now now);
   void answer(Now now);
+  uint64_t handover_pause_us() const;
+  void hand_over(Now now);
   bool may_lack_replicas(const ExecuteRequest& request) const;
   [[nodiscard]] bool try_answer(const SealedBatch& batch, const RequestId& id, Now now);
 
@@ -83,6 +85,8 @@ class Leader {
   /// The monotonic time at which the last batch was closed, or a large entry's transfer last made
   /// progress.
   uint64_t progress_us_;
+  NodeId successor_ = 0;          // The follower that is about to be asked to take over, or 0.
+  uint64_t paused_until_us_ = 0;  // During a handover, no batch is closed before this time.
 };
 
 }  // namespace kindred::atomic

@@ -86,6 +86,9 @@ bool FollowerProgress::is_lagging(const Follower& follower) const {
 }
 
 bool FollowerProgress::is_settled(const Follower& follower) const {
+  if (context_.core.yields) {
+    return false;  // A drained leader keeps polling until some follower can succeed it.
+  }
   // Keep polling a follower that is recovering from data loss. The leader does not read keys from
   // such a follower, so it needs to learn when the recovery ends.
   return !is_lagging(follower) && !follower.known.is_recovering &&

@@ -3,11 +3,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "replication/atomic/leader_network.h"
 #include "replication/atomic/peer_monitor.h"
+#include "replication/atomic/procedure_pause.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
 #include "replication/replica/catch_ups.h"
@@ -40,6 +42,8 @@ struct LogContext {
   /// contain duplicates.
   std::vector<uint16_t> runnable = {};
   uint32_t last_token = 0;
+  /// Set while a backup keeps the leaders from starting procedures.
+  std::optional<ProcedurePause> pause = std::nullopt;
 
   void wake(uint16_t partition) {
     if (runnable.empty() || runnable.back() != partition) {

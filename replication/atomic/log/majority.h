@@ -29,12 +29,8 @@ class Majority {
  public:
   Majority(const core::ShardCore& core, uint16_t partition);
 
-  /// Returns how many of `list_length` replicas form a majority. If the list is shorter than the
-  /// replication factor N, the majority of N is used (capped at the list's length), because a
-  /// removed node may have been part of earlier majorities.
-  size_t size_for(size_t list_length) const {
-    return std::min(list_length, std::max(list_length, replicas_) / 2 + 1);
-  }
+  /// Returns how many of `list_length` replicas form a majority.
+  size_t size_for(size_t list_length) const { return core::log_majority(replicas_, list_length); }
 
   /// Returns true if the replicas that agree form a majority and number at least `at_least`. While
   /// the partition moves, this must hold for both its old and its new replicas. `support` maps a

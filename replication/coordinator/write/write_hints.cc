@@ -12,6 +12,18 @@ namespace {
 /// request stops waiting and stores its hints locally.
 constexpr size_t kSettlingMax = 16'384;
 
+/// Frees the value of an answered write, which may wait a long time for a slow replica. Hints are
+/// built from the stored state instead.
+void release_written_value(CoordinatedOp& op) {
+  constexpr size_t kReusedBytesMax = 256;
+  if (op.write.has_version && std::max({op.write.version.value.size(), op.operation.value.size(),
+                                        op.write.kept_value.capacity()}) > kReusedBytesMax) {
+    op.write.version.value = Value{};
+    op.operation.value = Value{};
+    std::string().swap(op.write.kept_value);
+  }
+}
+
 }  // namespace
 
 Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) const {
@@ -139,13 +151,19 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
     return requests_.free(op);
   }
   write.phase = WriteState::Phase::kSettling;
-  settling_.push_back(op.id);
+  // The size is capped, so that one very large value can wait for its replicas.
+  settling_.push_back({op.id, sizeof op + std::min(write.version.value.size(),
+                                                   core_.config.settling_bytes_max / 4)});
+  settling_bytes_ += settling_.back().bytes;
+  release_written_value(op);
   for (; !settling_.empty(); settling_.pop_front()) {
-    CoordinatedOp* oldest = requests_.find(settling_.front());
+    CoordinatedOp* oldest = requests_.find(settling_.front().id);
     const bool waits = oldest != nullptr && is_settling(*oldest);
-    if (waits && settling_.size() <= kSettlingMax) {
+    if (waits && settling_.size() <= kSettlingMax &&
+        settling_bytes_ <= core_.config.settling_bytes_max) {
       return;
     }
+    settling_bytes_ -= settling_.front().bytes;
     if (waits) {
       oldest->write.keeps_hints_itself = true;
       hint_unresponsive(*oldest, now);

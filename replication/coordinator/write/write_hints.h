@@ -55,6 +55,11 @@ class WriteHints {
   }
 
  private:
+  struct SettlingWrite {
+    MessageId id = 0;
+    size_t bytes = 0;
+  };
+
   void load(CoordinatedOp& op, Now now);
   void loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now);
   void send(CoordinatedOp& op, std::string_view record, Now now);
@@ -66,7 +71,8 @@ class WriteHints {
   replica::Replica& replica_;
   const OnResumed on_resumed_;
   /// The ids of answered requests that still wait for replicas, oldest first.
-  std::deque<uint64_t> settling_;
+  std::deque<SettlingWrite> settling_;
+  size_t settling_bytes_ = 0;
 };
 
 }  // namespace kindred::coordinator

@@ -48,7 +48,20 @@ RoundMark read_mark(const State& state, uint32_t layer) {
           .new_hint_round = number(kMarkOfNewHintRound)};
 }
 
+/// Returns the layer whose cleanup progress applies to `layer`: itself if it has stored any, and
+/// otherwise the same as for the layer from which it was split.
+uint32_t marked_layer(const State& state, const KeyPartitions& partitions, uint32_t layer) {
+  while (layer != 0 && state.context.stamp_of(layer * kPerLayer + kIsMarked) == 0) {
+    layer = partitions.around(layer);
+  }
+  return layer;
+}
+
 }  // namespace
+
+RoundMark stored_round_mark(const State& state, const KeyPartitions& partitions, uint32_t layer) {
+  return read_mark(state, marked_layer(state, partitions, layer));
+}
 
 void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
   LocalReplica& replica = parts_.replicas.at(partition);
@@ -143,22 +156,17 @@ StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
 void RoundMarks::restore(uint16_t partition, const State& state) {
   // Use the durability setting that applied when this record was stored, not the current one.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
-  // The partitions that share this record are numbered by `layer`. Entry i says whose cleanup
-  // progress partition i uses: its own if it stored any, and otherwise the same as its parent.
-  uint32_t source_layer[kLayersMax];
   for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
-    const bool has_mark = layer == 0 || state.context.stamp_of(layer * kPerLayer + kIsMarked) != 0;
-    source_layer[layer] =
-        has_mark ? layer : source_layer[parts_.topology.partitions().around(layer)];
+    const uint32_t source_layer = marked_layer(state, parts_.topology.partitions(), layer);
     const uint16_t layered = parts_.topology.partitions().in_layer(partition, layer);
     LocalReplica& replica = parts_.replicas.at(layered);
-    if (state.context.stamp_of(source_layer[layer] * kPerLayer + kLacksRecords) != 0 &&
+    if (state.context.stamp_of(source_layer * kPerLayer + kLacksRecords) != 0 &&
         replica.state != ReplicaState::kNone) {
       parts_.replicas.lose_writes(layered);
       // A partition's only replica stays fully bootstrapped, because it has no peer to copy from.
       replica.lacks_records = replica.state != ReplicaState::kBootstrapped;
     }
-    install(layered, read_mark(state, source_layer[layer]), is_unsynced);
+    install(layered, read_mark(state, source_layer), is_unsynced);
   }
 }
 

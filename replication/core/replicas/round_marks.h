@@ -8,6 +8,9 @@
 
 namespace kindred::core {
 
+/// Decodes the progress of one layer's partition from the record that RoundMarks::save() stores.
+RoundMark stored_round_mark(const State& state, const KeyPartitions& partitions, uint32_t layer);
+
 /// Tracks and persists each replica's progress (its RoundMark) in the cleanup rounds that remove
 /// tombstones (docs/design/reaping.md).
 class RoundMarks {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
 
@@ -92,7 +93,7 @@ void Admissions::admit(LocalTime now, ClusterConfig* next) const {
 
 void Admissions::forget_admitted() {
   std::erase_if(newcomers_, [this](const auto& entry) {
-    return self_.config().find_peer_address(entry.second.member.peer_address) != nullptr;
+    return find_predecessor(self_.config(), entry.second.member) != nullptr;
   });
   std::erase_if(readmissions_, [this](const auto& entry) {
     const Member* listed = self_.config().find_member(entry.first);

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include <set>
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/ring/mix.h"
 
 namespace kindred::membership {
 namespace {
@@ -12,13 +14,14 @@ const std::string& newcomer_of(const RingChange& change) {
   return change.kind == ChangeKind::kJoin ? change.node : change.replacement;
 }
 
-std::string member_names(const ClusterConfig& config) {
+std::string unknown_member(const std::string& name, const ClusterConfig& config) {
   std::string names;
   for (const Member& member : config.members) {
     names +=
         (names.empty() ? "" : ", ") + member.name + " (" + address_text(member.peer_address) + ")";
   }
-  return names;
+  return "ERR unknown or ambiguous member '" + name + "'; members are " + names +
+         "; give one of these names or addresses";
 }
 
 /// Looks up the member that the change names and fills in `staged`. Returns an error, or empty.
@@ -31,8 +34,7 @@ std::string resolve(const RingChange& change, NodeId self, const ClusterConfig& 
   const Member* member =
       change.node.empty() ? config.find_member(self) : find_named(config, change.node);
   if (member == nullptr) {
-    return "ERR unknown or ambiguous member '" + change.node + "'; members are " +
-           member_names(config);
+    return unknown_member(change.node, config);
   }
   staged->node = member->id;
   return {};
@@ -49,16 +51,72 @@ ChangeRequests::ConfigEdit ring_edit(const RingChange& change, const Member& joi
   };
 }
 
+std::set<NodeId> ids_of_named(const std::vector<std::string>& names, const ClusterConfig& config) {
+  std::set<NodeId> ids;
+  for (const std::string& name : names) {
+    if (const Member* member = find_named(config, name)) {
+      ids.insert(member->id);
+    }
+  }
+  return ids;
+}
+
+/// Removes all the named members, even the last replicas of a partition, or changes nothing and
+/// returns an error.
+std::string remove_lost(const std::vector<std::string>& names, NodeId self, ClusterConfig* config) {
+  std::set<NodeId> lost;
+  for (const std::string& name : names) {
+    const Member* member = find_named(*config, name);
+    if (member == nullptr) {
+      return unknown_member(name, *config);
+    }
+    if (member->id == self) {
+      return "ERR a node can't remove itself by force; run the command on another member";
+    }
+    lost.insert(member->id);
+  }
+  ClusterConfig next = *config;
+  const auto is_going = [&](const Member& member) {
+    return member.is_leaving || lost.contains(member.id);
+  };
+  if (std::ranges::all_of(next.members, is_going)) {
+    // All survivors were leaving. They must stay, because no other node can take their data.
+    for (Member& member : next.members) {
+      member.is_leaving = false;
+    }
+  }
+  for (const NodeId node : lost) {
+    next.staged.clear();
+    if (std::string error = apply_change({ChangeKind::kRemove, node, {}}, true, &next);
+        !error.empty()) {
+      return error;
+    }
+  }
+  *config = std::move(next);
+  return {};
+}
+
+/// Returns the amount by which a forced configuration raises the generation. It is a hash of the
+/// voters, so the same command has the same result on every survivor, and different commands are
+/// unlikely to tie.
+uint32_t generation_step(const ClusterConfig& forced) {
+  uint64_t hash = forced.epoch;
+  for (const Member& member : forced.members) {
+    hash = ring_detail::mix(hash, member.directory);
+  }
+  return 1 + static_cast<uint32_t>(hash % UINT16_MAX);
+}
+
 }  // namespace
 
 ChangeRequests::ChangeRequests(const MembershipConfig& settings, const RecordStore& store,
-                               const Liveness& liveness, const Admissions& admissions,
+                               const VoterCensus& census, const Admissions& admissions,
                                Discovery& discovery, ConfigProposer& proposer, ConfigSync& sync,
                                MembershipPorts& ports)
     : settings_(settings),
       store_(store),
       self_(store.view()),
-      liveness_(liveness),
+      census_(census),
       admissions_(admissions),
       discovery_(discovery),
       proposer_(proposer),
@@ -67,7 +125,7 @@ ChangeRequests::ChangeRequests(const MembershipConfig& settings, const RecordSto
 
 void ChangeRequests::request_change(ChangeToken token, const RingChange& change, LocalTime now) {
   if (!store_.is_running()) {
-    ports_.change_done(token, "LOADING this node is starting or stopping", 0);
+    ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
   } else if (!self_.is_member() && change.kind == ChangeKind::kJoin) {
     discovery_.request_join(token, change.node, change.now, now);
   } else if (!self_.is_member()) {
@@ -75,8 +133,6 @@ void ChangeRequests::request_change(ChangeToken token, const RingChange& change,
                        "ERR this node is not a member of a cluster yet; to join a cluster, run "
                        "RING JOIN with the host:peerport of one of its members",
                        0);
-  } else if (change.force) {
-    force_removal(token, change, now);
   } else if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace) {
     look_up({token, change, settings_.request_deadline_us(now)}, now);
   } else {
@@ -89,7 +145,8 @@ void ChangeRequests::commit_staged(ChangeToken token, LocalTime now) {
     if (next->staged.empty()) {
       return "ERR nothing is staged; RING JOIN, LEAVE, REMOVE and REPLACE stage changes";
     }
-    return apply_staged(next);
+    const std::string error = apply_staged(next);
+    return error.empty() ? "" : error + "; RING CLEAR discards the staged changes";
   };
   submit_change(pending_change(token, std::move(commit), now), now);
 }
@@ -132,9 +189,10 @@ PendingConfigChange ChangeRequests::pending_change(ChangeToken token, ConfigEdit
 
 void ChangeRequests::submit_change(PendingConfigChange pending, LocalTime now) {
   if (!self_.is_member()) {
-    pending.done("LOADING this node is not a member of a cluster yet", 0);
+    pending.done("LOADING this node is not a member of a cluster yet; run the command on a member",
+                 0);
   } else if (queue_.is_full()) {
-    pending.done("TRYAGAIN too many ring changes at a time", 0);
+    pending.done("TRYAGAIN too many ring changes at a time; retry shortly", 0);
   } else {
     queue_.push(std::move(pending));
     proposer_.propose(now);
@@ -154,13 +212,16 @@ void ChangeRequests::look_up(const Lookup& lookup, LocalTime now) {
   }
   const std::optional<Address> address = address_from_text(wanted);
   if (const Member* member = find_named(self_.config(), wanted)) {
-    ports_.change_done(lookup.token, "ERR " + member->name + " is a member already", 0);
+    ports_.change_done(
+        lookup.token,
+        "ERR " + member->name + " is a member already; name a node that RING MEMBERS does not list",
+        0);
   } else if (!address) {
     ports_.change_done(
         lookup.token,
         "ERR no waiting node is called '" + wanted + "'; give its peer address, host:peerport", 0);
   } else if (lookups_.size() >= ChangeQueue::kChangesMax) {
-    ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time", 0);
+    ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time; retry shortly", 0);
   } else {
     discovery_.greet(*address);
     lookups_.push_back(lookup);
@@ -184,7 +245,8 @@ void ChangeRequests::receive(const Address& from, const JoinRequest& request, Lo
   };
   if (self_.is_member() && request.cluster != self_.config().cluster_id) {
     reply("ERR the contacted node is a member of cluster " + id_text(self_.config().cluster_id) +
-              ", but the joining node's seeds belong to cluster " + id_text(request.cluster),
+              ", but the joining node's seeds belong to cluster " + id_text(request.cluster) +
+              "; name a member of that cluster, or correct the seeds",
           0);
     return;
   }
@@ -195,46 +257,43 @@ void ChangeRequests::receive(const Address& from, const JoinRequest& request, Lo
       now);
 }
 
-// Implements RING REMOVE ... FORCE, which removes a member without a Paxos vote. It raises the
-// configuration's generation number, so the result overrides anything that other members commit
-// under the old generation. The increase is random, so that concurrent forced removals are unlikely
-// to choose the same generation.
-void ChangeRequests::force_removal(ChangeToken token, const RingChange& change, LocalTime now) {
-  constexpr uint32_t kGenerationStepMax = 1 << 16;
-  StagedChange removal;
-  std::string error = resolve(change, self_.id(), self_.config(), &removal);
-  if (error.empty() && change.kind != ChangeKind::kRemove) {
-    error = "ERR FORCE is only valid with RING REMOVE";
-  } else if (error.empty() && removal.node == self_.id()) {
-    error = "ERR a node can't remove itself by force; run the command on another member";
-  } else if (error.empty() && self_.is_storing_config()) {
-    error = "TRYAGAIN another ring change is being stored";
+void ChangeRequests::recover(ChangeToken token, const std::vector<std::string>& lost,
+                             LocalTime now) {
+  const ConfigEdit edit = std::bind_front(remove_lost, lost, self_.id());
+  if (!store_.is_running()) {
+    ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
+  } else if (!self_.is_member() || census_.has_majority(ids_of_named(lost, self_.config()))) {
+    // A majority can commit changes at any moment. Overriding one would make those members erase
+    // their data.
+    submit_change(pending_change(token, edit, now), now);
+  } else if (self_.is_storing_config() || census_.is_behind()) {
+    ports_.change_done(token,
+                       "TRYAGAIN this node is installing a newer configuration; retry shortly", 0);
+  } else if (lost.empty() && !census_.are_all_up()) {
+    ports_.change_done(token, census_.refusal("a change of the cluster", "nothing was changed"), 0);
+  } else {
+    install_without_vote(token, edit, now);
   }
+}
+
+// Raises the configuration's generation number, so that the result overrides anything that other
+// members have committed under the old generation.
+void ChangeRequests::install_without_vote(ChangeToken token, const ConfigEdit& edit,
+                                          LocalTime now) {
   auto next = std::make_shared<ClusterConfig>(next_config(self_.config()));
-  if (error.empty()) {
-    next->staged.clear();
-    next->ancestors.push_back({self_.config().generation, self_.config().epoch});
-    if (next->ancestors.size() > kAncestorsMax) {
-      next->ancestors.erase(next->ancestors.begin());
-    }
-    next->generation += 1 + static_cast<uint32_t>(ports_.random() % kGenerationStepMax);
-    error = apply_change(removal, true, next.get());
+  if (const std::string error = edit(next.get()); !error.empty()) {
+    return ports_.change_done(token, error, 0);
   }
-  if (!error.empty()) {
-    ports_.change_done(token, error, 0);
-    return;
+  census_.readmit_all(next.get());
+  next->ancestors.push_back({self_.config().generation, self_.config().epoch});
+  if (next->ancestors.size() > kAncestorsMax) {
+    next->ancestors.erase(next->ancestors.begin());
   }
+  next->generation += generation_step(*next);
   start_moves(next.get());
   queue_.push_forced(pending_change(token, {}, now));
   proposer_.set_own_proposal(next);
   sync_.store_config(std::move(next), true);
-}
-
-std::string ChangeRequests::no_majority(bool is_unknown) const {
-  return "NOMAJORITY a change of the cluster needs a majority of the " +
-         std::to_string(self_.config().members.size()) +
-         " members, up=" + std::to_string(liveness_.up_count()) +
-         (is_unknown ? ", it may still take effect" : ", nothing was changed");
 }
 
 void ChangeRequests::tick(LocalTime now) {
@@ -244,7 +303,9 @@ void ChangeRequests::tick(LocalTime now) {
     proposer_.abandon();  // No Accept was sent, so the change can never take effect.
   }
   for (const PendingConfigChange& change : late) {
-    change.done(no_majority(change.is_proposed && is_sent), 0);
+    const char* outcome =
+        change.is_proposed && is_sent ? "it may still take effect" : "nothing was changed";
+    change.done(census_.refusal("a change of the cluster", outcome), 0);
   }
   std::erase_if(lookups_, [&](const Lookup& lookup) {
     if (lookup.deadline_us > now.mono_us) {
@@ -258,7 +319,8 @@ void ChangeRequests::tick(LocalTime now) {
                                " is waiting to form a different cluster; start "
                                "it with an empty directory and a member of this cluster as its seed"
                          : "ERR no waiting node answers at " + wanted +
-                               "; start it with a member of this cluster as its seed",
+                               "; start it with a member of this cluster as its seed, and give its "
+                               "node-name or numeric peer address",
         0);
     return true;
   });

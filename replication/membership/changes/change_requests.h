@@ -9,6 +9,7 @@
 #include "replication/membership/changes/change_queue.h"
 #include "replication/membership/consensus/config_proposer.h"
 #include "replication/membership/consensus/config_sync.h"
+#include "replication/membership/consensus/voter_census.h"
 #include "replication/membership/formation/discovery.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/record_store.h"
@@ -26,8 +27,6 @@ struct RingChange {
   std::string replacement;  // For kReplace, the peer address of the new node.
   /// Whether to commit this change immediately instead of staging it for RING COMMIT.
   bool now = false;
-  /// For kRemove, whether to remove the member without the agreement of a majority.
-  bool force = false;
 };
 
 /// Turns operators' commands, such as RING JOIN or KEYSPACE SET, into queued edits of the cluster
@@ -36,12 +35,17 @@ class ChangeRequests {
  public:
   /// The references must outlive this object.
   ChangeRequests(const MembershipConfig& settings, const RecordStore& store,
-                 const Liveness& liveness, const Admissions& admissions, Discovery& discovery,
+                 const VoterCensus& census, const Admissions& admissions, Discovery& discovery,
                  ConfigProposer& proposer, ConfigSync& sync, MembershipPorts& ports);
 
   /// Requests a ring change. MembershipPorts::change_done() reports the outcome, possibly during
   /// this call, once the change is committed or staged. Partitions move afterwards.
   void request_change(ChangeToken token, const RingChange& change, LocalTime now);
+  /// Removes the members named in `lost` even if that discards data, and restores the votes of
+  /// members whose data directories were replaced. It needs no majority. This implements RING
+  /// REMOVE ... FORCE and, if `lost` is empty, RING RECOVER. It reports the outcome like
+  /// request_change().
+  void recover(ChangeToken token, const std::vector<std::string>& lost, LocalTime now);
   /// These commit or discard all staged changes, and report the outcome like request_change().
   void commit_staged(ChangeToken token, LocalTime now);
   void clear_staged(ChangeToken token, LocalTime now);
@@ -73,13 +77,12 @@ class ChangeRequests {
 
   PendingConfigChange pending_change(ChangeToken token, ConfigEdit edit, LocalTime now);
   void look_up(const Lookup& lookup, LocalTime now);
-  void force_removal(ChangeToken token, const RingChange& change, LocalTime now);
-  std::string no_majority(bool is_unknown) const;
+  void install_without_vote(ChangeToken token, const ConfigEdit& edit, LocalTime now);
 
   const MembershipConfig& settings_;
   const RecordStore& store_;
   LocalMember self_;
-  const Liveness& liveness_;
+  const VoterCensus& census_;
   const Admissions& admissions_;
   Discovery& discovery_;
   ConfigProposer& proposer_;

@@ -10,7 +10,8 @@ namespace kindred::membership {
 
 namespace {
 
-constexpr std::string_view kPhaseTaken = "ERR another node has already advanced the key migration";
+constexpr std::string_view kPhaseTaken =
+    "ERR another node has already advanced the key migration; check the result with KEYSPACE LIST";
 
 /// Gives every database an explicit entry in `next->databases`, so that it can be edited.
 void list_databases(ClusterConfig* next) {
@@ -64,7 +65,8 @@ std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen
   const DatabaseId second = seen.database_numbered(other);
   const std::pair numbers(next->database(first).number, next->database(second).number);
   if (numbers != std::pair(one, other) && numbers != std::pair(other, one)) {
-    return "TRYAGAIN a concurrent SWAPDB changed one of these databases";
+    return "TRYAGAIN a concurrent SWAPDB changed one of these databases; check their contents "
+           "before you retry";
   }
   list_databases(next);
   next->databases[first].number = other;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/walk.h"
@@ -105,19 +106,18 @@ bool can_do_without(const ClusterConfig& config, NodeId node) {
 }
 
 std::string add_member(const Member& joining, ClusterConfig* config) {
-  const Member* same_id = config->find_member(joining.id);
-  const Member* same_address = config->find_peer_address(joining.peer_address);
-  if (same_id != nullptr && same_id == same_address) {
+  if (const Member* same_id = config->find_member(joining.id)) {
     return same_id->directory == joining.directory
                ? ""
-               : "ERR " + member_text(*same_id) + " is a member with another data directory";
+               : "ERR " + member_text(*same_id) +
+                     " is a member with another data directory; RING REMOVE it first";
   }
-  if (same_id != nullptr || same_address != nullptr) {
-    return "ERR " + member_text(same_id != nullptr ? *same_id : *same_address) +
-           " is a member already; RING REMOVE or REPLACE it first";
+  if (const Member* listed = find_predecessor(*config, joining)) {
+    return "ERR " + member_text(*listed) + " is a member already; RING REMOVE or REPLACE it first";
   }
   if (config->members.size() >= kMembersMax) {
-    return "ERR a cluster has at most " + std::to_string(kMembersMax) + " members";
+    return "ERR a cluster has at most " + std::to_string(kMembersMax) +
+           " members; RING LEAVE or REMOVE one first";
   }
   Member added = joining;
   added.is_leaving = false;
@@ -213,7 +213,8 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
   const std::size_t lost = count_sole_replicas(*config, change.node);
   if (lost > 0 && !may_lose) {
     return "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
-           " partitions; use RING LEAVE to transfer them, or RING REMOVE … FORCE to discard their "
+           " partitions; use RING LEAVE to transfer them, or RING REMOVE " + member->name +
+           " FORCE to discard their "
            "data";
   }
   ClusterConfig next = *config;
@@ -299,10 +300,10 @@ bool may_follow(const ClusterConfig& before, const ClusterConfig& config) {
 const Member* find_named(const ClusterConfig& config, std::string_view text) {
   const Member* found = nullptr;
   for (const Member& member : config.members) {
-    if (id_text(member.id) == text || address_text(member.peer_address) == text) {
+    if (id_text(member.id) == text) {
       return &member;
     }
-    if (member.name == text) {
+    if (member.name == text || address_text(member.peer_address) == text) {
       if (found != nullptr) {
         return nullptr;
       }
@@ -400,7 +401,7 @@ std::string add_layers(ClusterConfig* given) {
       for (const std::string& pattern : patterns) {
         error.append(" ").append(key_name(pattern));
       }
-      return error + " (deleted keyspaces still count)";
+      return error + " (deleted keyspaces still count); omit N, or use one of these patterns";
     }
     RingEditor editor(config);
     const uint32_t most =

@@ -112,7 +112,8 @@ bool ConfigProposer::config_installed(LocalTime now) {
   attempts_ = 0;
   propose_from_us_ = 0;
   schedule_recovery(now);
-  const bool is_own = own_proposal_ != nullptr && *own_proposal_ == self_.config();
+  const bool is_own =
+      own_proposal_ != nullptr && *self_.addresses().apply_to(own_proposal_) == self_.config();
   own_proposal_ = nullptr;
   is_own_sent_ = false;
   return is_own;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 #include "replication/base/assert.h"
+#include "replication/membership/addresses/identity.h"
 
 namespace kindred::membership {
 namespace {
@@ -31,11 +32,9 @@ std::shared_ptr<const ClusterConfig> without_secrets(const ClusterConfig& config
 
 }  // namespace
 
-ConfigSync::ConfigSync(Address own_address, RecordStore& store, const Liveness& liveness,
-                       ConfigProposer& proposer, MembershipPorts& ports, MembershipMetrics& metrics,
-                       Install install)
-    : own_address_(std::move(own_address)),
-      store_(store),
+ConfigSync::ConfigSync(RecordStore& store, const Liveness& liveness, ConfigProposer& proposer,
+                       MembershipPorts& ports, MembershipMetrics& metrics, Install install)
+    : store_(store),
       self_(store.view()),
       liveness_(liveness),
       proposer_(proposer),
@@ -45,13 +44,15 @@ ConfigSync::ConfigSync(Address own_address, RecordStore& store, const Liveness& 
 
 void ConfigSync::offer_config(const Address& to, bool with_secrets) {
   ports_.send(to, ConfigOffer{self_.sender(),
-                              with_secrets ? store_.installed() : without_secrets(self_.config())});
+                              with_secrets ? store_.committed() : without_secrets(self_.config()),
+                              self_.addresses()});
 }
 
 void ConfigSync::broadcast_config(const std::shared_ptr<const ClusterConfig>& config) {
-  for (const Member& member : config->members) {
+  const auto located = self_.addresses().apply_to(config);
+  for (const Member& member : located->members) {
     if (member.id != self_.id()) {
-      ports_.send(member.peer_address, ConfigOffer{self_.sender(), config});
+      ports_.send(member.peer_address, ConfigOffer{self_.sender(), config, self_.addresses()});
     }
   }
   std::shared_ptr<const ClusterConfig> stripped;
@@ -83,9 +84,16 @@ void ConfigSync::request_config(const Address& from, LocalTime now) {
   }
 }
 
-void ConfigSync::request_if_newer(const Address& from, const ConfigVersion& theirs, LocalTime now) {
-  if (number_of(theirs) > number_of(*store_.record().cluster_config)) {
+void ConfigSync::request_if_newer(const Address& from, ConfigNumber theirs, LocalTime now) {
+  if (theirs > number_of(*store_.record().cluster_config)) {
     request_config(from, now);
+  }
+}
+
+void ConfigSync::reconcile_with_unlisted(const Address& from, ConfigNumber theirs, LocalTime now) {
+  request_if_newer(from, theirs, now);
+  if (theirs < number_of(self_.config())) {
+    offer_config(from, false);
   }
 }
 
@@ -109,11 +117,18 @@ void ConfigSync::receive(const Address& from, const ConfigOffer& offer, LocalTim
     }
     return;
   }
-  if (offered.find_peer_address(own_address_) != nullptr) {
-    store_.fail("two clusters list this node's address " + address_text(own_address_) +
-                ": cluster " + id_text(self_.config().cluster_id) +
-                ", whose data this directory holds, and " + id_text(offered.cluster_id) +
-                ", found at " + address_text(from) + "; stop one of them and wipe its directories");
+  // Another cluster may list this address merely because one of its members once had it. Only a
+  // wiped member that has just formed a cluster by mistake must stop.
+  const Member& own = *self_.config().find_member(self_.id());
+  const Member* former = find_predecessor(offered, own);
+  if (is_lone_founder(self_.config()) && self_.addresses().entries.empty() && former != nullptr &&
+      former->id != own.id && former->peer_address == own.peer_address) {
+    store_.fail(
+        "this node has formed cluster " + id_text(self_.config().cluster_id) +
+        " by itself, but cluster " + id_text(offered.cluster_id) +
+        " lists its address for member " + former->name +
+        "; to rejoin that cluster, empty this node's directory and start it with the seed " +
+        address_text(from) + ", or else give it another node-name or address");
     return;
   }
   answer_foreign(from, now);
@@ -130,11 +145,19 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
     empty.node_id = ports_.random();
     empty.directory_id = ports_.random();
     empty.name = store_.record().name;
+    // A directory that was never admitted has only mistaken itself for the removed member.
+    if (self_.is_voter()) {
+      empty.former_cluster = offered->cluster_id;
+      const auto located = self_.addresses().apply_to(offered);
+      for (const Member& member : located->members) {
+        empty.former_peers.push_back(member.peer_address);
+      }
+    }
     proposer_.abandon();
     store_.leave(std::move(empty), false,
                  "This node was removed from cluster " + id_text(offered->cluster_id) +
                      " as of epoch " + std::to_string(offered->epoch) +
-                     "; if restarted, it will erase its data and start as a new node");
+                     "; if restarted, it will erase its data and wait to be admitted again");
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
     // A forced removal has discarded changes that we applied, so restart without data. Forgetting
     // our Paxos votes while keeping the directory id is safe, because we have not voted on any
@@ -148,8 +171,6 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
         std::move(empty), true,
         "A forced removal in cluster " + id_text(self_.config().cluster_id) +
             " overrode this node's cluster configuration; erasing local data and restarting");
-  } else if (listed->peer_address != own_address_) {
-    ++metrics_.rejected_messages;
   } else {
     store_config(std::move(offered), false);
   }

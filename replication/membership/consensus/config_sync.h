@@ -18,9 +18,8 @@ class ConfigSync {
   using Install = std::function<void(std::shared_ptr<const ClusterConfig>, LocalTime)>;
 
   /// The references must outlive this object.
-  ConfigSync(Address own_address, RecordStore& store, const Liveness& liveness,
-             ConfigProposer& proposer, MembershipPorts& ports, MembershipMetrics& metrics,
-             Install install);
+  ConfigSync(RecordStore& store, const Liveness& liveness, ConfigProposer& proposer,
+             MembershipPorts& ports, MembershipMetrics& metrics, Install install);
 
   /// Sends the installed configuration. Only members may get its signing keys and ACL users.
   void offer_config(const Address& to, bool with_secrets);
@@ -31,7 +30,10 @@ class ConfigSync {
 
   /// Asks a peer for its configuration, unless a request was sent very recently.
   void request_config(const Address& from, LocalTime now);
-  void request_if_newer(const Address& from, const ConfigVersion& theirs, LocalTime now);
+  void request_if_newer(const Address& from, ConfigNumber theirs, LocalTime now);
+  /// Handles a node of this cluster that is not listed as a member. It has joined or left, and one
+  /// of the two nodes has missed that change.
+  void reconcile_with_unlisted(const Address& from, ConfigNumber theirs, LocalTime now);
   /// Handles an offer whose configuration has passed is_valid().
   void receive(const Address& from, const ConfigOffer& offer, LocalTime now);
   /// Stores a committed configuration if it is newer than ours. If it removes this node, the node
@@ -41,7 +43,6 @@ class ConfigSync {
   void store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast);
 
  private:
-  Address own_address_;
   RecordStore& store_;
   LocalMember self_;
   const Liveness& liveness_;

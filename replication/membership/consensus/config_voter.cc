@@ -14,7 +14,7 @@ bool ConfigVoter::may_vote(const Address& from, const Sender& sender, ConfigNumb
     return false;
   }
   if (instance <= number_of(self_.config())) {
-    sync_.offer_config(from, self_.config().find_peer_address(from) != nullptr);
+    sync_.offer_config(from, self_.config().find_member(sender.node) != nullptr);
     return false;
   }
   if (instance != number_after(self_.config())) {

@@ -10,10 +10,11 @@
 namespace kindred::membership {
 
 FlushCoordinator::FlushCoordinator(LocalMember self, const Liveness& liveness,
-                                   const ClusterClock& clock, MembershipPorts& ports,
-                                   uint32_t timeout_ms, SubmitChange submit)
+                                   const VoterCensus& census, const ClusterClock& clock,
+                                   MembershipPorts& ports, uint32_t timeout_ms, SubmitChange submit)
     : self_(self),
       liveness_(liveness),
+      census_(census),
       clock_(clock),
       ports_(ports),
       timeout_us_(uint64_t{timeout_ms} * 1000),
@@ -27,17 +28,15 @@ void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, LocalTime 
       live.push_back(member.id);
     }
   }
-  if (live.size() < self_.config().members.size() / 2 + 1) {
-    ports_.flush_done(token,
-                      "NOMAJORITY " + flush_command_name(databases) + " needs a majority of the " +
-                          std::to_string(self_.config().members.size()) +
-                          " members, up=" + std::to_string(live.size()) + ", nothing was flushed");
+  if (!census_.has_majority()) {
+    ports_.flush_done(token, census_.refusal(flush_command_name(databases), "nothing was flushed"));
     return;
   }
   const FlushId id = ports_.random();
   const uint64_t deadline_us = now.mono_us + timeout_us_;
   if (!flushes_.begin(id, token, databases, std::move(live), deadline_us)) {
-    ports_.flush_done(token, "TRYAGAIN too many flushes are in progress, nothing was flushed");
+    ports_.flush_done(
+        token, "TRYAGAIN too many flushes are in progress, nothing was flushed; retry shortly");
     return;
   }
   for (const MemberView& member : liveness_.views()) {

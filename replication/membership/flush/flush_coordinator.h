@@ -9,6 +9,7 @@
 
 #include "replication/membership/changes/change_queue.h"
 #include "replication/membership/clock/cluster_clock.h"
+#include "replication/membership/consensus/voter_census.h"
 #include "replication/membership/flush/flushes.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
@@ -24,8 +25,9 @@ class FlushCoordinator {
   using SubmitChange = std::function<void(PendingConfigChange, LocalTime)>;
 
   /// The references must outlive this object.
-  FlushCoordinator(LocalMember self, const Liveness& liveness, const ClusterClock& clock,
-                   MembershipPorts& ports, uint32_t timeout_ms, SubmitChange submit);
+  FlushCoordinator(LocalMember self, const Liveness& liveness, const VoterCensus& census,
+                   const ClusterClock& clock, MembershipPorts& ports, uint32_t timeout_ms,
+                   SubmitChange submit);
 
   /// Starts a flush on a member. MembershipPorts::flush_done() reports the outcome.
   void begin(FlushToken token, DatabaseSet databases, LocalTime now);
@@ -65,6 +67,7 @@ class FlushCoordinator {
 
   LocalMember self_;
   const Liveness& liveness_;
+  const VoterCensus& census_;
   const ClusterClock& clock_;
   MembershipPorts& ports_;
   uint64_t timeout_us_;

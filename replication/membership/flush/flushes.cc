@@ -44,7 +44,7 @@ std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at) {
     ports_.flush_done(state.token,
                       "ERR " + flush_command_name(state.databases) +
                           " refused: the members' clocks or write timestamps are more than a day "
-                          "apart, nothing was flushed");
+                          "apart, nothing was flushed; correct the clocks and retry");
     states_.erase(at);
     return std::nullopt;
   }
@@ -128,7 +128,7 @@ Flushes::States::iterator Flushes::fail(States::iterator at) {
     error = "NOQUORUM " + command + " needs all " + needed + " live members, acked=" + seen +
             ", it may still take effect";
   }
-  ports_.flush_done(state.token, error);
+  ports_.flush_done(state.token, error + "; check RING MEMBERS and retry");
   return states_.erase(at);
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/ring/claim.h"
@@ -14,6 +15,24 @@ namespace {
 constexpr uint64_t kHelloIntervalUs = 500'000;
 constexpr uint64_t kSeedCheckUs = 10'000'000;
 constexpr uint64_t kWaitingLogUs = 5'000'000;
+/// Members reconnect to a wiped node within this time, even if its seeds do not list them.
+constexpr uint64_t kListenUs = 2'000'000;
+
+Ring first_ring(const std::vector<Member>& members, PlacementParams params) {
+  std::vector<ClaimMember> claims;
+  claims.reserve(members.size());
+  for (const Member& member : members) {
+    claims.push_back({member.id, member.weight, member.zone});
+  }
+  return BalancedClaim().place(nullptr, claims, params);
+}
+
+bool is_valid_hello(const Hello& hello) {
+  return is_valid(hello.member) && hello.seeds.size() <= kMembersMax &&
+         hello.member.id == hello.sender.node && hello.member.directory == hello.sender.directory;
+}
+
+}  // namespace
 
 TagKey random_tag_key(MembershipPorts& ports) {
   TagKey key;
@@ -26,22 +45,6 @@ TagKey random_tag_key(MembershipPorts& ports) {
   }
   return key;
 }
-
-Ring first_ring(const std::vector<Member>& members, PlacementParams params) {
-  std::vector<ClaimMember> claims;
-  claims.reserve(members.size());
-  for (const Member& member : members) {
-    claims.push_back({member.id, member.weight, member.zone});
-  }
-  return BalancedClaim().place(nullptr, claims, params);
-}
-
-bool is_valid_hello(const Hello& hello) {
-  return is_valid(hello.member) && hello.seeds.size() <= kSeedsMax &&
-         hello.member.id == hello.sender.node && hello.member.directory == hello.sender.directory;
-}
-
-}  // namespace
 
 Discovery::Discovery(const MembershipConfig& settings, RecordStore& store, MembershipPorts& ports,
                      MembershipMetrics& metrics, Found found)
@@ -96,8 +99,7 @@ void Discovery::begin_identity() {
   store_.record().directory_id = ports_.random();
   store_.record().promised_to = {};
   if (store_.record().name.empty()) {
-    store_.record().name =
-        settings_.name.empty() ? "node-" + id_text(self_.id()).substr(0, 8) : settings_.name;
+    store_.record().name = settings_.name.empty() ? generated_name(self_.id()) : settings_.name;
   }
   phase_ = Phase::kStoringIdentity;
   store_.persist([this](LocalTime now) {
@@ -115,21 +117,15 @@ void Discovery::resume_member(LocalTime now) {
         "this node");
     return;
   }
-  if (self->peer_address != settings_.peer_address) {
-    store_.fail("cluster " + id_text(config.cluster_id) + " knows this node as " +
-                address_text(self->peer_address) + ", but it is configured to announce " +
-                address_text(settings_.peer_address) +
-                "; a member's address cannot change in this release, so set announce-host and "
-                "announce-peer-port (or bind and peer-port) back");
-    return;
-  }
   finish(store_.record().cluster_config, now);
 }
 
 void Discovery::begin_formation(LocalTime now) {
   phase_ = Phase::kFormation;
   if (!formation_) {
-    formation_.emplace(self_as_member(), settings_.seeds);
+    formation_.emplace(self_as_member(), settings_.seeds, settings_.bootstrap_expect);
+    listens_until_us_ = now.mono_us + kListenUs;
+    update_formation_seeds();
   } else {
     formation_->renew(self_.id(), store_.record().directory_id);
   }
@@ -138,7 +134,52 @@ void Discovery::begin_formation(LocalTime now) {
   decide_formation(now);
 }
 
+std::vector<Address> Discovery::seeds() const {
+  std::vector<Address> all = settings_.seeds;
+  all.insert(all.end(), resolved_.addresses.begin(), resolved_.addresses.end());
+  return all;
+}
+
+void Discovery::set_resolved_seeds(ResolvedSeeds resolved) {
+  resolved_ = std::move(resolved);
+  if (formation_) {
+    update_formation_seeds();
+  }
+}
+
+void Discovery::own_address_changed() {
+  if (formation_) {
+    formation_->move_to(self_as_member());
+  }
+}
+
+void Discovery::update_formation_seeds() {
+  ResolvedSeeds all = resolved_;
+  all.addresses = seeds();
+  const auto is_own = [this](const Address& seed) { return seed == settings_.peer_address; };
+  if (store_.record().has_left() && all.unresolved.empty() &&
+      std::ranges::all_of(all.addresses, is_own)) {
+    // A cluster's first node has no seeds, but RING JOIN must work for it too.
+    all.addresses = store_.record().former_peers;
+  }
+  formation_->set_seeds(std::move(all));
+}
+
+bool Discovery::stays_out() const {
+  return store_.record().has_left();
+}
+
+std::string Discovery::joining_reason() const {
+  if (!stays_out()) {
+    return joiner_.waiting_reason(synced_promise_, settings_.peer_address, settings_.auto_join);
+  }
+  return "this node left or was removed from cluster " + id_text(store_.record().former_cluster) +
+         "; to add it again, run RING JOIN " + address_text(settings_.peer_address) +
+         " NOW on a member, or restart it with an empty data directory";
+}
+
 void Discovery::greet_seeds(LocalTime now) {
+  formation_->expire(now.mono_us);
   next_hello_us_ = now.mono_us + kHelloIntervalUs;
   for (const Address& address : formation_->addresses_to_contact(now.mono_us)) {
     greet(address);
@@ -151,10 +192,11 @@ void Discovery::send_hello(const Address& to, const Address& dialed, bool is_rep
   hello.is_reply = is_reply;
   hello.dialed = dialed;
   hello.member = self_as_member();
-  hello.seeds = formation_ ? formation_->seeds() : settings_.seeds;
+  hello.seeds = formation_ ? formation_->seeds() : seeds();
+  hello.seeds.resize(std::min(hello.seeds.size(), kMembersMax));
   hello.promised_to = synced_promise_;
   if (is_forming() && joiner_.may_join()) {
-    hello.joining = settings_.auto_join ? Joining::kAtOnce : Joining::kOnRequest;
+    hello.joining = settings_.auto_join && !stays_out() ? Joining::kAtOnce : Joining::kOnRequest;
     hello.joining_cluster = joiner_.cluster();
   }
   ports_.send(to, hello);
@@ -164,13 +206,15 @@ void Discovery::decide_formation(LocalTime now) {
   if (phase_ != Phase::kFormation) {
     return;  // Decisions must be based on durable state, so wait for the pending disk write.
   }
+  if (store_.record().has_left()) {
+    return note_waiting(joining_reason(), now);
+  }
   FormationDecision decision = formation_->decide(synced_promise_, now.mono_us);
   if (const auto* wait = std::get_if<FormationWait>(&decision)) {
-    note_waiting(
-        joiner_.cluster() != 0
-            ? joiner_.waiting_reason(synced_promise_, settings_.peer_address, settings_.auto_join)
-            : wait->reason,
-        now);
+    note_waiting(joiner_.cluster() != 0 ? joining_reason() : wait->reason, now);
+  } else if ((settings_.bootstrap_expect != 0 || resolved_.may_grow) &&
+             now.mono_us < listens_until_us_) {
+    note_waiting("checking whether a running cluster knows this node", now);
   } else if (const auto* promise = std::get_if<FormationPromise>(&decision)) {
     joiner_.forget_cluster();
     store_promise(promise->promise);
@@ -251,7 +295,8 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
   }
   const bool is_outsider = hello.sender.cluster != self_.config().cluster_id;
   const bool is_seed = hello.is_reply && unchecked_seeds_.erase(hello.dialed) != 0;
-  if (is_seed && is_outsider && hello.sender.cluster != 0) {
+  // An established cluster keeps running, because a seed's address may have been reassigned.
+  if (is_seed && is_outsider && hello.sender.cluster != 0 && is_lone_founder(self_.config())) {
     store_.fail(
         "the seed " + address_text(hello.dialed) + " is a member of cluster " +
         id_text(hello.sender.cluster) + ", but this node's data directory belongs to cluster " +
@@ -264,7 +309,8 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
 // Handles a Hello with this node's own directory id, which usually means that a seed address leads
 // back to this node.
 void Discovery::receive_own_hello(const Hello& hello, LocalTime now) {
-  if (hello.member.peer_address != settings_.peer_address) {
+  // If a member has been copied, the other members stop the copy. See AddressSync.
+  if (is_forming() && !formation_->has_announced(hello.member.peer_address)) {
     store_.fail("another process at " + address_text(hello.member.peer_address) +
                 " runs on a copy of this node's data directory; a directory belongs to one node");
   } else if (hello.is_reply) {
@@ -287,18 +333,46 @@ void Discovery::receive(const Address& from, const ConfigOffer& offer, LocalTime
     // wrongly adopt that member's identity.
     return;
   }
-  if (const Member* listed = config.find_peer_address(settings_.peer_address)) {
-    if (config.tag_keys.empty()) {
-      ++metrics_.rejected_messages;
-    } else {
-      adopt(offer.cluster_config, *listed);
-    }
-    return;
+  if (!is_own_cluster(offer, now)) {
+    return;  // The sender is looking for a member that once had this address.
   }
+  AddressBook& addresses = store_.record().addresses;
+  for (const MemberAddress& entry : offer.addresses.entries) {
+    addresses.merge(entry);
+  }
+  const auto located = addresses.apply_to(offer.cluster_config);
+  const Member* listed = find_predecessor(*located, self_as_member());
+  if (listed != nullptr && listed->id != self_.id() && stays_out()) {
+    return;  // The sender has not learned that this node left, or another node has taken its name.
+  }
+  if (listed != nullptr && !config.tag_keys.empty()) {
+    return adopt(offer.cluster_config, *listed);
+  }
+  joiner_.set_namesake(listed);
   if (formation_->is_node_of_closure(offer.sender.node, now.mono_us) ||
       offer.sender.directory == synced_promise_.directory) {
     wait_to_join(from, offer, now);
   }
+}
+
+// Returns whether the offered cluster clearly lists this node, or is the one that its seeds lead
+// to.
+bool Discovery::is_own_cluster(const ConfigOffer& offer, LocalTime now) const {
+  const auto located = offer.addresses.apply_to(offer.cluster_config);
+  const auto is_this_node = [this](const Member& member) {
+    return member.id == self_.id() ||
+           (member.name == store_.record().name && member.peer_address == settings_.peer_address);
+  };
+  if (std::ranges::any_of(located->members, is_this_node)) {
+    return true;
+  }
+  // This node's own address counts only if it is the sole seed.
+  const std::vector<Address> others = formation_->seeds();
+  return formation_->is_node_of_closure(offer.sender.node, now.mono_us) ||
+         offer.sender.directory == synced_promise_.directory ||
+         std::ranges::any_of(others.empty() ? seeds() : others, [&](const Address& seed) {
+           return located->find_peer_address(seed) != nullptr;
+         });
 }
 
 // Prepares to join an existing cluster. Before the node asks to be admitted, it records on disk a
@@ -324,8 +398,7 @@ void Discovery::wait_to_join(const Address& from, const ConfigOffer& offer, Loca
   if (became_ready) {
     greet_seeds(now);
   }
-  note_waiting(joiner_.waiting_reason(synced_promise_, settings_.peer_address, settings_.auto_join),
-               now);
+  note_waiting(joining_reason(), now);
 }
 
 void Discovery::adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed) {
@@ -339,6 +412,8 @@ void Discovery::adopt(const std::shared_ptr<const ClusterConfig>& config, const 
     store_.record().replicas_bootstrapping = true;
   }
   store_.record().cluster_config = config;
+  store_.record().former_cluster = 0;
+  store_.record().former_peers.clear();
   store_.record().acceptor = {};
   store_.record().promised_to = {};
   phase_ = Phase::kFound;
@@ -349,7 +424,7 @@ void Discovery::finish(std::shared_ptr<const ClusterConfig> config, LocalTime no
   phase_ = Phase::kFound;
   synced_promise_ = {};
   waiting_reason_.clear();
-  for (const Address& seed : formation_ ? formation_->seeds() : settings_.seeds) {
+  for (const Address& seed : settings_.seeds) {
     if (config->find_peer_address(seed) == nullptr) {
       unchecked_seeds_.insert(seed);
     }

@@ -16,6 +16,9 @@
 
 namespace kindred::membership {
 
+/// Returns the first signing key of a new cluster.
+TagKey random_tag_key(MembershipPorts& ports);
+
 /// Finds this node's cluster at startup. It resumes the stored membership, or exchanges Hello
 /// messages with the seeds until it can form or join a cluster. Formation makes the decisions, and
 /// this class performs the disk writes and sends the messages. See
@@ -31,6 +34,12 @@ class Discovery {
 
   /// Call this once the RecordStore is open.
   void start(LocalTime now);
+
+  /// Returns the configured seed addresses, and those that the seed names currently resolve to.
+  std::vector<Address> seeds() const;
+  /// These report new DNS answers, and a new address in the settings. They may precede start().
+  void set_resolved_seeds(ResolvedSeeds resolved);
+  void own_address_changed();
   /// Returns whether new node and directory ids are being written to disk. Peers must not learn
   /// them before that.
   bool is_storing_identity() const { return phase_ == Phase::kStoringIdentity; }
@@ -49,7 +58,11 @@ class Discovery {
   /// These require is_forming().
   void link_up(const Address& address, LocalTime now);
   void link_down(const Address& address) { formation_->lost(address); }
+  void link_refused(const Address& address, LocalTime now) {
+    formation_->refused(address, now.mono_us);
+  }
 
+  Member self_as_member() const;
   void greet(const Address& to) { send_hello(to, to, false); }
   /// Implements RING JOIN on a node that is not a member. `member` is a member's peer address.
   void request_join(ChangeToken token, const std::string& member, bool commit_now, LocalTime now);
@@ -65,10 +78,14 @@ class Discovery {
  private:
   enum class Phase { kStoringIdentity, kFormation, kStoringPromise, kFound };
 
-  Member self_as_member() const;
   void begin_identity();
   void resume_member(LocalTime now);
   void begin_formation(LocalTime now);
+  void update_formation_seeds();
+  /// Returns whether the node joins only on request, because it has left a cluster. This applies to
+  /// other clusters too, because a restored copy's seeds may lead to the original.
+  bool stays_out() const;
+  std::string joining_reason() const;
   void greet_seeds(LocalTime now);
   void send_hello(const Address& to, const Address& dialed, bool is_reply);
   void receive_own_hello(const Hello& hello, LocalTime now);
@@ -76,6 +93,7 @@ class Discovery {
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
   void form_cluster(std::vector<Member> members);
+  bool is_own_cluster(const ConfigOffer& offer, LocalTime now) const;
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);
   void finish(std::shared_ptr<const ClusterConfig> config, LocalTime now);
@@ -88,11 +106,13 @@ class Discovery {
   Found found_;
 
   Phase phase_ = Phase::kStoringIdentity;
+  ResolvedSeeds resolved_;
   std::optional<Formation> formation_;
   Joiner joiner_;
   /// The node whose cluster this node has promised to join, as last synced to disk.
   Promise synced_promise_;
   uint64_t next_hello_us_ = 0;
+  uint64_t listens_until_us_ = 0;
   std::string waiting_reason_;
   uint64_t waiting_logged_us_ = 0;
   std::set<Address> unchecked_seeds_;

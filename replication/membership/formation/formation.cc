@@ -22,9 +22,36 @@ Promise promise_for(const Hello& hello) {
 
 }  // namespace
 
-Formation::Formation(Member self, std::vector<Address> seeds)
-    : self_(std::move(self)), configured_seeds_(std::move(seeds)) {
-  own_addresses_.insert(self_.peer_address);
+Formation::Formation(Member self, std::vector<Address> seeds, uint32_t expected)
+    : seeds_{.addresses = std::move(seeds)}, expected_(expected) {
+  move_to(std::move(self));
+}
+
+void Formation::move_to(Member self) {
+  self_ = std::move(self);
+  own_addresses_ = {self_.peer_address};
+  announced_.insert(self_.peer_address);
+  peers_.erase(self_.peer_address);
+}
+
+void Formation::refused(const Address& address, uint64_t mono_us) {
+  refusals_.try_emplace(address, Refusals{mono_us}).first->second.last_us = mono_us;
+}
+
+void Formation::expire(uint64_t mono_us) {
+  std::erase_if(refusals_,
+                [&](const auto& entry) { return entry.second.last_us + kFreshUsMax < mono_us; });
+  std::erase_if(superseded_,
+                [&](const auto& entry) { return entry.second + kSupersededUs < mono_us; });
+  for (auto& [address, peer] : peers_) {
+    // A caller that has become a member stays, so that this node remembers the cluster.
+    peer.is_caller &= peer.hello.sender.cluster != 0 || fresh_hello(address, mono_us) != nullptr;
+  }
+}
+
+bool Formation::counts_callers() const {
+  const auto is_own = [this](const Address& seed) { return is_self(seed); };
+  return expected_ != 0 || (seeds_.may_grow && std::ranges::all_of(seeds_.addresses, is_own));
 }
 
 void Formation::found_self_at(const Address& address) {
@@ -36,17 +63,23 @@ void Formation::found_self_at(const Address& address) {
 
 void Formation::heard(const Address& address, const Hello& hello, uint64_t mono_us) {
   const auto known = peers_.find(address);
+  // A member is no caller: a cluster restored from a backup may still list the original's seeds.
+  const bool is_caller = counts_callers() && hello.sender.cluster == 0 && !hello.is_reply &&
+                         !is_self(address) && peers_.size() < kAddressesMax &&
+                         std::ranges::count(hello.seeds, hello.dialed) != 0;
   if (is_superseded(hello.sender.directory) ||
-      (known == peers_.end() && !should_contact(address, mono_us))) {
+      (known == peers_.end() && !is_caller && !should_contact(address, mono_us))) {
     return;
   }
   if (known != peers_.end()) {
     const DirectoryId before = known->second.hello.sender.directory;
     if (before != hello.sender.directory && superseded_.size() < kAddressesMax) {
-      superseded_.insert(before);
+      superseded_.emplace(before, mono_us);
     }
   }
-  peers_[address] = {hello, mono_us, true};
+  Peer& peer = peers_[address];
+  peer = {hello, is_caller || peer.is_caller, mono_us, true};
+  refusals_.erase(address);
 }
 
 void Formation::lost(const Address& address) {
@@ -75,8 +108,13 @@ std::vector<Address> Formation::addresses_to_contact(uint64_t mono_us) const {
 
 std::vector<Address> Formation::seeds() const {
   std::vector<Address> others;
-  std::ranges::copy_if(configured_seeds_, std::back_inserter(others),
+  std::ranges::copy_if(seeds_.addresses, std::back_inserter(others),
                        [this](const Address& seed) { return !is_self(seed); });
+  for (const auto& [address, peer] : peers_) {
+    if (peer.is_caller && std::ranges::count(others, address) == 0) {
+      others.push_back(address);
+    }
+  }
   return others;
 }
 
@@ -105,8 +143,8 @@ const Hello* Formation::fresh_hello(const Address& address, uint64_t mono_us) co
 Formation::Closure Formation::closure(uint64_t mono_us) const {
   Closure closure;
   std::deque<const Address*> to_visit;
-  const auto visit_later = [&](const std::vector<Address>& seeds) {
-    for (const Address& seed : seeds) {
+  const auto visit_later = [&](const std::vector<Address>& listed) {
+    for (const Address& seed : listed) {
       if (!is_self(seed) && closure.addresses.size() < kAddressesMax) {
         if (const auto [at, is_new] = closure.addresses.insert(seed); is_new) {
           to_visit.push_back(&*at);
@@ -114,7 +152,7 @@ Formation::Closure Formation::closure(uint64_t mono_us) const {
       }
     }
   };
-  visit_later(configured_seeds_);
+  visit_later(seeds());
   for (; !to_visit.empty(); to_visit.pop_front()) {
     const Hello* hello = fresh_hello(*to_visit.front(), mono_us);
     if (hello == nullptr) {
@@ -126,17 +164,55 @@ Formation::Closure Formation::closure(uint64_t mono_us) const {
   return closure;
 }
 
+const Hello* Formation::founder_hello(const Promise& promise, uint64_t mono_us) const {
+  for (const auto& [address, peer] : peers_) {
+    if (peer.hello.member.directory == promise.directory &&
+        fresh_hello(address, mono_us) != nullptr) {
+      return &peer.hello;
+    }
+  }
+  return fresh_hello(promise.address, mono_us);
+}
+
+// An address that merely does not answer may belong to a running cluster, so it is never omitted.
+// The majority keeps the omitted nodes from forming a cluster of their own later.
+bool Formation::may_omit_absent(const Closure& closure) const {
+  const auto is_absent = [this](const Address& address) {
+    const auto found = refusals_.find(address);
+    return found != refusals_.end() &&
+           found->second.first_us + kAbsentUsMin <= found->second.last_us;
+  };
+  return expected_ != 0 && !seeds_.is_pending && std::ranges::all_of(closure.unheard, is_absent) &&
+         closure.nodes.size() + 1 > closure.unheard.size() + seeds_.unresolved.size();
+}
+
+std::string Formation::missing_nodes(const Closure& closure, const Promise& promised_to) const {
+  std::string names;
+  for (const Address& address : closure.unheard) {
+    names += (names.empty() ? "" : ", ") + address_text(address);
+  }
+  for (const std::string& name : seeds_.unresolved) {
+    names += (names.empty() ? "" : ", ") + name + " (not resolved)";
+  }
+  std::string unanswered = names.empty() ? "" : "no answer yet from " + names;
+  if (const std::size_t found = closure.nodes.size() + 1; found < expected_) {
+    return "found " + std::to_string(found) + " of the " + std::to_string(expected_) +
+           " nodes that bootstrap-expect requires" + (names.empty() ? "" : "; " + unanswered);
+  }
+  if (!names.empty() && (promised_to.cluster != 0 || !may_omit_absent(closure))) {
+    return unanswered;
+  }
+  if (expected_ == 0 && seeds_.may_grow && closure.nodes.empty()) {
+    return "the seed names list only this node so far; start another node, or set bootstrap-expect "
+           "1 to form a cluster of one";
+  }
+  return {};
+}
+
 std::string Formation::blocking_reason(const Closure& closure) const {
   if (closure.addresses.size() >= kAddressesMax) {
     return "the seeds and their seeds name more than " + std::to_string(kAddressesMax - 1) +
            " nodes";
-  }
-  if (!closure.unheard.empty()) {
-    std::string names;
-    for (const Address& address : closure.unheard) {
-      names += (names.empty() ? "" : ", ") + address_text(address);
-    }
-    return "no answer yet from " + names;
   }
   std::set<Address> announced{self_.peer_address};
   for (const auto& [id, hello] : closure.nodes) {
@@ -161,7 +237,7 @@ PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& pr
       (holder != nullptr && holder->directory == promised_to.directory)) {
     return PromiseBinding::kToCluster;
   }
-  const Hello* founder = fresh_hello(promised_to.address, mono_us);
+  const Hello* founder = founder_hello(promised_to, mono_us);
   if (founder == nullptr) {
     return PromiseBinding::kElsewhere;
   }
@@ -177,6 +253,9 @@ PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& pr
 FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us) const {
   const Closure around = closure(mono_us);
   if (std::string reason = blocking_reason(around); !reason.empty()) {
+    return FormationWait{std::move(reason)};
+  }
+  if (std::string reason = missing_nodes(around, promised_to); !reason.empty()) {
     return FormationWait{std::move(reason)};
   }
   return promised_to.is_none() ? decide_unbound(around)
@@ -214,7 +293,7 @@ FormationDecision Formation::decide_bound(const Closure& closure, const Promise&
     return FormationWait{node_text(promised->second->member) +
                          " will form the cluster once all nodes have agreed"};
   }
-  const Hello* founder = fresh_hello(promised_to.address, mono_us);
+  const Hello* founder = founder_hello(promised_to, mono_us);
   if (founder == nullptr || founder->sender.cluster != 0) {
     return FormationWait{"this node agreed to join node " + id_text(promised_to.node) + " at " +
                          address_text(promised_to.address) +

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "replication/membership/messages.h"
+#include "replication/membership/settings.h"
 
 namespace kindred::membership {
 
@@ -49,9 +50,25 @@ class Formation {
   /// A Hello older than this is ignored.
   static constexpr uint64_t kFreshUsMax = 3'000'000;
   static constexpr std::size_t kAddressesMax = kMembersMax;
+  /// How long an address must refuse connections before a cluster may form without it.
+  static constexpr uint64_t kAbsentUsMin = 5'000'000;
+  /// How long a directory that was replaced at its address is ignored. It may have only moved.
+  static constexpr uint64_t kSupersededUs = 10'000'000;
 
   /// `self` is this node's future member entry. `seeds` may include its own address.
-  Formation(Member self, std::vector<Address> seeds);
+  /// `expected` is the bootstrap-expect setting.
+  Formation(Member self, std::vector<Address> seeds, uint32_t expected = 0);
+
+  /// Replaces the seeds. `seeds.addresses` must include those that are configured as addresses.
+  void set_seeds(ResolvedSeeds seeds) { seeds_ = std::move(seeds); }
+  /// Replaces this node's future member entry after a change of its address.
+  void move_to(Member self);
+  /// Returns whether this process has ever announced the peer address.
+  bool has_announced(const Address& address) const { return announced_.contains(address); }
+  /// Records that a connection to `address` was refused, which shows that no node runs there.
+  void refused(const Address& address, uint64_t mono_us);
+  /// Discards outdated observations. Call this regularly.
+  void expire(uint64_t mono_us);
 
   /// Records that `address` leads to this node itself, so that it is not treated as a peer.
   void found_self_at(const Address& address);
@@ -68,7 +85,8 @@ class Formation {
   /// Returns the addresses to send Hello messages to: the seeds, their seeds and so on, and the
   /// node whose cluster this node has promised to join.
   std::vector<Address> addresses_to_contact(uint64_t mono_us) const;
-  /// This node's seeds without its own addresses.
+  /// Returns this node's seeds without its own addresses. If the node needs more peers than its
+  /// seeds may list, the nodes that have it as their seed are included.
   std::vector<Address> seeds() const;
   bool should_contact(const Address& address, uint64_t mono_us) const;
   /// Returns whether the node is one of this node's seeds, or of their seeds, and so on.
@@ -89,8 +107,13 @@ class Formation {
  private:
   struct Peer {
     Hello hello;
+    bool is_caller = false;  // Whether the peer counts as a seed because this node is its seed.
     uint64_t heard_us = 0;
     bool is_fresh = false;
+  };
+  struct Refusals {
+    uint64_t first_us = 0;
+    uint64_t last_us = 0;
   };
   struct Closure {
     std::map<NodeId, const Hello*> nodes;  // Excludes this node.
@@ -99,6 +122,12 @@ class Formation {
   };
 
   bool is_self(const Address& address) const;
+  bool counts_callers() const;
+  /// Returns the Hello of the node that holds the promise, or else of the node at its last address.
+  const Hello* founder_hello(const Promise& promise, uint64_t mono_us) const;
+  bool may_omit_absent(const Closure& closure) const;
+  /// Returns which nodes are still missing, or empty if there are none.
+  std::string missing_nodes(const Closure& closure, const Promise& promised_to) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
   /// Returns why cluster formation cannot proceed with these nodes, or empty if it can.
@@ -109,11 +138,14 @@ class Formation {
   FormationDecision move_promise(const Closure& closure) const;
 
   Member self_;
-  std::vector<Address> configured_seeds_;
+  ResolvedSeeds seeds_;
+  uint32_t expected_;
   std::set<Address> own_addresses_;
+  std::set<Address> announced_;
   Address promised_address_;
   std::map<Address, Peer> peers_;
-  std::set<DirectoryId> superseded_;
+  std::map<Address, Refusals> refusals_;
+  std::map<DirectoryId, uint64_t> superseded_;  // The time at which each was replaced.
 };
 
 }  // namespace kindred::membership

@@ -29,6 +29,11 @@ bool Joiner::is_outdated(const ClusterConfig& config) const {
 
 std::string Joiner::waiting_reason(const Promise& promise, const Address& own_address,
                                    bool auto_join) const {
+  if (namesake_) {
+    return "member " + namesake_->name + " is still running at " +
+           address_text(namesake_->peer_address) +
+           "; stop it to let this node replace it, or give this node another node-name";
+  }
   if (is_bound_elsewhere_) {
     return "this node already agreed to join node " + id_text(promise.node) + " at " +
            address_text(promise.address) + ", so cluster " + id_text(cluster_seen_) +
@@ -61,8 +66,10 @@ void Joiner::tick(LocalTime now) {
     if (sent.deadline_us > now.mono_us) {
       return false;
     }
-    ports_.change_done(
-        sent.token, "NOMAJORITY no answer from that member, the change may still take effect", 0);
+    ports_.change_done(sent.token,
+                       "NOMAJORITY no answer from that member, the change may still take effect; "
+                       "check RING MEMBERS there, and retry if this node is not listed",
+                       0);
     return true;
   });
 }

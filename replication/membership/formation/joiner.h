@@ -24,6 +24,10 @@ class Joiner {
   /// just become true.
   [[nodiscard]] bool set_binding(PromiseBinding binding);
   void forget_cluster();
+  /// Records the running member that has this node's name, or null if there is none.
+  void set_namesake(const Member* member) {
+    namesake_ = member != nullptr ? std::optional(*member) : std::nullopt;
+  }
   /// Returns the seeds' cluster, or 0 if none is known.
   ClusterId cluster() const { return cluster_seen_; }
   bool may_join() const { return may_join_; }
@@ -51,6 +55,7 @@ class Joiner {
   MembershipPorts& ports_;
   ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
   ConfigNumber newest_seen_;    // The newest configuration seen from that cluster.
+  std::optional<Member> namesake_;
   bool may_join_ = false;
   bool is_bound_elsewhere_ = false;
   std::map<uint64_t, SentJoin> sent_joins_;  // Keyed by request id.

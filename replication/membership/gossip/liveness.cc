@@ -31,6 +31,12 @@ void Liveness::set_members(const ClusterConfig& config, NodeId self, uint64_t pr
   swim_->set_members(others);
 }
 
+void Liveness::set_addresses(const ClusterConfig& config) {
+  for (MemberView& view : views_) {
+    view.peer_address = config.find_member(view.id)->peer_address;
+  }
+}
+
 void Liveness::set_bootstrapped(bool is_bootstrapped) {
   is_bootstrapped_ = is_bootstrapped;
   if (swim_) {
@@ -111,6 +117,7 @@ void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix
   MemberView& view = *std::ranges::find(views_, answer.member, &MemberView::id);
   view.pong_received_ms = now.unix_ms;
   view.answered_us = now.mono_us;
+  view.known_alive_us = now.mono_us - answer.round_trip_us;
   if (answer.round_trip_us >= kReadingUsMax) {
     return;
   }
@@ -148,6 +155,11 @@ bool Liveness::has_heard_clocks() const {
 const MemberView* Liveness::find(NodeId member) const {
   const auto found = std::ranges::find(views_, member, &MemberView::id);
   return found == views_.end() ? nullptr : &*found;
+}
+
+bool Liveness::is_unreachable(NodeId member) const {
+  const SwimPeer* peer = swim_ ? swim_->find(member) : nullptr;
+  return peer != nullptr && peer->link == LinkState::kDown;
 }
 
 std::string_view Liveness::why_down(NodeId member) const {

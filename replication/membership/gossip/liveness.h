@@ -24,6 +24,7 @@ struct MemberView {
   uint64_t ping_sent_ms = 0;      // The Unix time of the oldest unanswered probe, or 0 for none.
   uint64_t pong_received_ms = 0;  // The Unix time of the last reply, or 0 for none.
   uint64_t answered_us = 0;       // The monotonic time of the last reply.
+  uint64_t known_alive_us = 0;    // The monotonic time at which the last answered probe was sent.
   Rumour gossip;                  // The latest gossip about the member.
   std::optional<ClockReading> clock;  // The member's clock, if measured since it came up.
   double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
@@ -41,6 +42,8 @@ class Liveness {
   /// Monitors all members except `self`. New members start as down, and existing ones keep their
   /// state. Only the first call uses `prng_seed`.
   void set_members(const ClusterConfig& config, NodeId self, uint64_t prng_seed);
+  /// Updates the addresses of the monitored members, all of which `config` must list.
+  void set_addresses(const ClusterConfig& config);
   /// Sets whether all local replicas have finished copying their data from peers. Other members
   /// learn this through gossip.
   void set_bootstrapped(bool is_bootstrapped);
@@ -66,6 +69,8 @@ class Liveness {
   /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> views() const { return views_; }
   const MemberView* find(NodeId member) const;
+  /// Returns whether this node's own last attempt to reach the member has failed.
+  bool is_unreachable(NodeId member) const;
   /// Returns log text that explains why a member is down although its link did not break.
   std::string_view why_down(NodeId member) const;
   /// Returns the number of live members, including this node.

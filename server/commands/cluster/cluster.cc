@@ -108,11 +108,20 @@ void write_shard(resp::ReplyWriter& reply, const SlotMapView& view,
   session::write_text_field(reply, "health", is_up(view, member) ? "online" : "fail");
 }
 
-std::string cluster_info_text(const SlotMapView& view) {
-  size_t slots_held = 0;
-  for (const session::HeldRange& range : view.ranges) {
-    slots_held += range.last - range.first + 1U;
+/// Counts the slots that belong to none of the `unavailable` partitions.
+size_t count_available_slots(const Ring& ring, const std::vector<PartitionIndex>& unavailable) {
+  std::vector<bool> is_available(ring.slot_partitions(), true);
+  for (const PartitionIndex partition : unavailable) {
+    is_available[partition % ring.slot_partitions()] = false;
   }
+  const auto ranges = std::count(is_available.begin(), is_available.end(), true);
+  return static_cast<size_t>(ranges) * kSlotCount / ring.slot_partitions();
+}
+
+std::string cluster_info_text(const SlotMapView& view, session::NodeService& service) {
+  const std::vector<PartitionIndex> unavailable = service.unavailable_partitions();
+  const size_t slots_ok =
+      view.cluster != nullptr ? count_available_slots(view.cluster->ring, unavailable) : 0;
   size_t holders = 0;
   const size_t known = view.cluster != nullptr ? view.cluster->members.size() : 1;
   if (view.cluster != nullptr) {
@@ -121,17 +130,17 @@ std::string cluster_info_text(const SlotMapView& view) {
     }
   }
   const uint64_t epoch = view.cluster != nullptr ? view.cluster->epoch : 0;
-  const bool all_held = slots_held == kSlotCount;
   std::string text;
   const auto line = [&text](std::string_view name, const std::string& value) {
     text += name;
     text += ':' + value + "\r\n";
   };
-  line("cluster_state", all_held ? "ok" : "fail");
+  // Some cluster clients refuse to connect on "fail", so a partial outage must not report it.
+  line("cluster_state", view.cluster != nullptr && service.serves_any_key() ? "ok" : "fail");
   line("cluster_slots_assigned", std::to_string(view.cluster != nullptr ? kSlotCount : 0));
-  line("cluster_slots_ok", std::to_string(slots_held));
+  line("cluster_slots_ok", std::to_string(slots_ok));
   line("cluster_slots_pfail", "0");
-  line("cluster_slots_fail", std::to_string(view.cluster != nullptr ? kSlotCount - slots_held : 0));
+  line("cluster_slots_fail", std::to_string(view.cluster != nullptr ? kSlotCount - slots_ok : 0));
   line("cluster_known_nodes", std::to_string(known));
   line("cluster_size", std::to_string(holders));
   line("cluster_current_epoch", std::to_string(epoch));
@@ -139,6 +148,7 @@ std::string cluster_info_text(const SlotMapView& view) {
   line("cluster_stats_messages_sent", "0");
   line("cluster_stats_messages_received", "0");
   line("total_cluster_links_buffer_limit_exceeded", "0");
+  line("cluster_partitions_unavailable", std::to_string(unavailable.size()));
   return text;
 }
 
@@ -200,7 +210,7 @@ void run_cluster_getkeysinslot(Call& call) {
 }
 
 void run_cluster_info(Call& call) {
-  call.reply().verbatim("txt", cluster_info_text(view_of(call)));
+  call.reply().verbatim("txt", cluster_info_text(view_of(call), call.service()));
 }
 
 void run_cluster_nodes(Call& call) {

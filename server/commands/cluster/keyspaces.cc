@@ -100,7 +100,8 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .since = "0.1.0",
      .complexity = "O(N) in the number of keyspaces",
      .summary = "Removes keyspace settings and returns the number removed. No keys are deleted.",
-     .syntax = "pattern [pattern ...]"},
+     .syntax = "pattern [pattern ...]",
+     .audited = true},
     {.name = "keyspace|get",
      .run = run_keyspace_get,
      .needs_cluster = true,
@@ -130,7 +131,8 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .summary = "Configures the keys that match a pattern, which is a key name or a prefix "
                 "followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
-               "[TTL milliseconds] [TOGETHER parts]"},
+               "[TTL milliseconds] [TOGETHER parts]",
+     .audited = true},
 };
 
 constexpr CommandSpec kKeyspacesCommands[] = {

@@ -224,7 +224,8 @@ constexpr CommandSpec ring_change(std::string_view name, CommandHandler run, int
           .since = "0.1.0",
           .complexity = "O(N) in the number of partitions",
           .summary = summary,
-          .syntax = syntax};
+          .syntax = syntax,
+          .audited = true};
 }
 
 constexpr CommandSpec kRingSubcommands[] = {
@@ -232,12 +233,26 @@ constexpr CommandSpec kRingSubcommands[] = {
      .run = run_ring_backup,
      .waits_for_all = true,
      .needs_cluster = true,
-     .arity = 3,
+     .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
      .since = "0.1.0",
-     .complexity = "O(N) in the size of the data that has not been flushed to data files",
-     .summary = "Creates a named backup of the current data on every node.",
-     .syntax = "name",
+     .complexity = "O(N) in the size of the data",
+     .summary = "Backs up the cluster. A backup without a name is subject to backup-keep.",
+     .syntax = "[name]",
+     .tips = kNondeterministic,
+     .audited = true},
+    {.name = "ring|canstop",
+     .run = run_ring_canstop,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -2,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
+               CommandFlag::kNoMulti},
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of partitions",
+     .summary = "Returns OK if a node, by default this one, can stop safely, or an error that "
+                "lists the partitions that would lose their quorum.",
+     .syntax = "[node]",
      .tips = kNondeterministic},
     ring_change(
         "ring|clear", run_ring_clear, -2,
@@ -247,8 +262,10 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "Commits the staged membership changes and returns the new version number (epoch) "
                 "of the cluster configuration.",
                 ""),
-    ring_change("ring|drain", run_ring_drain, 2,
-                "Stops this node from coordinating requests until it is restarted.", ""),
+    ring_change("ring|drain", run_ring_drain, -2,
+                "Hands this node's work to the others, and returns when it can be stopped. Without "
+                "FORCE, it refuses if a partition would lose its quorum.",
+                "[FORCE]"),
     help_subcommand("ring|help", "0.1.0"),
     ring_query("ring|hints", run_ring_hints,
                "Lists the writes that this node holds for unreachable nodes (hints), by target.",
@@ -282,10 +299,15 @@ constexpr CommandSpec kRingSubcommands[] = {
     ring_query("ring|plan", run_ring_plan,
                "Shows the data transfers that the staged changes would cause.",
                "O(N) in the number of partitions"),
+    ring_change("ring|recover", run_ring_recover, 2,
+                "Restores the votes of members whose disks were replaced, if too few other members "
+                "remain to form a majority.",
+                ""),
     ring_change("ring|remove", run_ring_remove, -3,
-                "Stages the removal of a dead node. FORCE removes it at once, without a majority. "
+                "Stages the removal of a dead node. FORCE removes one or more at once, even "
+                "without a majority. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
-                "node [FORCE] [NOW]"),
+                "node [node ...] [FORCE] [NOW]"),
     {.name = "ring|repair",
      .run = run_ring_repair,
      .waits_for_all = true,
@@ -308,6 +330,8 @@ constexpr CommandSpec kRingSubcommands[] = {
     ring_query("ring|transfers", run_ring_transfers,
                "Lists the partitions that are moving between nodes.",
                "O(N) in the number of moving partitions"),
+    ring_change("ring|undrain", run_ring_undrain, 2,
+                "Cancels RING DRAIN and returns this node to service.", ""),
 };
 
 constexpr CommandSpec kRingCommands[] = {

@@ -23,12 +23,14 @@ void change_ring(Call& call, const session::RingRequest& change) {
   const auto request = [change](session::NodeService& service, ClientToken token) {
     service.change_ring(token, change);
   };
-  const bool commits = change.now || change.force || change.kind == session::RingRequest::kCommit;
+  const bool commits = change.now || change.kind == session::RingRequest::kRecover ||
+                       change.kind == session::RingRequest::kCommit;
   request_number(call, request, commits);
 }
 
 /// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
-/// failure, writes an error reply and returns nullopt.
+/// failure, writes an error reply and returns nullopt. With FORCE, there may be any number of
+/// names.
 std::optional<session::RingRequest> ring_request(Call& call, session::RingRequest::Kind kind,
                                                  size_t nodes_min, size_t nodes_max) {
   session::RingRequest request;
@@ -38,15 +40,21 @@ std::optional<session::RingRequest> ring_request(Call& call, session::RingReques
     const std::string_view word = call.arg(end - 1);
     if (is_word(word, "now") && !request.now) {
       request.now = true;
-    } else if (is_word(word, "force") && !request.force && kind == session::RingRequest::kRemove) {
-      request.force = true;
+    } else if (is_word(word, "force") && request.kind == session::RingRequest::kRemove) {
+      request.kind = session::RingRequest::kRecover;
     } else {
       break;
     }
   }
   const size_t nodes = end - 2;
-  if (nodes < nodes_min || nodes > nodes_max) {
-    return reject_arguments(call, error_text::kSyntax);
+  const bool is_forced = request.kind == session::RingRequest::kRecover;
+  if (nodes < nodes_min || (nodes > nodes_max && !is_forced)) {
+    return reject_arguments(call, "ERR syntax error; see RING HELP");
+  }
+  if (is_forced) {
+    const auto lost = call.args().subspan(2, nodes);
+    request.lost.assign(lost.begin(), lost.end());
+    return request;
   }
   request.node = nodes > 0 ? call.arg(2) : std::string_view();
   request.replacement = nodes > 1 ? call.arg(3) : std::string_view();
@@ -115,7 +123,7 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
   }
   membership::RingPlan plan = membership::plan_staged(*view.cluster);
   if (!plan.error.empty()) {
-    return call.error(plan.error);
+    return call.error(plan.error + "; RING CLEAR discards the staged changes");
   }
   const uint64_t bytes_per_replica = metrics.copies == 0 ? 0 : metrics.data_bytes / metrics.copies;
   // Include joining and leaving nodes, so that the reply can show their names.
@@ -132,8 +140,28 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
 
 }  // namespace
 
+void run_ring_canstop(Call& call) {
+  if (call.arg_count() > 3 || (call.arg_count() == 3 && call.arg(2).empty())) {
+    return call.error(error_text::kSyntax);
+  }
+  const std::string node(call.arg_count() == 3 ? call.arg(2) : "");
+  request_status(call, [node](session::NodeService& service, ClientToken token) {
+    service.can_stop(token, node);
+  });
+}
+
 void run_ring_drain(Call& call) {
-  request_status(call, &session::NodeService::drain);
+  const bool is_forced = call.arg_count() == 3 && is_word(call.arg(2), "force");
+  if (call.arg_count() > 2 && !is_forced) {
+    return call.error("ERR syntax error; run RING DRAIN [FORCE] on the node that is to stop");
+  }
+  request_status(call, [is_forced](session::NodeService& service, ClientToken token) {
+    service.drain(token, is_forced);
+  });
+}
+
+void run_ring_undrain(Call& call) {
+  request_status(call, &session::NodeService::undrain);
 }
 
 void run_ring_join(Call& call) {
@@ -150,6 +178,10 @@ void run_ring_remove(Call& call) {
 
 void run_ring_replace(Call& call) {
   run_ring_change(call, session::RingRequest::kReplace, 2, 2);
+}
+
+void run_ring_recover(Call& call) {
+  run_ring_change(call, session::RingRequest::kRecover, 0, 0);
 }
 
 void run_ring_commit(Call& call) {

@@ -114,7 +114,8 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
      .summary = "Deletes every key of every database.",
      .syntax = "[ASYNC | SYNC]",
-     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
     {.name = "flushdb",
      .id = CommandId::kFlushdb,
      .run = run_flush,
@@ -127,7 +128,8 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
      .summary = "Deletes every key of the selected database.",
      .syntax = "[ASYNC | SYNC]",
-     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
     {.name = "select",
      .id = CommandId::kSelect,
      .run = run_select,
@@ -150,7 +152,8 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .since = "4.0.0",
      .complexity = "O(1)",
      .summary = "Swaps two databases across the whole cluster.",
-     .syntax = "index1 index2"},
+     .syntax = "index1 index2",
+     .audited = true},
 };
 
 }  // namespace

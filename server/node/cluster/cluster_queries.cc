@@ -9,7 +9,6 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kQueryCheckMs = 50;
-constexpr uint64_t kBackupCheckMs = 100;
 
 }  // namespace
 
@@ -37,13 +36,12 @@ void ClusterQueries::name_actors(worker::Requester requester, std::vector<ActorI
 }
 
 void ClusterQueries::backup(const session::BackupRequest& request, Backups::Done done) {
-  timer_.start(kBackupCheckMs, kBackupCheckMs);
-  backups_.begin(++last_query_id_, request, std::move(done));
+  backups_.begin(request.name, std::move(done));
 }
 
 void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
-  const auto reply = [this, address = from.peer_address](const peer::ControlMessage& answer) {
-    channel_.send_to(address, peer::control_frame(channel_.origin(), answer));
+  const auto reply = [this, node = from.node](const peer::ControlMessage& answer) {
+    channel_.send_frame(node, peer::control_frame(channel_.origin(), answer));
   };
   if (const auto* count = std::get_if<peer::CountKeys>(&message)) {
     count_own_keys(count->database, count->partitions, [reply, id = count->id](uint64_t keys) {
@@ -57,10 +55,8 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
     });
   } else if (const auto* actors = std::get_if<peer::ActorsReply>(&message)) {
     actor_names_.add_result(actors->id, from.node, actors->own);
-  } else if (const auto* request = std::get_if<peer::MakeBackup>(&message)) {
-    backups_.serve(from, *request);
-  } else if (const auto* result = std::get_if<peer::BackupReply>(&message)) {
-    backups_.add_result(result->id, from.node, result->error, result->directory);
+  } else if (const auto* step = std::get_if<snapshot::BackupMessage>(&message)) {
+    backups_.receive(from.node, *step);
   }
 }
 
@@ -99,12 +95,11 @@ void ClusterQueries::expire_queries() {
   const uint64_t now_us = io::Loop::mono_us();
   key_counts_.tick(now_us);
   actor_names_.expire(now_us);
-  backups_.expire(now_us);
   stop_idle_timer();
 }
 
 void ClusterQueries::stop_idle_timer() {
-  if (key_counts_.idle() && actor_names_.idle() && backups_.idle()) {
+  if (key_counts_.idle() && actor_names_.idle()) {
     timer_.stop();
   }
 }

@@ -20,13 +20,10 @@ class ControlChannel {
   /// Returns the status of every member, including this node.
   virtual std::vector<session::MemberStatus> member_statuses() const = 0;
   virtual bool is_node_reachable(NodeId node) = 0;
-  /// Returns a peer's address, or null if it is unknown.
-  virtual const membership::Address* peer_address_of(NodeId peer) const = 0;
   /// Returns the cluster identity to put in outgoing frames.
   virtual peer::FrameOrigin origin() const = 0;
   /// Sends a frame, or drops it if the peer's address is unknown.
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
-  virtual void send_to(const membership::Address& to, std::string_view frame) = 0;
 
   /// Returns the other members that are up.
   std::vector<NodeId> live_peers() const {

@@ -57,7 +57,9 @@ void DataFrameRouter::receive(const peer::LinkHello& from, const peer::Frame& fr
     }
     return;
   }
-  channel_.remember_address(from);
+  if (!channel_.admit(from)) {
+    return;
+  }
   if (workers_.size() == 1) {
     workers_.main().shard_host().receive_frame(from.node, frame);
   } else {
@@ -68,7 +70,7 @@ void DataFrameRouter::receive(const peer::LinkHello& from, const peer::Frame& fr
 // A large frame holds a single message, so it is passed to its worker without copying.
 bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Frame& frame,
                                     const boost::intrusive_ptr<ByteBlock>& assembled) {
-  if (frame.header.kind != peer::FrameKind::kData || !is_open_) {
+  if (frame.header.kind != peer::FrameKind::kData || !is_open_ || !channel_.admit(from)) {
     return false;
   }
   uint8_t receiver = 0;

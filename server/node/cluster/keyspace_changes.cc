@@ -25,7 +25,8 @@ std::string apply_request(const session::KeyspaceRequest& request, Keyspaces* ke
     *count = 1;
     return put_keyspace(*keyspaces, request.keyspace)
                ? ""
-               : "ERR there are " + std::to_string(kKeyspacesMax) + " keyspaces already";
+               : "ERR there are " + std::to_string(kKeyspacesMax) +
+                     " keyspaces already; remove one with KEYSPACE DEL first";
   }
   for (const std::string& pattern : request.patterns) {
     *count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;

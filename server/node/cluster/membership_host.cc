@@ -6,11 +6,22 @@
 
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "server/io/interfaces.h"
 
 namespace kindred::node {
 namespace {
 
 constexpr uint64_t kLinkSweepUs = 10'000'000;
+
+/// Returns an empty string if the node was not a member.
+std::string last_announced_host(const membership::NodeRecord& record) {
+  if (record.cluster_config == nullptr) {
+    return "";
+  }
+  const auto located = record.addresses.apply_to(record.cluster_config);
+  const membership::Member* listed = located->find_member(record.node_id);
+  return listed != nullptr ? listed->peer_address.host : "";
+}
 
 }  // namespace
 
@@ -19,8 +30,25 @@ void MembershipHost::start(membership::NodeRecord record) {
   // nodes are unfinished.
   worker_progress_.assign(context_.workers.size(), membership::MemberProgress{0, {}, true});
   membership_.set_progress(worker_progress_.front(), local_time());
-  membership_.start(std::move(record), local_time());
+  std::string previous_host = last_announced_host(record);
+  loaded_record_ = std::move(record);
+  names_.start(std::move(previous_host));
+}
+
+void MembershipHost::names_changed() {
+  if (!loaded_record_) {
+    update_hello();
+  }
+  membership_.set_host(names_.own_host(), local_time());
+  membership_.set_resolved_seeds(names_.seeds());
+  if (auto record = std::exchange(loaded_record_, std::nullopt)) {
+    membership_.start(std::move(*record), local_time());
+  }
   after_step();
+}
+
+bool MembershipHost::is_missing_members() const {
+  return membership_.members_up() <= membership_.others().size();
 }
 
 bool MembershipHost::receive(const membership::Address& from, std::string_view payload) {
@@ -54,7 +82,6 @@ void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone
     change.node = request.node;
     change.replacement = request.replacement;
     change.now = request.now;
-    change.force = request.force;
     membership_.changes().request_change(token, change, local_time());
   };
   switch (request.kind) {
@@ -63,6 +90,9 @@ void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone
       break;
     case session::RingRequest::kClear:
       membership_.changes().clear_staged(token, local_time());
+      break;
+    case session::RingRequest::kRecover:
+      membership_.changes().recover(token, request.lost, local_time());
       break;
     case session::RingRequest::kJoin:
       stage(membership::ChangeKind::kJoin);
@@ -135,9 +165,7 @@ void MembershipHost::fetch_config_from(NodeId holder) {
 }
 
 membership::Address MembershipHost::announced(uint16_t announce_port, uint16_t port) const {
-  return {context_.config->announce_host.empty() ? context_.config->bind.front()
-                                                 : context_.config->announce_host,
-          announce_port != 0 ? announce_port : port};
+  return {names_.own_host(), announce_port != 0 ? announce_port : port};
 }
 
 membership::MembershipConfig MembershipHost::membership_config() const {
@@ -149,8 +177,11 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.zone = context_.config->zone;
   config.weight = context_.config->weight;
   for (const config::SeedAddress& seed : context_.config->seeds) {
-    config.seeds.push_back({seed.host, seed.port});
+    if (io::is_numeric(seed.host)) {
+      config.seeds.push_back({seed.host, seed.port});
+    }
   }
+  config.bootstrap_expect = context_.config->bootstrap_expect;
   config.partition_count = context_.config->ring_partitions;
   config.replicas = context_.config->replicas;
   config.read_quorum = context_.config->read_quorum;

@@ -10,6 +10,7 @@
 #include "replication/membership/membership.h"
 #include "server/io/random_number.h"
 #include "server/metrics/gossip_count.h"
+#include "server/node/cluster/host_names.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/node_context.h"
@@ -41,13 +42,18 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
                  MembershipListener& listener)
       : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {}
 
+  /// Starts the state machine as soon as this node's address is known, within a second.
   void start(membership::NodeRecord record);
+  void announce_stop() { membership_.announce_stop(); }
   const membership::Membership& state() const { return membership_; }
   const metrics::GossipCount& gossip() const { return gossip_; }
 
   /// Handles a membership frame. Returns false if it is malformed.
   bool receive(const membership::Address& from, std::string_view payload);
   void link_changed(const membership::Address& address, bool is_up);
+  void link_refused(const membership::Address& address) {
+    membership_.link_refused(address, local_time());
+  }
   void set_bootstrapped(bool is_bootstrapped) {
     membership_.set_bootstrapped(is_bootstrapped, local_time());
   }
@@ -70,6 +76,8 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   static membership::LocalTime local_time() { return {io::Loop::mono_us(), io::Loop::unix_ms()}; }
   membership::Address announced(uint16_t announce_port, uint16_t port) const;
   membership::MembershipConfig membership_config() const;
+  void names_changed();
+  bool is_missing_members() const;
   void update_hello();
   membership::ChangeToken register_change(ChangeDone done);
   void tick();
@@ -79,6 +87,9 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
   void installed(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self,
                  bool replicas_bootstrapping) override;
+  void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster) override {
+    channel_.set_cluster(std::move(cluster), channel_.self_id());
+  }
   void collect_stamp(membership::StampToken token) override;
   void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
   void flush_done(membership::FlushToken token, std::string_view error) override {
@@ -96,6 +107,8 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   PeerChannel& channel_;
   NodeRecordWriter& record_writer_;
   MembershipListener& listener_;
+  HostNames names_{context_, [this] { names_changed(); }, [this] { return is_missing_members(); }};
+  std::optional<membership::NodeRecord> loaded_record_;  // Present until `membership_` starts.
   membership::Membership membership_{membership_config(), *this};
   io::Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
   /// Link up (true) and down (false) events that have not been passed to `membership_` yet. They

@@ -2,12 +2,23 @@
 
 #include <algorithm>
 #include <utility>
+#include "replication/membership/addresses/identity.h"
+#include "server/config/resources.h"
 
 namespace kindred::node {
 
 void PeerChannel::open(peers::PeerLinkEvents& events) {
   links_.emplace(context_.workers.main_loop(), context_.config->bind.front(), events);
-  links_->set_secret(context_.config->cluster_secret);
+  // Only links to slow peers fill their queues. The budget allows for two of them.
+  links_->set_queue_budget(config::memory_plan(*context_.config).peer_queues / 2);
+  apply_secrets();
+}
+
+void PeerChannel::apply_secrets() {
+  if (links_) {
+    links_->set_secret(context_.config->cluster_secret.value,
+                       context_.config->cluster_secret_alternate.value);
+  }
 }
 
 void PeerChannel::close() {
@@ -25,10 +36,20 @@ void PeerChannel::set_cluster(std::shared_ptr<const membership::ClusterConfig> c
   links_->set_cluster(cluster_config_->cluster_id);
 }
 
-void PeerChannel::remember_address(const peer::LinkHello& peer) {
-  if (peer_addresses_.size() < kPeersKnownMax) {
-    peer_addresses_.try_emplace(peer.node, peer.peer_address);
+bool PeerChannel::admit(const peer::LinkHello& from) {
+  if (cluster_config_ == nullptr || from.recipient != self_ ||
+      membership::is_listed_elsewhere(*cluster_config_, from.node, from.peer_address)) {
+    return false;
   }
+  if (peer_addresses_.size() < kPeersKnownMax) {
+    peer_addresses_.try_emplace(from.node, from.peer_address);
+  }
+  return true;
+}
+
+const membership::Address* PeerChannel::route_to(NodeId peer) {
+  const membership::Address* address = peer_address_of(peer);
+  return address != nullptr && links_->set_recipient(*address, peer) ? address : nullptr;
 }
 
 bool PeerChannel::is_node_reachable(NodeId node) {
@@ -49,13 +70,13 @@ peer::FrameOrigin PeerChannel::origin() const {
 }
 
 void PeerChannel::send_frame(NodeId to, std::string_view frame) {
-  if (const membership::Address* address = peer_address_of(to)) {
+  if (const membership::Address* address = route_to(to)) {
     links_->send(*address, frame);
   }
 }
 
 void PeerChannel::send_large(NodeId to, peer::LargeFrame frame) {
-  if (const membership::Address* address = peer_address_of(to)) {
+  if (const membership::Address* address = route_to(to)) {
     links_->send_large(*address, std::move(frame));
   }
 }

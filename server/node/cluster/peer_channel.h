@@ -26,13 +26,18 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   /// Enables progress reports to the peers. Call this just before the main loop runs.
   void start() { is_running_ = true; }
   void close();
+  /// Passes the configured cluster secrets to the links, if they are open.
+  void apply_secrets();
   /// Returns the links, which exist between open() and close().
   peers::PeerLinks& links() { return *links_; }
 
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self);
-  /// Remembers where to reply to a peer. A new member may send requests before this node has a
-  /// cluster configuration that lists its address.
-  void remember_address(const peer::LinkHello& peer);
+  /// Returns whether frames with this hello are meant for this node, and do not merely claim to
+  /// come from a member. If so, it remembers where to reply, because a new member may send requests
+  /// before this node has a cluster configuration that lists it.
+  [[nodiscard]] bool admit(const peer::LinkHello& from);
+  /// Returns a peer's address, or null if it is unknown.
+  const membership::Address* peer_address_of(NodeId peer) const;
 
   NodeId self_id() const override { return self_; }
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
@@ -42,17 +47,16 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
     return context_.shared.member_statuses();
   }
   bool is_node_reachable(NodeId node) override;
-  const membership::Address* peer_address_of(NodeId peer) const override;
   peer::FrameOrigin origin() const override;
-  void send_to(const membership::Address& to, std::string_view frame) override {
-    links_->send(to, frame);
-  }
   void send_frame(NodeId to, std::string_view frame) override;
   void send_large(NodeId to, peer::LargeFrame frame) override;
   void send_progress_notice(NodeId waiter, MessageId id) override;
   void note_key_progress(uint64_t key_hash) override;
 
  private:
+  /// Prepares the link to a peer and returns its address, or null if nothing can be sent.
+  const membership::Address* route_to(NodeId peer);
+
   const NodeContext& context_;
   std::optional<peers::PeerLinks> links_;
   std::map<NodeId, membership::Address> peer_addresses_;

@@ -5,15 +5,18 @@
 namespace kindred::node {
 
 bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Frame& frame) {
-  if (known_peers_.size() < PeerChannel::kPeersKnownMax && known_peers_.insert(from.node).second) {
-    receivers_.catalog.compare_with(from.peer_address);
+  // Until both nodes are in the same cluster, one would reject the other's catalog frame.
+  const auto cluster = channel_.cluster_config();
+  if (cluster != nullptr && !known_peers_.contains(from.node) &&
+      cluster->find_member(from.node) != nullptr &&
+      known_peers_.size() < PeerChannel::kPeersKnownMax && known_peers_.insert(from.node).second) {
+    receivers_.catalog.compare_with(from.node);
   }
   if (frame.header.kind == peer::FrameKind::kData) {
     receivers_.data.receive(from, frame);
     return true;
   }
-  if (channel_.cluster_config() == nullptr && frame.header.kind != peer::FrameKind::kMembership) {
-    // Until this node has joined a cluster, it ignores everything except membership frames.
+  if (frame.header.kind != peer::FrameKind::kMembership && !channel_.admit(from)) {
     return true;
   }
   switch (frame.header.kind) {
@@ -54,8 +57,8 @@ void PeerDispatcher::frame_rejected(const std::string& from, std::string_view wh
 
 void PeerDispatcher::receive_control(const peer::LinkHello& from,
                                      const peer::ControlMessage& message) {
-  if (std::holds_alternative<peer::DrainNotice>(message)) {
-    receivers_.views.receive_drain_notice(from.node);
+  if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
+    receivers_.health.receive(from.node, *condition);
   } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
     context_.shared.transfers.record(work->id, io::Loop::mono_us());
     context_.shared.transfers.record(LargeRecordPorts::kAnyKey, io::Loop::mono_us());

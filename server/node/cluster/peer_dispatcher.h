@@ -7,9 +7,9 @@
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/data_frame_router.h"
+#include "server/node/cluster/health_host.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
-#include "server/node/cluster/view_publisher.h"
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
 
@@ -21,7 +21,7 @@ class PeerDispatcher final : public peers::PeerLinkEvents {
   struct Receivers {
     DataFrameRouter& data;
     MembershipHost& membership;
-    ViewPublisher& views;
+    HealthHost& health;
     ClusterQueries& queries;
     NotificationService& notifications;
     CatalogService& catalog;
@@ -40,6 +40,9 @@ class PeerDispatcher final : public peers::PeerLinkEvents {
   }
   void link_down(const membership::Address& to) override {
     receivers_.membership.link_changed(to, false);
+  }
+  void link_refused(const membership::Address& to) override {
+    receivers_.membership.link_refused(to);
   }
   void note_key_progress(uint64_t key_hash) override { channel_.note_key_progress(key_hash); }
   void note_frame_progress(MessageId id) override {

@@ -5,20 +5,17 @@
 #include <string>
 #include <utility>
 
-#include "protocol/peer/control/peer_messages.h"
-
 namespace kindred::node {
-namespace {
-
-// A peer counts as drained (RING DRAIN) for this long after it last announced that state.
-constexpr uint64_t kDrainNoticeUs = 4 * membership::Membership::kHeartbeatUs;
-
-}  // namespace
 
 std::shared_ptr<const worker::ClusterView> ViewPublisher::reset() {
   members_of_view_.reset();
-  view_ = std::make_shared<const worker::ClusterView>(worker::ClusterView{
-      channel_.cluster_config(), channel_.self_id(), {}, context_.state.is_ready});
+  view_ = std::make_shared<const worker::ClusterView>(
+      worker::ClusterView{channel_.cluster_config(),
+                          channel_.self_id(),
+                          {},
+                          context_.state.is_ready,
+                          health_.unavailable_partitions(),
+                          health_.serves_any_key()});
   return view_;
 }
 
@@ -43,13 +40,18 @@ void ViewPublisher::refresh() {
   // usually are.
   LiveMembers members = live_members();
   if (members_of_view_ == members && view_->cluster_config == channel_.cluster_config() &&
-      view_->ready == context_.state.is_ready) {
+      view_->ready == context_.state.is_ready &&
+      view_->serves_any_key == health_.serves_any_key() &&
+      view_->unavailable_partitions == health_.unavailable_partitions()) {
     return;
   }
-  worker::ClusterView view{channel_.cluster_config(), channel_.self_id(),
-                           first_live_holders(members), context_.state.is_ready};
+  worker::ClusterView view{channel_.cluster_config(),        channel_.self_id(),
+                           first_live_holders(members),      context_.state.is_ready,
+                           health_.unavailable_partitions(), health_.serves_any_key()};
   members_of_view_ = std::move(members);
   if (view.cluster_config == view_->cluster_config && view.ready == view_->ready &&
+      view.serves_any_key == view_->serves_any_key &&
+      view.unavailable_partitions == view_->unavailable_partitions &&
       view.first_live_holders == view_->first_live_holders) {
     return;
   }
@@ -60,13 +62,13 @@ void ViewPublisher::refresh() {
 ViewPublisher::LiveMembers ViewPublisher::live_members() const {
   LiveMembers members;
   members.live.push_back(channel_.self_id());
-  if (context_.workers.all_replicas_bootstrapped() && !is_member_drained(channel_.self_id())) {
+  if (context_.workers.all_replicas_bootstrapped() && !health_.is_departing(channel_.self_id())) {
     members.preferred.push_back(channel_.self_id());
   }
   for (const membership::MemberView& member : membership_.others()) {
     if (member.is_up) {
       members.live.push_back(member.id);
-      if (member.is_bootstrapped && !is_member_drained(member.id)) {
+      if (member.is_bootstrapped && !health_.is_departing(member.id)) {
         members.preferred.push_back(member.id);
       }
     }
@@ -89,38 +91,6 @@ std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
   return reachable;
 }
 
-void ViewPublisher::drain(worker::Requester requester) {
-  is_drained_ = true;
-  context_.workers.post_to_all([](worker::Worker& worker) {
-    if (worker.driver() != nullptr) {
-      worker.driver()->shard().yield();
-    }
-  });
-  announce_drain();
-  refresh();
-  context_.log.notice("Drained: other nodes will coordinate requests from now on");
-  context_.workers.reply_status(requester, "");
-}
-
-void ViewPublisher::announce_drain() {
-  const uint64_t now_us = io::Loop::mono_us();
-  if (!is_drained_ || now_us < drain_announced_us_ + kDrainNoticeUs / 4) {
-    return;
-  }
-  drain_announced_us_ = now_us;
-  const std::string frame = peer::control_frame(channel_.origin(), peer::DrainNotice{});
-  for (const NodeId peer : live_members().live) {
-    if (peer != channel_.self_id()) {
-      channel_.send_frame(peer, frame);
-    }
-  }
-}
-
-void ViewPublisher::receive_drain_notice(NodeId member) {
-  drained_until_us_[member] = io::Loop::mono_us() + kDrainNoticeUs;
-  refresh();
-}
-
 std::vector<NodeId> ViewPublisher::first_live_holders(const LiveMembers& members) const {
   const auto first_of = [](std::span<const NodeId> owners, const std::vector<NodeId>& among) {
     const auto found = std::find_first_of(owners.begin(), owners.end(), among.begin(), among.end());
@@ -135,13 +105,6 @@ std::vector<NodeId> ViewPublisher::first_live_holders(const LiveMembers& members
     holders[partition] = preferred != 0 ? preferred : first_of(owners, members.live);
   }
   return holders;
-}
-
-bool ViewPublisher::is_member_drained(NodeId member) const {
-  const auto found = drained_until_us_.find(member);
-  return member == channel_.self_id()
-             ? is_drained_
-             : found != drained_until_us_.end() && found->second > io::Loop::mono_us();
 }
 
 }  // namespace kindred::node

@@ -1,10 +1,10 @@
 #pragma once
 
-#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
 
+#include "replication/health/cluster_health.h"
 #include "replication/membership/membership.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/node_context.h"
@@ -23,8 +23,8 @@ class ViewPublisher {
   };
 
   ViewPublisher(const NodeContext& context, ControlChannel& channel,
-                const membership::Membership& membership)
-      : context_(context), channel_(channel), membership_(membership) {}
+                const membership::Membership& membership, const health::ClusterHealth& health)
+      : context_(context), channel_(channel), membership_(membership), health_(health) {}
 
   /// Returns the initial view of a new cluster configuration, which the next refresh() completes.
   std::shared_ptr<const worker::ClusterView> reset();
@@ -35,29 +35,15 @@ class ViewPublisher {
   /// last, because their key counts may be incomplete. So do drained nodes.
   std::vector<NodeId> reachable_replicas(uint16_t partition);
 
-  bool is_drained() const { return is_drained_; }
-  /// Implements RING DRAIN. The peers are notified immediately, so that they direct cluster clients
-  /// to other nodes before this node stops.
-  void drain(worker::Requester requester);
-  /// Tells the peers that RING DRAIN is in effect on this node. The announcement expires unless it
-  /// is repeated, so the peers use the node again after it restarts.
-  void announce_drain();
-  void receive_drain_notice(NodeId member);
-
  private:
   std::vector<NodeId> first_live_holders(const LiveMembers& members) const;
-  bool is_member_drained(NodeId member) const;
 
   const NodeContext& context_;
   ControlChannel& channel_;
   const membership::Membership& membership_;
+  const health::ClusterHealth& health_;
   std::shared_ptr<const worker::ClusterView> view_ = std::make_shared<const worker::ClusterView>();
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
-  bool is_drained_ = false;                     // Set by RING DRAIN.
-  uint64_t drain_announced_us_ = 0;
-  /// For each peer that announced RING DRAIN, the time at which it stops counting as drained unless
-  /// it repeats the announcement.
-  std::map<NodeId, uint64_t> drained_until_us_;
 };
 
 }  // namespace kindred::node

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -26,20 +27,15 @@ std::string engine_directory(const std::string& dir, const std::string& engine, 
 
 /// Atomically creates the directory `target` with a backup of the engines' data and the node's
 /// files. Blocks until the backup is on disk. Returns an error message, or an empty string on
-/// success.
-std::string write_backup(const std::string& target, const std::string& engine,
-                         const std::vector<std::unique_ptr<plugins::Engine>>& engines,
-                         std::string_view node_record, std::string_view libraries,
-                         std::string_view scripts = {});
+/// success. See Engine::checkpoint_and_notify() for `captured`.
+std::string write_backup(
+    const std::string& target, const std::string& engine,
+    const std::vector<std::unique_ptr<plugins::Engine>>& engines, std::string_view node_record,
+    std::string_view libraries, std::string_view scripts = {},
+    const std::function<void()>& captured = [] {});
 
 /// Removes everything in the parent directory of `kept` except `kept` itself. This call blocks.
 /// Returns an error message, or an empty string on success.
 std::string remove_other_backups(const std::string& kept);
-
-/// Copies a backup into `dir`, which must not contain a node's data. Does nothing if this backup
-/// has already been restored there, and repeats an interrupted restore. Returns an error message,
-/// or an empty string on success.
-std::string restore_backup(const std::string& backup, const std::string& dir,
-                           const std::string& engine);
 
 }  // namespace kindred::node

@@ -1,106 +1,195 @@
 #include "server/node/disk/backups.h"
 
-#include <filesystem>
+#include <algorithm>
+#include <sstream>
 #include <utility>
 
-#include "server/io/loop.h"
-#include "server/node/disk/backup_files.h"
+#include "protocol/peer/control/peer_messages.h"
 
 namespace kindred::node {
-
 namespace {
 
-constexpr uint64_t kBackupUsMax = 600'000'000;
+constexpr uint64_t kBackupTickMs = 5;
+constexpr uint64_t kScheduleCheckMs = 1000;
+/// A node that has just started first asks its peers this often about the backups that it missed.
+constexpr uint64_t kHistoryExchangesMin = 2;
+constexpr uint64_t kBackupLeaseMsMin = 2000;
+constexpr char kBackupHistoryFile[] = "last-backup";
 
-std::string backup_path_of(const NodeDirectory& directory, const std::string& name) {
-  return std::filesystem::absolute(directory.path_of(kBackupsDirectory)).string() + "/" + name;
+uint64_t backup_clock_ms() {
+  return io::Loop::mono_us() / 1000;
 }
 
 }  // namespace
 
-void Backups::begin(uint64_t id, const session::BackupRequest& request, Done done) {
-  Query& query = queries_[id];
-  query.done = std::move(done);
-  query.deadline_us = io::Loop::mono_us() + kBackupUsMax;
-  const std::string frame =
-      peer::control_frame(channel_.origin(), peer::MakeBackup{id, request.name});
-  query.missing.push_back(channel_.self_id());
-  std::vector<NodeId> unreachable;
-  const auto cluster = channel_.cluster_config();
+Backups::Backups(const NodeContext& context, const StorageLifecycle& storage,
+                 Checkpoints& checkpoints, ControlChannel& channel)
+    : context_(context),
+      directory_(storage.directory()),
+      checkpoints_(checkpoints),
+      channel_(channel),
+      steps_(context, storage, checkpoints, channel, [this](const snapshot::Plan& plan) {
+        schedule_.note_success(plan, cluster_ms());
+        save_history();
+      }) {}
+
+void Backups::start() {
+  load_history();
+  steps_.remove_leftovers();
+  schedule_timer_.start(kScheduleCheckMs, kScheduleCheckMs);
+}
+
+uint64_t Backups::cluster_ms() const {
+  return context_.workers.main().state().refresh_now().cluster_ms;
+}
+
+void Backups::begin(const std::string& name, Done done) {
+  if (is_running()) {
+    session::RingMetrics result;
+    result.backup_error =
+        "another backup is in progress; retry when backup_in_progress in INFO is 0";
+    return done(std::move(result));
+  }
+  const config::Config& config = *context_.config;
+  const uint64_t now_ms = cluster_ms();
+  snapshot::Plan plan{
+      .id = io::random_number(),
+      .name = name.empty() ? checkpoint_name_at(now_ms) : name,
+      .time_ms = now_ms,
+      .is_automatic = name.empty(),
+      .keep = config.backup_keep,
+      .lease_ms = std::max(kBackupLeaseMsMin, uint64_t{config.request_timeout_ms} * 2)};
+  context_.log.notice("Backup '" + plan.name + "' started");
+  done_ = std::move(done);
+  schedule_.note_attempt(now_ms);
+  snapshot::ClusterPorts& ports = *this;
+  coordinator_.emplace(ports, std::move(plan), config.write_quorum, backup_clock_ms());
+  after_event();
+}
+
+void Backups::send(NodeId to, const snapshot::BackupMessage& message) {
+  if (to == channel_.self_id()) {
+    context_.tasks.run_on_main([this, to, message] { receive(to, message); });
+  } else {
+    channel_.send_frame(to, peer::control_frame(channel_.origin(), message));
+  }
+}
+
+void Backups::receive(NodeId from, const snapshot::BackupMessage& message) {
+  if (const auto* request = std::get_if<snapshot::Request>(&message)) {
+    if (request->step != snapshot::Step::kConfirm) {
+      schedule_.note_attempt(cluster_ms());
+    }
+    participant_.receive(from, *request, backup_clock_ms());
+  } else if (const auto* history = std::get_if<snapshot::History>(&message)) {
+    merge_history(from, *history);
+  } else if (coordinator_) {
+    coordinator_->receive(from, std::get<snapshot::Reply>(message), backup_clock_ms());
+  }
+  after_event();
+}
+
+void Backups::tick() {
+  participant_.tick(backup_clock_ms());
+  if (coordinator_) {
+    coordinator_->tick(backup_clock_ms());
+  }
+  after_event();
+}
+
+void Backups::after_event() {
+  if (coordinator_ && coordinator_->has_ended()) {
+    finish();
+  }
+  if (!is_running()) {
+    tick_timer_.stop();
+  } else if (!tick_timer_.active()) {
+    tick_timer_.start(kBackupTickMs, kBackupTickMs);
+  }
+}
+
+void Backups::finish() {
+  session::RingMetrics result;
+  result.backup_error = coordinator_->error();
+  if (!result.backup_error.empty()) {
+    ++failures_;
+    context_.log.warning("Backup '" + coordinator_->plan().name +
+                         "' failed: " + result.backup_error);
+  }
+  const auto cluster = cluster_config();
   for (const membership::Member& member : cluster->members) {
-    if (member.id == channel_.self_id() || !request.everywhere) {
-      continue;
-    }
-    query.missing.push_back(member.id);
-    if (channel_.is_node_reachable(member.id)) {
-      channel_.send_frame(member.id, frame);
-    } else {
-      unreachable.push_back(member.id);
-    }
+    result.backups.push_back({member.name, coordinator_->directory_of(member.id)});
   }
-  make_backup(request.name, [this, id, name = request.name](const std::string& error) {
-    add_result(id, channel_.self_id(), error, backup_path_of(directory_, name));
-  });
-  for (const NodeId member : unreachable) {
-    add_result(id, member, "the node is down", "");
-  }
+  coordinator_.reset();
+  std::exchange(done_, nullptr)(std::move(result));
 }
 
-void Backups::add_result(uint64_t id, NodeId member, const std::string& error,
-                         const std::string& directory) {
-  const auto found = queries_.find(id);
-  if (found == queries_.end()) {
+void Backups::check_schedule() {
+  const uint64_t interval_ms = uint64_t{context_.config->backup_interval_s} * 1000;
+  if (!context_.state.is_ready || context_.state.is_stopping ||
+      (interval_ms == 0 && schedule_.history().success_ms == 0)) {
     return;
   }
-  Query& query = found->second;
-  if (std::erase(query.missing, member) == 0) {
-    return;
+  const std::vector<NodeId> peers = channel_.live_peers();
+  if (!peers.empty()) {
+    send(peers[schedule_checks_ % peers.size()], schedule_.history());
   }
-  const auto cluster = channel_.cluster_config();
-  const membership::Member* known = cluster->find_member(member);
-  query.results.backups.push_back(
-      {known != nullptr ? known->name : "?", error, error.empty() ? directory : ""});
-  if (!query.missing.empty()) {
-    return;
-  }
-  query.done(std::move(query.results));
-  queries_.erase(found);
-}
-
-void Backups::expire(uint64_t now_us) {
-  std::vector<std::pair<uint64_t, NodeId>> late;
-  for (const auto& [id, query] : queries_) {
-    for (const NodeId member : query.missing) {
-      if (member != channel_.self_id() &&
-          (query.deadline_us <= now_us || !channel_.is_node_reachable(member))) {
-        late.emplace_back(id, member);
-      }
-    }
-  }
-  for (const auto& [id, member] : late) {
-    add_result(id, member, "the node did not answer", "");
+  const auto rank = static_cast<size_t>(
+      std::ranges::count_if(peers, [this](NodeId peer) { return peer < channel_.self_id(); }));
+  if (++schedule_checks_ > kHistoryExchangesMin && !is_running() &&
+      schedule_.should_start(interval_ms, rank, cluster_ms())) {
+    begin("", [](session::RingMetrics&&) {});
   }
 }
 
-void Backups::serve(const peer::LinkHello& from, const peer::MakeBackup& request) {
-  make_backup(request.name, [this, request, address = from.peer_address](const std::string& error) {
-    peer::BackupReply reply{request.id, error, backup_path_of(directory_, request.name)};
-    const std::string frame = peer::control_frame(channel_.origin(), reply);
-    channel_.send_to(address, frame);
-  });
+void Backups::merge_history(NodeId from, const snapshot::History& history) {
+  if (!context_.state.is_ready) {
+    return;  // The cluster time is not known yet.
+  }
+  const snapshot::History before = schedule_.history();
+  schedule_.merge(history, cluster_ms());
+  if (schedule_.history() != before) {
+    save_history();
+  } else if (before.success_ms > history.success_ms) {
+    send(from, before);
+  }
 }
 
-void Backups::make_backup(const std::string& name, const Checkpoints::Done& done) {
-  const auto cluster = channel_.cluster_config();
-  if (cluster != nullptr && cluster->key_migration.is_under_way()) {
-    return done(
-        "keys are being moved after a KEYSPACE TOGETHER change; retry when that has "
-        "finished");
+void Backups::load_history() {
+  std::string error;
+  std::istringstream text(directory_.read(kBackupHistoryFile, &error).value_or("0 0"));
+  snapshot::History history;
+  if (error.empty() && text >> history.success_ms >> history.automatic_ms) {
+    schedule_.merge(history, history.success_ms);
+  } else {
+    context_.log.warning(
+        "'" + directory_.path_of(kBackupHistoryFile) +
+        "', which holds the time of the last backup, is unreadable; the next backup replaces it");
   }
-  // Validate the name, because it may come from a peer and becomes part of a path.
-  const bool is_name = !name.empty() && name.front() != '.' && name.find('/') == std::string::npos;
-  const std::string error = is_name ? checkpoints_.why_unsupported() : "invalid backup name";
-  return error.empty() ? checkpoints_.create(backup_path_of(directory_, name), done) : done(error);
+}
+
+void Backups::save_history() {
+  const snapshot::History& history = schedule_.history();
+  const std::string text =
+      std::to_string(history.success_ms) + " " + std::to_string(history.automatic_ms) + "\n";
+  checkpoints_.run(
+      [this, text] { return directory_.write(kBackupHistoryFile, text); },
+      [this](const std::string& error) {
+        if (!error.empty()) {
+          context_.log.warning("Could not record the time of the last backup: " + error);
+        }
+      });
+}
+
+metrics::BackupMetrics Backups::metrics() const {
+  const uint64_t success_ms = schedule_.history().success_ms;
+  const auto age_s = static_cast<int64_t>((std::max(cluster_ms(), success_ms) - success_ms) / 1000);
+  return {.is_running = is_running(),
+          .last_success_s = success_ms / 1000,
+          .last_success_age_s = success_ms != 0 ? age_s : -1,
+          .failures = failures_,
+          .last_pause_ms = steps_.last_pause_ms(),
+          .last_added_bytes = steps_.last_added_bytes()};
 }
 
 }  // namespace kindred::node

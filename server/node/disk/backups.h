@@ -1,52 +1,72 @@
 #pragma once
 
 #include <functional>
-#include <map>
+#include <optional>
 #include <string>
-#include <vector>
 
-#include "protocol/peer/control/peer_messages.h"
-#include "server/node/cluster/control_channel.h"
-#include "server/node/disk/checkpoints.h"
-#include "server/node/disk/node_directory.h"
+#include "replication/snapshot/backup_coordinator.h"
+#include "replication/snapshot/backup_participant.h"
+#include "replication/snapshot/backup_schedule.h"
+#include "server/metrics/metrics.h"
+#include "server/node/disk/backup_steps.h"
 #include "server/session/service/ring_metrics.h"
 
 namespace kindred::node {
 
-/// Implements RING BACKUP, which makes each member write a backup of its own data.
-class Backups {
+/// Implements RING BACKUP and scheduled backups, by connecting the protocol in replication/snapshot
+/// to the node's clock, peers and disk. Use it on the main thread.
+class Backups final : private snapshot::ClusterPorts {
  public:
-  /// Receives one result per member, in RingMetrics::backups.
+  /// Receives RingMetrics::backup_error, or one result per member in RingMetrics::backups.
   using Done = std::function<void(session::RingMetrics&&)>;
 
-  Backups(const NodeDirectory& directory, Checkpoints& checkpoints, ControlChannel& channel)
-      : directory_(directory), checkpoints_(checkpoints), channel_(channel) {}
+  Backups(const NodeContext& context, const StorageLifecycle& storage, Checkpoints& checkpoints,
+          ControlChannel& channel);
 
-  /// Starts a backup with a unique `id`. Call expire() periodically until idle() is true.
-  void begin(uint64_t id, const session::BackupRequest& request, Done done);
-  /// Records a member's result. Late and repeated results are ignored.
-  void add_result(uint64_t id, NodeId member, const std::string& error,
-                  const std::string& directory);
-  /// Stops waiting for peers that are down or have missed the deadline.
-  void expire(uint64_t now_us);
-  bool idle() const { return queries_.empty(); }
-  /// Writes the backup that a peer has requested, and sends it the result.
-  void serve(const peer::LinkHello& from, const peer::MakeBackup& request);
+  /// Call this after the checkpoint thread has started.
+  void start();
+  /// Call this before the checkpoint thread is stopped.
+  void stop() { steps_.cancel(); }
+
+  /// Backs up the cluster. If `name` is empty, the backup is named after the time, and retention
+  /// applies to it.
+  void begin(const std::string& name, Done done);
+  void receive(NodeId from, const snapshot::BackupMessage& message);
+
+  metrics::BackupMetrics metrics() const;
 
  private:
-  struct Query {
-    Done done;
-    std::vector<NodeId> missing;  // The members that have not answered yet.
-    session::RingMetrics results;
-    uint64_t deadline_us = 0;
-  };
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+    return channel_.cluster_config();
+  }
+  bool is_up(NodeId node) override {
+    return node == channel_.self_id() || channel_.is_node_reachable(node);
+  }
+  void send(NodeId to, const snapshot::BackupMessage& message) override;
 
-  void make_backup(const std::string& name, const Checkpoints::Done& done);
+  bool is_running() const { return coordinator_ || participant_.is_active(); }
+  uint64_t cluster_ms() const;
+  void tick();
+  void after_event();
+  void finish();
+  void check_schedule();
+  void merge_history(NodeId from, const snapshot::History& history);
+  void load_history();
+  void save_history();
 
+  const NodeContext& context_;
   const NodeDirectory& directory_;
   Checkpoints& checkpoints_;
   ControlChannel& channel_;
-  std::map<uint64_t, Query> queries_;
+  BackupSteps steps_;
+  snapshot::BackupParticipant participant_{*this, steps_};
+  std::optional<snapshot::BackupCoordinator> coordinator_;  // Set while this node leads a backup.
+  Done done_;
+  snapshot::BackupSchedule schedule_;
+  uint64_t schedule_checks_ = 0;
+  uint64_t failures_ = 0;
+  io::Timer tick_timer_{context_.workers.main_loop(), [this] { tick(); }};
+  io::Timer schedule_timer_{context_.workers.main_loop(), [this] { check_schedule(); }};
 };
 
 }  // namespace kindred::node

@@ -3,16 +3,13 @@
 #include <cstdio>
 #include <ctime>
 #include <filesystem>
+#include <utility>
 
 #include "server/io/loop.h"
 #include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
 
-namespace {
-
-/// Formats a time as a directory name that sorts chronologically, such as
-/// "2026-11-23T03-10-22.042Z".
 std::string checkpoint_name_at(uint64_t now_ms) {
   const auto seconds = static_cast<std::time_t>(now_ms / 1000);
   std::tm utc{};
@@ -24,30 +21,40 @@ std::string checkpoint_name_at(uint64_t now_ms) {
   return std::string(day) + rest;
 }
 
-}  // namespace
-
 // Waits until all pending writes have reached the engines, so that the checkpoint contains every
 // acknowledged write.
-void Checkpoints::create(const std::string& target, const Done& done) {
-  sources_.after_pending_writes([this, target, done] { write_checkpoint(target, done); });
+void Checkpoints::create(const std::string& target, const Done& done,
+                         const std::function<void()>& captured) {
+  sources_.after_pending_writes([=, this] { write_checkpoint(target, done, captured); });
 }
 
-void Checkpoints::write_checkpoint(const std::string& target, const Done& done) {
+void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
+                                   const std::function<void()>& captured) {
   const std::string record = sources_.node_record();
-  log_.notice("Backup '" + target + "' started");
   const std::string libraries = sources_.libraries_file();
-  thread_->post([this, target, record, libraries, engine = storage_.engine_name(), done] {
-    const std::string error = write_backup(target, engine, storage_.engines(), record, libraries,
-                                           sources_.scripts_file());
-    tasks_.run_on_main([this, target, error, done] {
-      if (error.empty()) {
-        log_.notice("Backup '" + target + "' is complete");
-      } else {
-        log_.warning("Backup '" + target + "': " + error);
+  const auto write = [=, this, engine = storage_.engine_name()] {
+    bool has_notified = false;
+    const auto notify = [&] {
+      if (!std::exchange(has_notified, true)) {
+        tasks_.run_on_main(captured);
       }
-      done(error);
-    });
+    };
+    std::string error = write_backup(target, engine, storage_.engines(), record, libraries,
+                                     sources_.scripts_file(), notify);
+    notify();
+    return error;
+  };
+  run(write, done);
+}
+
+void Checkpoints::run(std::function<std::string()> task, Done done) {
+  thread_->post([this, work = std::move(task), then = std::move(done)] {
+    tasks_.run_on_main([then, error = work()] { then(error); });
   });
+}
+
+void Checkpoints::after_queued_tasks(std::function<void()> done) {
+  thread_->post([this, then = std::move(done)] { tasks_.run_on_main(then); });
 }
 
 std::string Checkpoints::why_unsupported() const {
@@ -71,6 +78,7 @@ void Checkpoints::save(bool in_background, const Done& answer) {
   const std::string target =
       std::filesystem::absolute(storage_.directory().path_of(kSavesDirectory)).string() + "/" +
       checkpoint_name_at(io::Loop::unix_ms());
+  log_.notice("Backup '" + target + "' started");
   create(target, [this, answer, in_background, target](const std::string& failure) {
     save_done(target, failure);
     if (!in_background) {
@@ -89,8 +97,9 @@ void Checkpoints::save_done(const std::string& target, const std::string& error)
   saves_.begun_us = 0;
   saves_.last_failed = !error.empty();
   if (saves_.last_failed) {
-    return;
+    return log_.warning("Backup '" + target + "': " + error);
   }
+  log_.notice("Backup '" + target + "' is complete");
   ++saves_.count;
   note_saved();
   // Remove old checkpoints on the thread that writes new ones, so that this cannot race with the

@@ -14,6 +14,10 @@
 
 namespace kindred::node {
 
+/// Formats a Unix time as a directory name that sorts chronologically, such as
+/// "2026-11-23T03-10-22.042Z".
+std::string checkpoint_name_at(uint64_t now_ms);
+
 /// Writes checkpoints of this node's data, for SAVE, BGSAVE and RING BACKUP.
 class Checkpoints {
  public:
@@ -46,13 +50,20 @@ class Checkpoints {
   /// Returns why the engine cannot make checkpoints, or an empty string if it can.
   std::string why_unsupported() const;
   /// Creates the directory `target` with a checkpoint of all writes acknowledged so far.
-  void create(const std::string& target, const Done& done);
+  /// `captured` is called before `done`, as soon as later writes cannot enter the checkpoint.
+  void create(
+      const std::string& target, const Done& done, const std::function<void()>& captured = [] {});
+  /// Queues `task` for the checkpoint thread, and passes its result to `done` on the main thread.
+  void run(std::function<std::string()> task, Done done);
+  /// Calls `done` on the main thread when the tasks that are now queued have finished.
+  void after_queued_tasks(std::function<void()> done);
   /// Implements SAVE and BGSAVE, which keep only their latest checkpoint.
   void save(bool in_background, const Done& answer);
   const metrics::SaveMetrics& metrics() const { return saves_; }
 
  private:
-  void write_checkpoint(const std::string& target, const Done& done);
+  void write_checkpoint(const std::string& target, const Done& done,
+                        const std::function<void()>& captured);
   void note_saved();
   void save_done(const std::string& target, const std::string& error);
 

@@ -10,8 +10,10 @@
 #include "protocol/scripts/catalog_bytes.h"
 #include "replication/base/assert.h"
 #include "replication/causal/value.h"
+#include "server/config/resources.h"
 #include "server/node/disk/backup_files.h"
 #include "server/node/disk/node_files.h"
+#include "server/node/disk/node_restore.h"
 #include "server/storage/salvage.h"
 #include "server/storage/saved_replicas.h"
 #include "server/storage/split/split_records.h"
@@ -47,12 +49,23 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 
 }  // namespace
 
+uint8_t workers_required_by_data(const config::Config& config,
+                                 const plugins::Capabilities& engine) {
+  uint8_t count = 0;
+  struct stat found {};
+  while (engine.thread_bound && engine.persistent &&
+         ::stat(engine_directory(config.dir, config.storage_engine, count).c_str(), &found) == 0) {
+    ++count;
+  }
+  return count;
+}
+
 std::string StorageLifecycle::open(
     const std::function<void(const plugins::Progress&)>& on_progress) {
   std::string error;
   directory_ = NodeDirectory::open(config_->dir, &error);
   if (directory_ != nullptr && !config_->restore.empty()) {
-    error = restore_backup(config_->restore, config_->dir, config_->storage_engine);
+    error = restore_node(*config_, registry_);
   }
   if (directory_ == nullptr || !error.empty()) {
     return error;
@@ -75,12 +88,18 @@ std::string StorageLifecycle::open(
   // Check for existing data before opening an engine, which creates its directory.
   const plugins::EngineFactory* factory = registry_.find(config_->storage_engine);
   const bool per_worker = factory != nullptr && factory->capabilities.thread_bound;
+  const uint8_t required =
+      per_worker ? workers_required_by_data(*config_, factory->capabilities) : 0;
+  if (required != 0 && required != worker_count_) {
+    return "this storage engine divides its data by worker; set 'workers " +
+           std::to_string(required) + "', or 0";
+  }
   situation.engine_had_data = true;
   const unsigned engine_count = per_worker ? worker_count_ : 1;
   for (unsigned i = 0; i < engine_count; ++i) {
     plugins::OpenOptions options;
     options.dir = engine_directory(config_->dir, config_->storage_engine, i);
-    options.settings = config_->engine_settings;
+    options.settings = config::engine_settings(*config_);
     options.host_layout = kHostLayout;
     options.on_progress = on_progress;
     options.keep_value = keep_large_value;

@@ -115,4 +115,8 @@ class StorageLifecycle {
   uint64_t salvaged_ranges_lost_ = 0;
 };
 
+/// Returns the number of workers among which the stored data is divided, or 0 if any number can
+/// open it.
+uint8_t workers_required_by_data(const config::Config& config, const plugins::Capabilities& engine);
+
 }  // namespace kindred::node

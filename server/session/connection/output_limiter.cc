@@ -14,7 +14,8 @@ namespace {
 /// commands keep running and it is disconnected at the limit, as in Redis.
 constexpr size_t kLastResortBytes = size_t{1} << 30;
 
-/// Returns whether the reply may contain stored data, whose size is not known in advance.
+}  // namespace
+
 bool may_have_large_reply(const commands::CommandSpec& spec,
                           std::span<const std::string_view> args) {
   switch (spec.id) {
@@ -31,8 +32,6 @@ bool may_have_large_reply(const commands::CommandSpec& spec,
       return spec.has(commands::CommandFlag::kReadonly) || runs_script(spec);
   }
 }
-
-}  // namespace
 
 bool OutputLimiter::output_is_full() const {
   const size_t unread = replies_.unread_bytes();

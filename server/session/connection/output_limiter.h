@@ -4,12 +4,17 @@
 #include <string>
 #include <string_view>
 
+#include <algorithm>
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/pubsub/subscriber.h"
 #include "server/session/settings.h"
 
 namespace kindred::session {
+
+/// Returns whether the reply may contain stored data, whose size is not known in advance.
+bool may_have_large_reply(const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args);
 
 /// Bounds the unread output of one connection. It first holds back commands, and finally reports
 /// that the client has exceeded client-output-buffer-limit.
@@ -39,6 +44,9 @@ class OutputLimiter {
   /// The bytes that were written to the socket but have not reached the client yet.
   size_t undelivered_bytes() const { return undelivered_bytes_; }
   void set_undelivered_bytes(size_t bytes) { undelivered_bytes_ = bytes; }
+  /// Returns the part of undelivered_bytes() that the connection may have copied. The kernel holds
+  /// the rest.
+  size_t copied_bytes() const { return std::min(undelivered_bytes_, size_t{256} << 10); }
 
   /// A fast test that an authenticated client is within its limit. If it fails, call check().
   bool is_clearly_within_limit() const;

@@ -38,6 +38,7 @@ void ReplySlot::reset() {
   flags = 0;
   ready = false;
   suppressed = false;
+  returns_data = false;
 }
 
 uint32_t ReplySlots::push() {

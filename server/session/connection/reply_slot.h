@@ -45,7 +45,9 @@ struct ReplySlot {
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
-  std::string shown;  // The arguments, saved for SLOWLOG while the command is in flight.
+  uint32_t reserved_bytes = 0;  // The command's part of WindowShare::running_bytes.
+  bool returns_data = false;    // Whether the size of the reply predicts that of later ones.
+  std::string shown;            // The arguments, saved for SLOWLOG while the command is in flight.
   /// Bytes that the handler saves until the reply is written, such as the key name or the encoded
   /// request.
   std::string key;

@@ -83,6 +83,8 @@ class RequestReader {
   }
   /// Releases unused memory. Requires is_batch_done().
   void shrink();
+  /// Frees the input of finished requests. Requires is_batch_done().
+  void trim() { parser_.trim(); }
 
  private:
   /// A session yields to other clients after this many requests.

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include <algorithm>
 #include <boost/algorithm/hex.hpp>
 #include <iterator>
 #include "protocol/resp/ascii.h"
@@ -16,11 +17,10 @@ constexpr std::string_view kRedacted = "(redacted)";
 constexpr size_t kShownBytesMax = size_t{256} << 10;
 
 bool is_secret_directive(std::string_view name) {
-  return resp::equals_ignoring_case(name, "requirepass") ||
-         resp::equals_ignoring_case(name, "cluster-secret") ||
-         resp::equals_ignoring_case(name, "tls-key-file-pass") ||
-         resp::equals_ignoring_case(name, "user") ||
-         resp::equals_ignoring_case(name, "storage-engine-setting");
+  // Matching parts of the name also covers misspelled directives.
+  const std::string lower = resp::lower_case(name);
+  return lower.find("pass") != std::string::npos || lower.find("secret") != std::string::npos ||
+         lower == "masterauth" || lower == "user" || lower == "storage-engine-setting";
 }
 
 /// Returns how many leading arguments are safe to show. The rest may contain passwords.
@@ -78,6 +78,22 @@ std::vector<std::string_view> redacted_args(const commands::CommandSpec& spec,
     }
   }
   return shown;
+}
+
+std::string command_text(std::span<const std::string> words) {
+  const auto is_plain = [](char byte) {
+    return byte > ' ' && byte <= '~' && byte != '"' && byte != '\'';
+  };
+  std::string text;
+  for (const std::string& word : words) {
+    text += text.empty() ? "" : " ";
+    if (!word.empty() && std::ranges::all_of(word, is_plain)) {
+      text += word;
+    } else {
+      append_quoted(text, word);
+    }
+  }
+  return text;
 }
 
 std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view peer_address,

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include <boost/algorithm/string/case_conv.hpp>
 #include "server/session/admission.h"
 #include "server/session/diagnostics/monitor.h"
 #include "server/session/hub.h"
@@ -45,6 +46,23 @@ void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args) {
   broadcast_monitor_line(session.hub(), session.database(), session.info().peer_address,
                          redacted_args(spec, args));
+}
+
+void audit_command(Session& client, const commands::CommandSpec& spec,
+                   std::span<const std::string_view> args, uint8_t database) {
+  const auto& audit = client.hub().counters().audit;
+  if (!audit) {
+    return;
+  }
+  std::string packed;
+  pack_slow_args(spec, args, &packed);
+  std::vector<std::string> words = unpack_slow_args(packed);
+  // Clients may send the command's name in any case, but operators search the log for one spelling.
+  boost::algorithm::to_upper(words[0]);
+  if (spec.name.find('|') != std::string_view::npos) {
+    boost::algorithm::to_upper(words[1]);
+  }
+  audit(client.info().user, client.info().peer_address, database, command_text(words));
 }
 
 void note_latency(Session& session, const ReplySlot& slot, std::span<const std::string_view> args) {

@@ -17,6 +17,10 @@ void note_script_call(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args, uint8_t database, bool is_denied);
 void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args);
+/// Logs a command whose row is marked as `audited`. The arguments are truncated and redacted as in
+/// SLOWLOG.
+void audit_command(Session& client, const commands::CommandSpec& spec,
+                   std::span<const std::string_view> args, uint8_t database);
 /// Records a finished command's latency, and adds it to SLOWLOG if it was slow. `args` is empty if
 /// the command completed asynchronously, in which case the copy saved in `slot` is logged.
 void note_latency(Session& session, const ReplySlot& slot, std::span<const std::string_view> args);

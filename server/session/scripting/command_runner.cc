@@ -335,6 +335,10 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
   result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
   commands::CommandHandler handler = spec.run;
   if (!is_atomic()) {
+    if (spec.audited) {
+      audit_command(*client_, spec, lua_ != nullptr ? lua_->arguments() : command().args,
+                    session_->session().database());
+    }
     has_visible_writes_ |= spec.has(commands::CommandFlag::kWrite);
     if (is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite) && !is_per_key(spec)) {
       handler = run_as_procedure;

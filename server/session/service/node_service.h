@@ -43,8 +43,7 @@ struct MemberStatus {
 };
 
 struct BackupRequest {
-  std::string name;  // The directory to create under each node's `backups` directory.
-  bool everywhere = true;
+  std::string name;  // If empty, the backup is named after the current time.
 };
 
 /// The interface through which sessions use the node. Each worker implements it.
@@ -84,7 +83,11 @@ class NodeService {
   virtual void change_ring(ClientToken token, RingRequest request) = 0;
   /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
   /// status_done().
-  virtual void drain(ClientToken token) = 0;
+  virtual void drain(ClientToken token, bool is_forced) = 0;
+  /// Implements RING UNDRAIN. Completes with status_done().
+  virtual void undrain(ClientToken token) = 0;
+  /// Implements RING CANSTOP. An empty `node` means this node. Completes with status_done().
+  virtual void can_stop(ClientToken token, std::string node) = 0;
   /// Implements RING CLEAR GOSSIP, which discards the gossiped member states. Completes with
   /// status_done().
   virtual void clear_gossip(ClientToken token) = 0;
@@ -148,6 +151,10 @@ class NodeService {
   /// Returns, for each partition, the first of its replica nodes that is up and has a complete copy
   /// of the data, or 0 if there is none.
   virtual std::vector<NodeId> first_live_holders() = 0;
+  /// Returns the partitions that lack a quorum as far as this node knows, in ascending order.
+  virtual std::vector<PartitionIndex> unavailable_partitions() = 0;
+  /// Returns true if this node reaches enough members to read or write some key.
+  virtual bool serves_any_key() = 0;
 
   virtual uint64_t cluster_now_ms() = 0;
   /// Returns the monotonic time, for measuring durations.

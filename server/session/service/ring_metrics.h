@@ -42,8 +42,7 @@ struct RepairSummary {
 /// One member's result of RING BACKUP.
 struct BackupSummary {
   std::string node;
-  std::string error;      // Empty if the backup succeeded.
-  std::string directory;  // The backup's path on that member's machine.
+  std::string directory;  // The backup's path on that member's machine, or empty if it was down.
 };
 
 /// A node's ring metrics, summed over its workers.
@@ -52,6 +51,7 @@ struct RingMetrics {
   std::vector<TransferSummary> transfers;
   std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
   std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
+  std::string backup_error;            // Why RING BACKUP failed, or empty.
   uint64_t copies = 0;                 // The number of partition replicas on this node.
   uint64_t data_bytes = 0;             // The total size of those replicas.
 

@@ -43,7 +43,12 @@ class SplitRecords final : public plugins::Engine {
   }
   plugins::Status erase(std::string_view begin, std::string_view end) override;
   plugins::EngineStats stats() override { return engine_->stats(); }
+  plugins::Status prepare_checkpoint() override { return engine_->prepare_checkpoint(); }
   plugins::Status checkpoint(const std::string& dir) override { return engine_->checkpoint(dir); }
+  plugins::Status checkpoint_and_notify(const std::string& dir,
+                                        const std::function<void()>& captured) override {
+    return engine_->checkpoint_and_notify(dir, captured);
+  }
   plugins::Status close() override { return engine_->close(); }
 
   /// Like get(), but does not read the elements of a collection that has at least kHugeElements of

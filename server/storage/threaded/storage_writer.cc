@@ -196,15 +196,18 @@ void StorageWriter::probe() {
   results_.publish(std::move(result));
 }
 
-// Writes the group as one batch, with the highest durability that any of its writes requests.
+// Writes the group with the highest durability that any of its writes requests. If one of its
+// batches fails, all its writes count as failed.
 void StorageWriter::apply(WriteGroup* group) {
   Durability durability = Durability::kMemory;
   for (size_t i = 0; i < group->size(); ++i) {
     durability = std::max(durability, (*group)[i].durability);
   }
-  build_batch(*group);
-  const plugins::Status status =
-      batch_.empty() ? plugins::Status() : write(engine_durability(durability));
+  plugins::Status status;
+  for (size_t next = 0; status.ok() && next < group->size();) {
+    next = build_batch(*group, next);
+    status = batch_.empty() ? plugins::Status() : write(engine_durability(durability));
+  }
   if (batch_.payload_bytes() > kRetainedBatchBytes) {
     batch_ = plugins::WriteBatch();
   }
@@ -253,9 +256,12 @@ void StorageWriter::publish_large_result(const GroupedWrite& write, const plugin
   results_.publish(std::move(result));
 }
 
-void StorageWriter::build_batch(const WriteGroup& group) {
+// Fills `batch_` from the write `first` onwards, and returns the index at which the next batch
+// starts.
+size_t StorageWriter::build_batch(const WriteGroup& group, size_t first) {
   batch_.clear();
-  for (size_t i = 0; i < group.size(); ++i) {
+  size_t i = first;
+  for (; i < group.size() && (i == first || !group[i - 1].ends_batch); ++i) {
     const GroupedWrite& write = group[i];
     if (write.is_cancelled) {
       continue;
@@ -274,6 +280,7 @@ void StorageWriter::build_batch(const WriteGroup& group) {
     }
     batch_.remove(write.stored_key);
   }
+  return i;
 }
 
 CurrentRecord StorageWriter::look_up(std::string_view stored_key) {

@@ -54,7 +54,7 @@ class StorageWriter {
   void apply(WriteGroup* group);
   void write_large(const GroupedWrite& write);
   void publish_large_result(const GroupedWrite& write, const plugins::Status& status);
-  void build_batch(const WriteGroup& group);
+  size_t build_batch(const WriteGroup& group, size_t first);
   void record_write_error(const plugins::Status& status);
   void probe();
   plugins::Status write(plugins::Durability durability);

@@ -194,7 +194,14 @@ StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
   write->stored_key = stored_key_;
   write->durability = durability;
   write->needs_ack = durability != Durability::kMemory;
+  if (!write->needs_ack && token != 0 && queue_.is_filling()) {
+    write->needs_ack = true;  // Slow the writer down to the speed of the engine.
+  }
+  write->queued_bytes =
+      stored_key_.size() + (write->unencoded != nullptr ? kLargeRecordBytes : write->record.size());
   write->token = token;
+  write->is_from_peer =
+      token != 0 && key.hint_for == 0 && core::TableId::kind_of(token) == core::IdKind::kReplica;
   is_awaited_ = is_awaited_ || !is_deferrable(key, *write);
   add(*write);
   return write->needs_ack ? StoreStatus::kPending : StoreStatus::kDone;
@@ -211,6 +218,10 @@ void ThreadedStore::quarantine(const KeyRef& key) {
 }
 
 void ThreadedStore::add(const GroupedWrite& write) {
+  queue_.add(write.queued_bytes);
+  if (write.is_from_peer) {
+    replica_queue_.add(write.queued_bytes);
+  }
   if (large_.must_queue(write)) [[unlikely]] {
     large_.add(write);
   } else {
@@ -253,6 +264,7 @@ void ThreadedStore::flush() {
       writer_.submit_large(ready);
     }
   }
+  open_group_->end_batch_at(queue_.batch_bytes());
   is_awaited_ = is_awaited_ && !open_group_->empty();
   const bool has_writes = !is_group_writing_ && is_awaited_;
   if (!has_writes && loads_.empty()) {
@@ -304,6 +316,8 @@ bool ThreadedStore::deliver(StoreClient& client) {
   if (!blocked_loads_.empty()) [[unlikely]] {
     retry_blocked_loads(client);
   }
+  queue_.publish();
+  replica_queue_.publish();
   const bool has_delivered = !results_.empty();
   std::erase_if(results_, [](const StorageResult& result) { return result.huge != nullptr; });
   return has_delivered;
@@ -345,6 +359,10 @@ void ThreadedStore::finish_large(const StorageResult& result, StoreClient& clien
 // Completes a write. `refused` is null on success, and otherwise holds the engine's current record.
 void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
                                  const CurrentRecord* refused, StoreClient& client) {
+  queue_.remove(write.queued_bytes);
+  if (write.is_from_peer) {
+    replica_queue_.remove(write.queued_bytes);
+  }
   if (refused != nullptr) {
     ++failed_writes_;
     if (!write.is_cancelled) {

@@ -48,6 +48,7 @@ void WriteGroup::add(const GroupedWrite& write) {
       "A write is encoded before it joins a group, where an empty record means a delete.");
   Entry& entry = writes_.emplace_back();
   entry.write = write;
+  batch_bytes_ += write.record.size();
   has_changes_ = has_changes_ || write.is_change;
   entry.write.stored_key = copy(write.stored_key);
   if (!write.record.is_owned()) {
@@ -60,6 +61,13 @@ void WriteGroup::add(const GroupedWrite& write) {
   buckets_.assign(2 * buckets_.size(), 0);
   for (size_t index = 0; index < writes_.size(); ++index) {
     add_to_bucket(index);
+  }
+}
+
+void WriteGroup::end_batch_at(size_t bytes) {
+  if (batch_bytes_ > bytes) {
+    writes_.back().write.ends_batch = true;
+    batch_bytes_ = 0;
   }
 }
 
@@ -112,6 +120,7 @@ void WriteGroup::clear() {
   ranges.clear();
   memory_.release();
   settled_ = 0;
+  batch_bytes_ = 0;
   has_changes_ = false;
 }
 

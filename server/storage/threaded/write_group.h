@@ -33,6 +33,9 @@ struct GroupedWrite {
   bool blocks_loads = false;
   bool is_cancelled = false;  // True if this change was cancelled because an earlier write failed.
   bool needs_ack = false;
+  bool is_from_peer = false;  // True if the write counts towards StateStore::replica_queue().
+  bool ends_batch = false;    // True if the next write of the group starts a new engine batch.
+  size_t queued_bytes = 0;    // The size that was added to the QueueMeter.
   StoreToken token = 0;
   /// If this is set, it holds the state to encode and write, and `record` is unused. It is always
   /// null for writes in a WriteGroup.
@@ -59,6 +62,9 @@ class WriteGroup {
 
   /// Adds a write. The key is always copied, and the record is copied if it only borrows its bytes.
   void add(const GroupedWrite& write);
+  /// Ends the current engine batch if it has reached `bytes`. Call this only where the group could
+  /// be submitted.
+  void end_batch_at(size_t bytes);
   /// Returns the key's latest unfinished write, or null. The pointer is valid until the next add(),
   /// and the bytes until clear().
   const GroupedWrite* find(std::string_view stored_key) const;
@@ -93,6 +99,7 @@ class WriteGroup {
   /// The 1-based index of each hash bucket's newest entry, or 0. The size is a power of two.
   std::vector<uint32_t> buckets_;
   size_t settled_ = 0;
+  size_t batch_bytes_ = 0;
   bool has_changes_ = false;
 };
 

@@ -60,6 +60,9 @@ void ShardDriver::receive_frame(NodeId from, const peer::Frame& frame) {
   const bool is_large = frame.payload.size() > peer::kPartBytes;
   messages_.start(frame);
   while (const Message* message = messages_.next()) {
+    if (shed_if_behind(*message)) {
+      continue;
+    }
     if (is_large) [[unlikely]] {
       note_large(from, *message);
     }
@@ -88,7 +91,23 @@ void ShardDriver::receive_prefetched(NodeId from, Now now) {
   prefetch_batch_.clear();
 }
 
+/// Returns true if the message is a write that must be dropped because the storage queue is full. A
+/// quorum does not wait for its slowest replica, so nothing else limits that replica's queue. The
+/// sender handles the write like any lost message.
+bool ShardDriver::shed_if_behind(const Message& message) {
+  const auto* write = std::get_if<Replicate>(&message);
+  if (write == nullptr ||
+      !(write->key.hint_for == 0 ? store_.replica_queue() : store_.queue()).is_full()) [[likely]] {
+    return false;
+  }
+  worker_.shared.shed_writes.fetch_add(1, std::memory_order_relaxed);
+  return true;
+}
+
 void ShardDriver::receive(NodeId from, const Message& message) {
+  if (shed_if_behind(message)) {
+    return;
+  }
   note_large(from, message);
   shard_.receive(from, message, worker_.now);
 }

@@ -18,16 +18,16 @@ void MembershipChecker::installed(Number number, const membership::ClusterConfig
     newer_at_us_.push_back(cluster_.queue().now_us());
   }
   for (Number other = 1; before != nullptr && other <= cluster_.node_count(); ++other) {
-    const membership::Address address = SimNode::address_of(other);
-    const bool is_new = before->find_peer_address(address) == nullptr &&
-                        cluster_config.find_peer_address(address) != nullptr;
+    const bool is_new = SimNode::member_in(*before, other) == nullptr &&
+                        SimNode::member_in(cluster_config, other) != nullptr;
     if (is_new && !cluster_.node(other).is_up()) {
       // A node that crashed while joining is considered up at first.
       ++pairs_[number][other].faults;
     }
   }
   for (Number other = 1; other <= cluster_.node_count(); ++other) {
-    const auto held = cluster_.node(other).cluster_config();
+    SimNode& node = cluster_.node(other);
+    const auto held = node.is_up() ? node.membership().committed_config() : nullptr;
     if (other == number || held == nullptr || held->generation != cluster_config.generation ||
         held->epoch != cluster_config.epoch) {
       continue;
@@ -116,9 +116,24 @@ bool MembershipChecker::may_hold(const membership::ClusterConfig& cluster_config
   });
 }
 
+/// Every member must know each member's true address, under the id of the node that runs there.
+void MembershipChecker::check_addresses() {
+  for (SimNode* observer : cluster_.members()) {
+    for (SimNode* subject : cluster_.members()) {
+      const membership::Member* listed = observer->cluster_config()->find_member(subject->id());
+      if (listed == nullptr || listed->peer_address != subject->address() ||
+          listed->client_address.host != subject->address().host) {
+        cluster_.oracle().fail("node " + std::to_string(observer->number()) +
+                               " has a wrong address of node " + std::to_string(subject->number()));
+      }
+    }
+  }
+}
+
 /// A member is marked down after three missing replies, of which the third may only be late. Each
 /// detection that no fault explains therefore needs at least two lost messages.
 void MembershipChecker::check() {
+  check_addresses();
   for (Number observer = 1; observer <= cluster_.node_count(); ++observer) {
     for (Number subject = 1; subject <= cluster_.node_count(); ++subject) {
       const Pair& pair = pairs_[observer][subject];

@@ -51,6 +51,7 @@ class MembershipChecker {
   };
   using Row = std::array<Pair, kNodesMax + 1>;
 
+  void check_addresses();
   bool may_hold(const membership::ClusterConfig& cluster_config, uint16_t partition);
 
   SimCluster& cluster_;

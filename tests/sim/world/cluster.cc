@@ -535,7 +535,7 @@ void SimCluster::scan_everywhere(const membership::ClusterConfig& cluster_config
     }
     for (uint32_t key = 0; key < key_refs_.size() && !oracle_.failed(); ++key) {
       const NodeId owner = cluster_config.ring.owners(partition_of(key, cluster_config)).front();
-      const Number holder = node->number_at(cluster_config.find_member(owner)->peer_address);
+      const Number holder = SimNode::number_of_member(*cluster_config.find_member(owner));
       State state;
       (void)record::decode_record(key_refs_[key], this->node(holder).disk().at(key).visible.bytes,
                                   &state);
@@ -553,8 +553,7 @@ size_t SimCluster::different_key(const membership::ClusterConfig& cluster_config
   for (uint32_t key = 0; key < key_refs_.size(); ++key) {
     std::optional<State> first;
     for (const NodeId owner : cluster_config.ring.owners(partition_of(key, cluster_config))) {
-      SimNode& holder =
-          node(members().front()->number_at(cluster_config.find_member(owner)->peer_address));
+      SimNode& holder = node(SimNode::number_of_member(*cluster_config.find_member(owner)));
       State state;
       (void)record::decode_record(key_refs_[key], holder.disk().at(key).visible.bytes, &state);
       apply_flush(state, cluster_config.flush_stamp);
@@ -573,8 +572,7 @@ void SimCluster::check_key(uint32_t key, const membership::ClusterConfig& cluste
   State state;
   SeenWrites seen_writes;
   for (const NodeId owner : cluster_config.ring.owners(partition_of(key, cluster_config))) {
-    SimNode& holder =
-        node(members().front()->number_at(cluster_config.find_member(owner)->peer_address));
+    SimNode& holder = node(SimNode::number_of_member(*cluster_config.find_member(owner)));
     const DiskRecord& record = holder.disk().at(key).visible;
     seen_writes = join(seen_writes, record.seen_writes);
     State other;

@@ -121,6 +121,7 @@ void Faults::schedule() {
   every(plan.disk_fault_every_ms, &Faults::break_disk);
   every(plan.pause_every_ms, &Faults::pause);
   every(plan.link_reset_every_ms, &Faults::reset_connection);
+  every(plan.address_change_every_ms, &Faults::change_addresses);
   every(plan.flush_every_ms, &Faults::flush);
   every(plan.clocks_jump ? 4'000 : 0, &Faults::jump_clock);
   if (plan.hangs) {
@@ -377,6 +378,52 @@ void Faults::wipe(SimNode& node) {
   node.disk().wipe();
   node.directory_lost_us = cluster_.queue().now_us();
   restart_later(node);
+}
+
+/// Returns one, two or all of the running members.
+std::vector<SimNode*> Faults::choose_movers() {
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  std::vector<SimNode*> movers = cluster_.members();
+  std::erase_if(movers, [this](SimNode* node) {
+    return !node->has_vote() || node->is_stopping() || !may_crash(*node);
+  });
+  size_t count = prng.one_in(3) ? movers.size() : prng.between(1, 2);
+  if (cluster_.plan().durability == Durability::kMemory) {
+    count = loss_allowed() ? 1 : 0;  // The restart loses the node's data.
+  }
+  while (movers.size() > count) {
+    movers.erase(movers.begin() + static_cast<std::ptrdiff_t>(prng.below(movers.size())));
+  }
+  return movers;
+}
+
+/// Restarts members at new addresses or at each other's. Frames to an unused address vanish.
+void Faults::change_addresses() {
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  const std::vector<SimNode*> movers = choose_movers();
+  const bool swaps = movers.size() > 1 && prng.one_in(2);
+  const bool wipes = movers.size() == 1 && prng.one_in(4) && loss_allowed();
+  std::vector<membership::Address> former;
+  refresh_loss();
+  for (SimNode* node : movers) {
+    former.push_back(node->address());
+    if (wipes) {
+      wipe(*node);
+    } else {
+      end_process(*node, false, cluster_.plan().durability == Durability::kMemory);
+      restart_later(*node);
+    }
+  }
+  for (size_t i = 0; i < movers.size(); ++i) {
+    cluster_.probes().add(swaps ? "address_swapped" : "address_changed");
+    const membership::Address unused{"10.0.1." + std::to_string(++addresses_used_), former[i].port};
+    movers[i]->move_to(swaps ? former[(i + 1) % former.size()] : unused);
+  }
+  for (Number number = 1; !movers.empty() && number <= cluster_.node_count(); ++number) {
+    if (SimNode& node = cluster_.node(number); node.is_up()) {
+      node.later(prng.below(2 * kSecondUs), [&node] { node.resolve_seeds(); });
+    }
+  }
 }
 
 void Faults::pause() {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 namespace kindred::sim {
 
@@ -41,6 +42,8 @@ class Faults {
   void damage_record(SimNode& node);
   void restore_later(SimNode& node);
   void wipe(SimNode& node);
+  std::vector<SimNode*> choose_movers();
+  void change_addresses();
   void break_disk();
   void pause();
   void hang();
@@ -50,6 +53,7 @@ class Faults {
   void jump_clock();
 
   SimCluster& cluster_;
+  uint32_t addresses_used_ = 0;
   bool is_flushing_ = false;
   bool has_lost_founder_ = false;
 };

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/membership/cluster.h"
 #include "replication/ring/ring.h"
 #include "tests/sim/checkers/seen_writes.h"
 
@@ -30,6 +31,8 @@ struct OracleMetadata {
 /// A frame in flight.
 struct SimPacket {
   NodeId sender = 0;  // The id that the sender gave in the handshake.
+  membership::Address sender_address;
+  NodeId recipient = 0;  // The node for which a data frame is meant.
   std::string frame;
   OracleMetadata metadata;
   bool may_repeat = true;

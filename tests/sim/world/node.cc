@@ -8,6 +8,7 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/record.h"
+#include "replication/membership/addresses/identity.h"
 #include "replication/ring/slot.h"
 #include "tests/sim/world/cluster.h"
 
@@ -169,17 +170,21 @@ FrameOrigin SimNode::origin() const {
 
 void SimNode::send_data(NodeId to, std::string_view frame, OracleMetadata metadata,
                         bool may_repeat) {
-  const auto peer = peers_.find(to);
-  if (peer == peers_.end()) {
+  const auto peer = peer_addresses_.find(to);
+  if (peer == peer_addresses_.end()) {
     // The peer joined in a configuration that this node does not have yet.
     return cluster_.probes().add("answer_to_unknown");
   }
   auto packet = std::make_shared<SimPacket>();
   packet->sender = id();
+  packet->sender_address = address_;
   packet->frame = frame;
   packet->metadata = std::move(metadata);
   packet->may_repeat = may_repeat;
-  cluster_.network().send(number_, peer->second, std::move(packet));
+  packet->recipient = to;
+  if (const Number number = number_at(peer->second); number != 0) {
+    cluster_.network().send(number_, number, std::move(packet));
+  }
 }
 
 bool SimNode::deliver(Number from, const SimPacket& packet) {
@@ -196,7 +201,7 @@ bool SimNode::deliver(Number from, const SimPacket& packet) {
       return false;
     }
     step_membership([&](Membership& membership, LocalTime now) {
-      membership.receive(address_of(from), *message, now);
+      membership.receive(packet.sender_address, *message, now);
     });
     return true;
   }
@@ -207,6 +212,12 @@ bool SimNode::deliver(Number from, const SimPacket& packet) {
   if (frame.header.origin.cluster_id != cluster_config_->cluster_id) {
     return true;  // Data from another cluster is ignored.
   }
+  if (packet.recipient != id() ||
+      is_listed_elsewhere(*cluster_config_, packet.sender, packet.sender_address)) {
+    cluster_.probes().add("misdirected");
+    return true;
+  }
+  peer_addresses_.try_emplace(packet.sender, packet.sender_address);
   peers_.try_emplace(packet.sender, from);  // The sender may have only just joined.
   if (cluster_config_->layers.empty()) {
     reader_.set_partitions(cluster_.plan().partitions);
@@ -424,16 +435,44 @@ Address SimNode::address_of(Number number) {
 }
 
 Number SimNode::number_at(const Address& address) const {
-  const Number number = address.port - kPortBase;
-  return number >= 1 && number <= cluster_.node_count() ? number : 0;
+  for (Number number = 1; number <= cluster_.node_count(); ++number) {
+    if (cluster_.node(number).address() == address) {
+      return number;
+    }
+  }
+  return 0;
+}
+
+Number SimNode::number_of_member(const Member& member) {
+  return static_cast<Number>(std::stoul(member.name.substr(1)));
+}
+
+const Member* SimNode::member_in(const ClusterConfig& config, Number number) {
+  const auto found = std::ranges::find(config.members, member_name(number), &Member::name);
+  return found == config.members.end() ? nullptr : &*found;
+}
+
+std::vector<Address> SimNode::current_seeds() const {
+  std::vector<Address> current;
+  for (const Address& seed : seeds_) {
+    const Number number = seed.port - kPortBase;
+    current.push_back(number <= cluster_.node_count() ? cluster_.node(number).address() : seed);
+  }
+  return current;
+}
+
+void SimNode::resolve_seeds() {
+  step_membership([this](Membership& membership, LocalTime) {
+    membership.set_resolved_seeds({current_seeds()});
+  });
 }
 
 MembershipConfig SimNode::membership_config() const {
   MembershipConfig config;
-  config.name = "n" + std::to_string(number_);
-  config.peer_address = address_of(number_);
-  config.client_address = {kHost, static_cast<uint16_t>(config.peer_address.port - 10'000)};
-  config.seeds = seeds_;
+  config.name = member_name(number_);
+  config.peer_address = address_;
+  config.client_address = {address_.host, static_cast<uint16_t>(config.peer_address.port - 10'000)};
+  config.seeds = current_seeds();
   config.partition_count = cluster_.plan().partitions;
   config.replicas = cluster_.plan().replicas;
   config.read_quorum = cluster_.plan().quorum.read;
@@ -490,6 +529,7 @@ void SimNode::start() {
   timer_us_ = kNever;
   record_synced_us_ = 0;
   peers_.clear();
+  peer_addresses_.clear();
   progress_.assign(shard_count_, MemberProgress{});
   is_leaving_ = false;
   NodeRecord record = boot();
@@ -551,7 +591,8 @@ void SimNode::arm_timer() {
 
 void SimNode::link_changed(Number to, bool is_up) {
   step_membership([&](Membership& membership, LocalTime now) {
-    is_up ? membership.link_up(address_of(to), now) : membership.link_down(address_of(to), now);
+    const Address& address = cluster_.node(to).address();
+    is_up ? membership.link_up(address, now) : membership.link_down(address, now);
   });
 }
 
@@ -564,6 +605,7 @@ void SimNode::send(const Address& to, const MembershipMessage& message) {
   encode_membership(message, &payload);
   auto packet = std::make_shared<SimPacket>();
   packet->sender = id();
+  packet->sender_address = address_;
   packet->is_membership = true;
   encode_frame(FrameKind::kMembership, {}, payload, &packet->frame);
   cluster_.network().send(number_, number, std::move(packet));
@@ -592,16 +634,17 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
   if (cluster_config_ != nullptr && cluster_config->flush_stamp > cluster_config_->flush_stamp) {
     count_is_exact = false;  // Writes during a flush are counted correctly only after a restart.
   }
-  const auto before = std::exchange(cluster_config_, std::move(cluster_config));
+  const auto before = cluster_config_;
+  addresses_changed(std::move(cluster_config));
   codec_.emplace(cluster_config_->cluster_id, cluster_config_->tag_keys);
   for (const Member& member : cluster_config_->members) {
-    peers_[member.id] = number_at(member.peer_address);
+    peers_[member.id] = number_of_member(member);
   }
   note("installs " + std::to_string(cluster_config_->generation) + "/" +
        std::to_string(cluster_config_->epoch) + ", flush " +
        text(Dot{cluster_config_->flush_stamp, 0}));
   losses.split(cluster_config_->partitions());
-  cluster_.membership_checker().installed(number_, before.get(), *cluster_config_);
+  cluster_.membership_checker().installed(number_, before.get(), *membership_->committed_config());
   cluster_.oracle().flush_installed(cluster_config_->flush_stamp);
   const core::ReplicaState fresh = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
                                                           : core::ReplicaState::kBootstrapped;
@@ -618,6 +661,13 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
     routing_ =
         routing_ != nullptr ? std::move(routing_) : std::make_unique<SimRouting>(*this, self);
     routing_->set_cluster(cluster_config_);
+  }
+}
+
+void SimNode::addresses_changed(std::shared_ptr<const ClusterConfig> cluster_config) {
+  cluster_config_ = std::move(cluster_config);
+  for (const Member& member : cluster_config_->members) {
+    peer_addresses_[member.id] = member.peer_address;
   }
 }
 

@@ -67,7 +67,18 @@ class SimNode final : public membership::MembershipPorts {
   Number number() const { return number_; }
   /// Returns the node's id, or 0 if it has none yet.
   NodeId id() const { return membership_ ? membership_->self() : 0; }
+  /// Returns the address at which a node first starts.
   static membership::Address address_of(Number number);
+  const membership::Address& address() const { return address_; }
+  /// Changes the address of a stopped node.
+  void move_to(membership::Address address) { address_ = std::move(address); }
+  /// Looks up the seeds again, as if they were DNS names.
+  void resolve_seeds();
+  /// These map between nodes and members by name, which survives both moves and wipes.
+  static std::string member_name(Number number) { return "n" + std::to_string(number); }
+  static Number number_of_member(const membership::Member& member);
+  static const membership::Member* member_in(const membership::ClusterConfig& config,
+                                             Number number);
   /// Returns the number of the node with this address, or 0 if there is none.
   Number number_at(const membership::Address& address) const;
 
@@ -169,6 +180,7 @@ class SimNode final : public membership::MembershipPorts {
   void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
   void installed(std::shared_ptr<const membership::ClusterConfig> cluster_config, NodeId self,
                  bool replicas_bootstrapping) override;
+  void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster_config) override;
   void alive_changed(NodeId member, bool is_up) override;
   void collect_stamp(membership::StampToken token) override;
   void flush_done(membership::FlushToken token, std::string_view error) override;
@@ -180,6 +192,7 @@ class SimNode final : public membership::MembershipPorts {
 
  private:
   membership::MembershipConfig membership_config() const;
+  std::vector<membership::Address> current_seeds() const;
   membership::NodeRecord boot();
   template <typename Step>
   void step_membership(Step step) {
@@ -218,6 +231,7 @@ class SimNode final : public membership::MembershipPorts {
   SimCluster& cluster_;
   const Number number_;
   const uint32_t shard_count_;
+  membership::Address address_ = address_of(number_);
   std::vector<membership::Address> seeds_;
   Disk disk_;
 
@@ -228,6 +242,7 @@ class SimNode final : public membership::MembershipPorts {
   uint64_t timer_us_ = 0;
   std::shared_ptr<const membership::ClusterConfig> cluster_config_;
   std::map<NodeId, Number> peers_;
+  std::map<NodeId, membership::Address> peer_addresses_;
   /// Each is null until a configuration is installed.
   std::vector<std::unique_ptr<ShardHost>> shards_;
   std::vector<uint64_t> mail_us_;  // When the last message posted to each shard arrives.

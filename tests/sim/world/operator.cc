@@ -18,10 +18,6 @@ constexpr uint64_t kLateJoinUs = 5'000'000;
 /// With fewer than N members, the effective R and W would shrink.
 constexpr size_t kMembersMin = 3;
 
-std::string name_of(Number number) {
-  return address_text(SimNode::address_of(number));
-}
-
 }  // namespace
 
 void Operator::schedule() {
@@ -106,8 +102,7 @@ std::shared_ptr<const ClusterConfig> Operator::newest() {
 
 bool Operator::is_member(Number number) {
   const auto cluster_config = newest();
-  return cluster_config != nullptr &&
-         cluster_config->find_peer_address(SimNode::address_of(number)) != nullptr;
+  return cluster_config != nullptr && SimNode::member_in(*cluster_config, number) != nullptr;
 }
 
 bool Operator::expects_late_join() const {
@@ -156,7 +151,7 @@ bool Operator::is_steady() {
          cluster_config->staged.empty() && cluster_config->members.size() == wanted.size() &&
          of_role(Role::kGoing).empty() && of_role(Role::kDead).empty() &&
          std::all_of(wanted.begin(), wanted.end(), [&](Number number) {
-           const Member* member = cluster_config->find_peer_address(SimNode::address_of(number));
+           const Member* member = SimNode::member_in(*cluster_config, number);
            return member != nullptr && !member->is_leaving;
          });
 }
@@ -295,19 +290,20 @@ void Operator::kill_permanently(Number number) {
 void Operator::request_next_change(Number number) {
   NodeRole& role = roles_[number];
   const auto cluster_config = newest();
-  const Member* member = cluster_config->find_peer_address(SimNode::address_of(number));
+  const Member* member = SimNode::member_in(*cluster_config, number);
   SimNode* at = any_member();
   if (role.has_pending_request || at == nullptr) {
     return;
   }
   RingChange change;
   change.now = !cluster_.prng(RandomPurpose::kOperator).one_in(4);
-  change.node = name_of(number);
-  if (role.role == Role::kIn && member == nullptr && !role.joins_by_itself) {
+  change.node = member != nullptr ? member->name : address_text(cluster_.node(number).address());
+  SimNode& waiting = cluster_.node(number);
+  const bool stays_out = waiting.is_up() && waiting.membership().record().has_left();
+  if (role.role == Role::kIn && member == nullptr && (!role.joins_by_itself || stays_out)) {
     change.kind = ChangeKind::kJoin;
-    SimNode& waiting = cluster_.node(number);
     if (waiting.is_up() && cluster_.prng(RandomPurpose::kOperator).one_in(2)) {
-      change.node = name_of(at->number());
+      change.node = address_text(at->address());
       return ask(waiting, change, number);
     }
     return ask(*at, change, number);
@@ -338,10 +334,10 @@ void Operator::request_next_change(Number number) {
     return;
   }
   const Number replacement = role.replacement;
-  const bool may_replace = replacement != 0 && cluster_config->find_peer_address(
-                                                   SimNode::address_of(replacement)) == nullptr;
+  const bool may_replace =
+      replacement != 0 && SimNode::member_in(*cluster_config, replacement) == nullptr;
   change.kind = may_replace ? ChangeKind::kReplace : ChangeKind::kRemove;
-  change.replacement = may_replace ? name_of(replacement) : "";
+  change.replacement = may_replace ? address_text(cluster_.node(replacement).address()) : "";
   ask(*at, change, number);
 }
 

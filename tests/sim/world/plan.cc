@@ -301,6 +301,7 @@ std::string describe(const Plan& plan) {
          number("stop", plan.stop_every_ms) + number("machine_crash", plan.machine_crash_every_ms) +
          number("lossy", plan.lossy_every_ms) + number("pause", plan.pause_every_ms) +
          number("hangs", plan.hangs ? 1 : 0) + number("doubt", plan.link_reset_every_ms) +
+         number("address_change", plan.address_change_every_ms) +
          number("flush", plan.flush_every_ms) + number("ring_change", plan.ring_change_every_ms) +
          number("copies_change", plan.n_change_every_ms) + number("spare", plan.spare_nodes) +
          number("disk_trouble", plan.disk_fault_every_ms) +

@@ -133,6 +133,7 @@ struct Plan {
   uint32_t pause_every_ms = 0;
   bool hangs = false;                // If true, one node freezes for 40 s. Only long runs do this.
   uint32_t link_reset_every_ms = 0;  // a connection reset between healthy nodes
+  uint32_t address_change_every_ms = 0;  // one, two or all members restart at other addresses
   uint32_t flush_every_ms = 0;
   size_t tree_bytes_max = 0;          // The memory limit for a node's Merkle trees.
   uint32_t ring_change_every_ms = 0;  // nodes join, leave, are removed or replaced
@@ -175,8 +176,8 @@ struct Plan {
   bool is_peaceful() const {
     return net_partition_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
-           link_reset_every_ms == 0 && store_failure_chance == 0 && store_refusal_chance == 0 &&
-           load_failure_chance == 0 && disk_fault_every_ms == 0;
+           link_reset_every_ms == 0 && address_change_every_ms == 0 && store_failure_chance == 0 &&
+           store_refusal_chance == 0 && load_failure_chance == 0 && disk_fault_every_ms == 0;
   }
   /// Returns the longest time that an atomic command may take without faults: two round trips, two
   /// stalled loads and two stalled stores.

@@ -162,7 +162,7 @@ void SimRouting::ask_members(uint64_t epoch,
   const auto state =
       std::make_shared<colocation::MembersState>(colocation::MembersState{node_.sees_all_up()});
   for (const membership::Member& member : cluster_config()->members) {
-    SimNode& asked = cluster.node(node_.number_at(member.peer_address));
+    SimNode& asked = cluster.node(SimNode::number_of_member(member));
     cluster.queue().after(
         cluster.prng(RandomPurpose::kThreads).below(trip_us), [&asked, epoch, state] {
           if (asked.is_ready() && asked.paused_until_us <= asked.local_time().mono_us) {

@@ -89,7 +89,7 @@ TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";  // default:wrong
   const std::string alice = "Basic YWxpY2U6cHc=";          // alice:pw
   const std::string bob = "Basic Ym9iOnB3";                // bob:pw
-  for (const char* path : {"/metrics", "/readyz", "/ring"}) {
+  for (const char* path : {"/metrics", "/ring"}) {
     EXPECT_EQ(get(path), "401") << path;
     EXPECT_FALSE(last_.delayed);
     EXPECT_THAT(last_.extra, HasSubstr("WWW-Authenticate: Basic"));
@@ -102,6 +102,7 @@ TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   EXPECT_EQ(get("/ring", alice), "403");
   EXPECT_EQ(get("/"), "/");
   EXPECT_EQ(get("/healthz"), "/healthz");
+  EXPECT_EQ(get("/readyz"), "/readyz");
   EXPECT_EQ(get("/nothing"), "404");
 }
 

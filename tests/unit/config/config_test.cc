@@ -9,7 +9,7 @@
 
 #include "server/config/directives.h"
 #include "server/config/load.h"
-#include "server/config/machine_memory.h"
+#include "server/config/resources.h"
 #include "server/config/rewrite.h"
 #include "server/config/value_text.h"
 
@@ -188,8 +188,10 @@ TEST(CommandLine, ValidatesCombinationsOfDirectives) {
   EXPECT_EQ(error_of_flags({"--port", "0", "--tls-port", "7001"}), "");
   EXPECT_THAT(error_of_flags({"--port", "7001", "--tls-port", "7001"}), HasSubstr("must differ"));
   EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--cluster-secret", "sixteen letters."}), "");
-  EXPECT_THAT(error_of_flags({"--bind", "0.0.0.0", "--cluster-secret", "sixteen letters."}),
-              HasSubstr("directive 'announce-host' must be given"));
+  EXPECT_EQ(error_of_flags({"--bind", "0.0.0.0", "--cluster-secret", "sixteen letters."}), "");
+  EXPECT_EQ(error_of_flags({"--announce-host", "a.invalid", "--seed", "b.invalid:1"}), "");
+  EXPECT_THAT(error_of_flags({"--announce-host", "0.0.0.0"}), HasSubstr("wildcard"));
+  EXPECT_THAT(error_of_flags({"--bootstrap-expect", "3"}), HasSubstr("needs a seed"));
   const std::string too_short = error_of_flags({"--cluster-secret", "hunter2"});
   EXPECT_THAT(too_short, HasSubstr("at least 16 characters"));
   EXPECT_THAT(too_short, Not(HasSubstr("hunter2")));
@@ -304,50 +306,15 @@ TEST(ConfigText, MemoryOfClientsIsASizeOrAShare) {
     return wrong.empty() ? matching_directives(config, {"maxmemory-clients"})[0].second : wrong;
   };
   EXPECT_EQ(set("1gb"), "1073741824");
-  EXPECT_EQ(client_bytes_max(config), 1U << 30);
+  EXPECT_EQ(memory_plan(config).clients, 1U << 30);
   EXPECT_EQ(set("100%"), "100%");
-  EXPECT_NEAR(static_cast<double>(client_bytes_max(config)),
-              static_cast<double>(usable_memory_bytes()), 100);
+  EXPECT_NEAR(static_cast<double>(memory_plan(config).clients),
+              static_cast<double>(memory_plan(config).budget), 100);
   EXPECT_EQ(set("0"), "0");
-  EXPECT_EQ(client_bytes_max(config), 0U);
+  EXPECT_EQ(memory_plan(config).clients, 0U);
   for (const char* wrong : {"101%", "%", "-1", "much", "5 %", ""}) {
     EXPECT_THAT(set(wrong), HasSubstr("must be a memory size such as 1gb")) << wrong;
   }
-}
-
-class UsableMemoryTest : public testing::Test {
- protected:
-  UsableMemoryTest() { std::filesystem::remove_all(root_); }
-  ~UsableMemoryTest() override { std::filesystem::remove_all(root_); }
-
-  void write(const std::string& path, std::string_view text) {
-    std::filesystem::create_directories((root_ / path).parent_path());
-    std::ofstream(root_ / path) << text;
-  }
-
-  const std::filesystem::path root_ =
-      std::filesystem::path(testing::TempDir()) / ("usable-memory-" + std::to_string(::getpid()));
-};
-
-TEST_F(UsableMemoryTest, DefaultsToPhysicalMemory) {
-  const uint64_t machine = usable_memory_bytes(root_);
-  EXPECT_GT(machine, 1U << 20);
-  write("proc/self/cgroup", "0::/service\n");
-  write("sys/fs/cgroup/service/memory.max", "max\n");
-  EXPECT_EQ(usable_memory_bytes(root_), machine);
-}
-
-TEST_F(UsableMemoryTest, IsTheLowestAncestorCgroupLimit) {
-  write("proc/self/cgroup", "1:name=systemd:/\n0::/pod/container\n");
-  write("sys/fs/cgroup/pod/memory.max", "1000000\n");
-  write("sys/fs/cgroup/pod/container/memory.max", "max\n");
-  EXPECT_EQ(usable_memory_bytes(root_), 1'000'000U);
-}
-
-TEST_F(UsableMemoryTest, IsSeenFromWithinAContainerToo) {
-  write("proc/self/cgroup", "4:cpu,memory:/docker/abc\n");
-  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "2000000\n");
-  EXPECT_EQ(usable_memory_bytes(root_), 2'000'000U);
 }
 
 TEST(ConfigText, OutputLimitsAreGivenByClass) {

@@ -49,11 +49,12 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
 /// Nodes of other releases read these bytes, so a changed hash requires a new format version.
 TEST(MembershipCodec, GoldenBytes) {
   const std::vector<uint64_t> golden = {
-      0xc447bb59dcc1b89au, 0x4c6e5254d5d0f941u, 0xc69c54711af212ddu, 0x63e0aafc1a4e707du,
-      0x0b5cdd17892f8a31u, 0xef99a5090e10caf3u, 0xfa7fe2f1dda9c12au, 0xc2ce09260f696749u,
+      0xc447bb59dcc1b89au, 0xcf894701bc415e7cu, 0xc69c54711af212ddu, 0x4307c644dc3ca057u,
+      0xee94eb1bf8957f8eu, 0x975b08fa0668432au, 0xfa7fe2f1dda9c12au, 0xc2ce09260f696749u,
       0xd9420ea0b1ced747u, 0x89cf66d4a789cf42u, 0x94e2602be4569232u, 0x69f86d1af8336e21u,
       0x3893af28ed73ab62u, 0x9e69abe2e9c28c5bu, 0xb06ae733294efd80u, 0xe976fe263a449efbu,
-      0x2a8de86081e4f079u, 0x0c15ae943449c39eu, 0x19b9ea2f186f3bb4u,
+      0x2a8de86081e4f079u, 0x0c15ae943449c39eu, 0x19b9ea2f186f3bb4u, 0x13d53217e5a03ba4u,
+      0x8f773e945f67dc22u, 0x3eb94dc6cf28de9fu,
   };
   const std::vector<MembershipMessage> messages = sample_messages();
   ASSERT_EQ(messages.size(), golden.size());
@@ -61,7 +62,7 @@ TEST(MembershipCodec, GoldenBytes) {
     EXPECT_EQ(record::hash64(bytes_of(messages[i])), golden[i])
         << "sample " << i << ", kind " << messages[i].index() + 1;
   }
-  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x44b288831af8f67au);
+  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x7db8947b9e0b1b6bu);
 }
 
 TEST(MembershipCodec, GossipHasTheExpectedLayout) {
@@ -77,7 +78,7 @@ TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   for (const uint64_t field : {6, 7, 8}) {
     writer.u64(field);  // the version of the sender's cluster configuration
   }
-  const std::size_t before_swim = expected.size();
+  const std::size_t around_swim = expected.size() + sizeof(Gossip::address_digest);
   writer.u8(1);   // a ping
   writer.u64(5);  // sequence
   writer.u64(2);  // subject
@@ -93,16 +94,17 @@ TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   writer.u64(1);
   writer.u8(1);  // alive
   writer.u8(0);
-  writer.u8(0);  // digests
+  writer.u8(0);   // digests
+  writer.u64(0);  // the hash of the address book
   EXPECT_EQ(bytes_of(gossip), expected);
   for (SwimMessage message : {sample_ping(), sample_digest(), sample_exchange()}) {
     EXPECT_EQ(bytes_of(Gossip{{1, 2, 3}, 4, {}, message}).size(),
-              before_swim + encoded_bytes(message));
+              around_swim + encoded_bytes(message));
     message.rumours.resize(200, {9, 9, SwimState::kDead, 0});
     message.digests.clear();
     message.kind = SwimKind::kExchange;
     EXPECT_EQ(bytes_of(Gossip{{1, 2, 3}, 4, {}, message}).size(),
-              before_swim + encoded_bytes(message));
+              around_swim + encoded_bytes(message));
   }
 }
 
@@ -169,7 +171,7 @@ TEST(MembershipCodec, OverlongTextsAndCountsAreRefused) {
   hello.member.name.assign(kNameBytesMax + 1, 'x');
   EXPECT_FALSE(decode_membership(bytes_of(hello)));
   hello = sample_hello();
-  hello.seeds.assign(kSeedsMax + 1, {"127.0.0.1", 1});
+  hello.seeds.assign(kMembersMax + 1, {"127.0.0.1", 1});
   EXPECT_FALSE(decode_membership(bytes_of(hello)));
   hello.seeds.pop_back();
   EXPECT_TRUE(decode_membership(bytes_of(hello)));

@@ -23,6 +23,7 @@ struct ComponentPorts final : MembershipPorts {
   void send(const Address&, const MembershipMessage& message) override { sent.push_back(message); }
   void persist(const NodeRecord&, PersistToken) override {}
   void installed(std::shared_ptr<const ClusterConfig>, NodeId, bool) override {}
+  void addresses_changed(std::shared_ptr<const ClusterConfig>) override {}
   void alive_changed(NodeId, bool) override {}
   void collect_stamp(StampToken) override {}
   void flush_done(FlushToken, std::string_view error) override { last_error = error; }
@@ -143,7 +144,8 @@ TEST_F(MembershipComponents, ClockSyncStopsWaitingAtTheStartupDeadline) {
 
 TEST_F(MembershipComponents, FlushCoordinatorRefusesToFlushWithoutAMajority) {
   ClusterClock cluster_clock;
-  FlushCoordinator flusher(self_, liveness_, cluster_clock, ports_, 1000, nullptr);
+  const VoterCensus census(self_, liveness_);
+  FlushCoordinator flusher(self_, liveness_, census, cluster_clock, ports_, 1000, nullptr);
   flusher.begin(7, kAllDatabases, {});
   EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
 }

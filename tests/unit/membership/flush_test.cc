@@ -93,8 +93,10 @@ TEST_F(ThreeNodeFlushTest, NeedsAMajority) {
   world_.crash(2);
   world_.run_ms(100);
   request(0, 1);
-  EXPECT_EQ(outcome(0, 1, 0),
-            "NOMAJORITY FLUSHALL needs a majority of the 3 members, up=1, nothing was flushed");
+  EXPECT_THAT(
+      outcome(0, 1, 0),
+      testing::StartsWith(
+          "NOMAJORITY FLUSHALL needs a majority of the 3 members, up=1, nothing was flushed; "));
   world_.run_ms(3'000);
   EXPECT_EQ(stamp_of(0), 0u);
 }
@@ -103,8 +105,10 @@ TEST_F(ThreeNodeFlushTest, HangInTheFirstPhaseAppliesNothing) {
   found();
   world_.hang(1, true);
   request(0, 1);
-  EXPECT_EQ(outcome(0, 1),
-            "NOREPLICAS FLUSHALL needs all 3 live members, answered=2, nothing was flushed");
+  EXPECT_THAT(
+      outcome(0, 1),
+      testing::StartsWith(
+          "NOREPLICAS FLUSHALL needs all 3 live members, answered=2, nothing was flushed; "));
   world_.run_ms(3'000);
   EXPECT_EQ(stamp_of(0), 0u);
   EXPECT_EQ(stamp_of(2), 0u);

@@ -259,17 +259,6 @@ TEST(Formation, KeepsItsNameAndTakesAConfiguredOne) {
   EXPECT_EQ(world.machine(0).record().name, "willow");
 }
 
-TEST(Formation, ChangedAddressIsRefused) {
-  World world(12);
-  world.add({});
-  world.start(0);
-  world.run_ms(100);
-  world.config(0).peer_address.port = 17001;
-  world.restart(0);
-  EXPECT_THAT(fatal_of(world, 0), HasSubstr("knows this node as 127.0.0.1:17000, but it is "
-                                            "configured to announce 127.0.0.1:17001"));
-}
-
 TEST(Formation, DetectsAClonedDataDirectory) {
   World world(13);
   const Nodes all = add_all_naming_all(world, 2);

@@ -97,6 +97,12 @@ class Turmoil {
     membership::RingChange change;
     change.kind = below(3) == 0 ? membership::ChangeKind::kRemove : membership::ChangeKind::kLeave;
     change.node = World::text(below(count_));
+    for (std::size_t other = 0; other < count_; ++other) {
+      if (world_.is_running(other) && world_.machine(other).record().has_left()) {
+        change.kind = membership::ChangeKind::kJoin;
+        change.node = World::text(other);
+      }
+    }
     change.now = below(4) != 0;
     world_.request_change(node, change);
     if (below(3) == 0) {
@@ -109,7 +115,8 @@ class Turmoil {
   bool is_calm() {
     last_ = nullptr;
     for (std::size_t node = 0; node < count_; ++node) {
-      if (world_.driver(node).left || world_.driver(node).fatal) {
+      if (world_.driver(node).left || world_.driver(node).fatal ||
+          world_.machine(node).record().has_left()) {
         continue;
       }
       const auto installed = world_.driver(node).installed;

@@ -29,12 +29,6 @@ RingChange replacement(const std::string& gone, const std::string& next) {
   return asked;
 }
 
-RingChange forced(const std::string& node) {
-  RingChange asked = change(ChangeKind::kRemove, node);
-  asked.force = true;
-  return asked;
-}
-
 class RingChanges : public testing::Test {
  protected:
   ~RingChanges() override {
@@ -233,7 +227,13 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   EXPECT_FALSE(world_.disk(3)->cluster_config);
   EXPECT_TRUE(world_.disk(3)->must_erase_data);
   world_.restart(3);
-  EXPECT_TRUE(settles({0, 1, 2, 3})) << "it starts anew, as an empty node";
+  world_.run_ms(20'000);
+  EXPECT_TRUE(settles({0, 1, 2})) << "it stays out until it is asked";
+  EXPECT_THAT(std::string(world_.machine(3).waiting_reason()), HasSubstr("RING JOIN"));
+  const auto invited = world_.request_change(0, change(ChangeKind::kJoin, World::text(3)));
+  EXPECT_EQ(world_.change_outcome(0, invited), "ok");
+  EXPECT_TRUE(settles({0, 1, 2, 3}));
+  EXPECT_FALSE(world_.disk(3)->has_left());
 }
 
 TEST_F(RingChanges, ALeavingMemberStaysWhileItHoldsSomething) {
@@ -412,9 +412,11 @@ TEST_F(RingChanges, WithoutAMajorityNothingChangesAndTheErrorSaysSo) {
   world_.crash(2);
   world_.run_ms(3'000);
   const auto asked = world_.request_change(0, change(ChangeKind::kRemove, World::text(1)));
-  EXPECT_EQ(world_.change_outcome(0, asked),
-            "NOMAJORITY a change of the cluster needs a majority of the 3 members, up=1, nothing "
-            "was changed");
+  EXPECT_THAT(
+      world_.change_outcome(0, asked),
+      StartsWith(
+          "NOMAJORITY a change of the cluster needs a majority of the 3 members, up=1, nothing "
+          "was changed; start the members that are down"));
   world_.start(1);
   world_.run_ms(5'000);
   EXPECT_EQ(cluster_config(0).members.size(), 3u);
@@ -515,7 +517,7 @@ TEST_F(RingChanges, ForceNeedsNoMajorityAndTheOthersFollow) {
   world_.crash(1);
   world_.crash(2);
   world_.run_ms(3'000);
-  EXPECT_EQ(world_.change_outcome(0, world_.request_change(0, forced(World::text(1)))), "ok");
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1)})), "ok");
   EXPECT_GT(cluster_config(0).generation, 1u);
   EXPECT_EQ(cluster_config(0).members.size(), 2u);
   world_.start(2);
@@ -525,6 +527,65 @@ TEST_F(RingChanges, ForceNeedsNoMajorityAndTheOthersFollow) {
   EXPECT_FALSE(world_.driver(2).left) << "it grew from what this one had";
 }
 
+TEST_F(RingChanges, RecoverAtAllMembersAtOnceRestoresTheVotesAndErasesNobody) {
+  const Nodes all = found(3);
+  world_.wipe(1);
+  world_.wipe(2);
+  world_.start(1);
+  world_.start(2);
+  world_.run_ms(10'000);
+  EXPECT_TRUE(world_.has_logged(0, "run RING RECOVER"));
+  const ChangeToken tokens[] = {world_.recover(0), world_.recover(1), world_.recover(2)};
+  for (const std::size_t node : all) {
+    EXPECT_EQ(world_.change_outcome(node, tokens[node]), "ok");
+  }
+  ASSERT_TRUE(settles(all));
+  for (const std::size_t node : all) {
+    EXPECT_FALSE(world_.driver(node).left);
+  }
+  world_.crash(0);
+  EXPECT_EQ(world_.change_outcome(
+                1, world_.request_change(1, change(ChangeKind::kRemove, World::text(0)))),
+            "ok");
+}
+
+TEST_F(RingChanges, RecoverDoesNotOverrideAMemberThatIsDown) {
+  found(3);
+  world_.crash(1);
+  world_.wipe(2);
+  world_.start(2);
+  world_.run_ms(5'000);
+  EXPECT_THAT(world_.change_outcome(0, world_.recover(0)), HasSubstr("run RING REMOVE "));
+  EXPECT_EQ(cluster_config(0).generation, 1u);
+}
+
+TEST_F(RingChanges, ForceTakesAVoteWhileAMajorityExists) {
+  found(3);
+  world_.crash(2);
+  world_.run_ms(3'000);
+  const auto concurrent =
+      world_.request_change(1, change(ChangeKind::kLeave, World::text(0), false));
+  ASSERT_TRUE(world_.run_until([&] { return world_.machine(1).record().cluster_config->epoch > 1; },
+                               1'000));
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(2)})), "ok");
+  EXPECT_EQ(world_.change_outcome(1, concurrent), "ok");
+  ASSERT_TRUE(settles({0, 1}));
+  EXPECT_EQ(cluster_config(0).generation, 1u);
+  EXPECT_FALSE(world_.driver(1).left);
+}
+
+TEST_F(RingChanges, TheLastSurvivorStaysEvenIfItWasLeaving) {
+  found(3);
+  ASSERT_EQ(world_.change_outcome(
+                0, world_.request_change(0, change(ChangeKind::kLeave, World::text(0)))),
+            "ok");
+  world_.crash(1);
+  world_.crash(2);
+  world_.run_ms(3'000);
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1), World::text(2)})), "ok");
+  EXPECT_TRUE(settles({0}));
+}
+
 TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
   found(3);
   world_.part({0}, {1, 2}, true);
@@ -532,7 +593,7 @@ TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
   EXPECT_EQ(world_.change_outcome(
                 1, world_.request_change(1, change(ChangeKind::kLeave, World::text(2), false))),
             "ok");
-  EXPECT_EQ(world_.change_outcome(0, world_.request_change(0, forced(World::text(1)))), "ok");
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1)})), "ok");
   world_.part({0}, {1, 2}, false);
   ASSERT_TRUE(world_.run_until(
       [&] { return world_.driver(1).left.has_value() && world_.driver(2).left.has_value(); },
@@ -552,8 +613,8 @@ TEST_F(RingChanges, ForceOnBothSidesEndsInOneGeneration) {
   found(4);
   world_.part({0, 1}, {2, 3}, true);
   world_.run_ms(3'000);
-  EXPECT_EQ(world_.change_outcome(0, world_.request_change(0, forced(World::text(2)))), "ok");
-  EXPECT_EQ(world_.change_outcome(3, world_.request_change(3, forced(World::text(1)))), "ok");
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(2)})), "ok");
+  EXPECT_EQ(world_.change_outcome(3, world_.recover(3, {World::text(1)})), "ok");
   world_.run_ms(1'000);
   world_.part({0, 1}, {2, 3}, false);
   world_.run_ms(3'000);

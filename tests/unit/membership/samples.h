@@ -94,7 +94,12 @@ inline std::vector<membership::MembershipMessage> sample_messages() {
           membership::Refused{sender, {1, 2}, {3, 1}, {4, 2}},
           membership::ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
           membership::JoinRequest{sender, 8, 77, sample_member(4), true},
-          membership::JoinReply{sender, 8, "ERR no", 3}};
+          membership::JoinReply{sender, 8, "ERR no", 3},
+          membership::Goodbye{sender},
+          membership::AddressUpdate{
+              sender, {1, 2}, {{{2, 3, {"10.0.0.2", 17002}, {"10.0.0.2", 7002}}}}, 9, true},
+          membership::RestoreHello{
+              sender, true, {"seed", 1}, sample_member(1), 9, {1, 2}, {sample_member(2)}}};
 }
 
 inline membership::NodeRecord sample_record() {

@@ -49,6 +49,9 @@ class World::Ports final : public MembershipPorts {
     driver().self = self;
     driver().is_bootstrapping = replicas_bootstrapping;
   }
+  void addresses_changed(std::shared_ptr<const ClusterConfig> cluster_config) override {
+    driver().installed = std::move(cluster_config);
+  }
   void alive_changed(NodeId member, bool is_up) override {
     const auto before = driver().alive.find(member);
     EXPECT_NE(before != driver().alive.end() && before->second, is_up) << "said twice";
@@ -112,6 +115,19 @@ MembershipConfig& World::config(std::size_t node) {
   return nodes_[node].config;
 }
 
+void World::resolve(std::size_t node, const std::vector<std::size_t>& listed) {
+  ResolvedSeeds& resolved = nodes_[node].resolved = {.may_grow = true};
+  for (const std::size_t other : listed) {
+    resolved.addresses.push_back(address(other));
+  }
+  if (listed.empty()) {
+    resolved.unresolved = {"kindred"};
+  }
+  if (is_running(node)) {
+    machine(node).set_resolved_seeds(resolved);
+  }
+}
+
 void World::start(std::size_t node) {
   Node& started = nodes_[node];
   ++started.incarnation;
@@ -120,6 +136,7 @@ void World::start(std::size_t node) {
   started.ports = std::make_unique<Ports>(*this, node);
   started.machine = std::make_unique<Membership>(started.config, *started.ports);
   step(node, [&](Membership& machine, LocalTime now) {
+    machine.set_resolved_seeds(started.resolved);
     machine.start(started.disk.value_or(NodeRecord{}), now);
   });
   for (std::size_t other = 0; other < nodes_.size(); ++other) {
@@ -153,6 +170,11 @@ void World::restart(std::size_t node) {
 void World::wipe(std::size_t node) {
   crash(node);
   nodes_[node].disk.reset();
+}
+
+void World::move(std::size_t node, std::size_t index) {
+  config(node).peer_address = address(index);
+  config(node).client_address.host = address(index).host;
 }
 
 void World::hang(std::size_t node, bool hangs) {
@@ -200,6 +222,13 @@ ChangeToken World::clear_staged(std::size_t node) {
   const ChangeToken token = ++last_change_;
   step(node,
        [&](Membership& machine, LocalTime now) { machine.changes().clear_staged(token, now); });
+  return token;
+}
+
+ChangeToken World::recover(std::size_t node, const std::vector<std::string>& lost) {
+  const ChangeToken token = ++last_change_;
+  step(node,
+       [&](Membership& machine, LocalTime now) { machine.changes().recover(token, lost, now); });
   return token;
 }
 
@@ -273,7 +302,7 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
     const ClusterConfig& cluster_config = *driver(node).installed;
     clusters.insert(cluster_config.cluster_id);
     if (cluster_config.members.size() != nodes.size() ||
-        cluster_config.find_peer_address(address(node)) == nullptr) {
+        cluster_config.find_peer_address(config(node).peer_address) == nullptr) {
       return false;
     }
   }
@@ -325,7 +354,15 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
         << "the promise was sent before it was synced";
   }
   for (std::size_t node = 0; node < nodes_.size(); ++node) {
-    if (address(node) != to || !is_running(node)) {
+    if (address(node) == to && !is_running(node) &&
+        !partitioned_.contains(std::minmax(from, node))) {
+      at(now_us_, [this, from, to] {
+        if (is_running(from)) {
+          machine(from).link_refused(to, local_time(from));
+        }
+      });
+    }
+    if (config(node).peer_address != to || !is_running(node)) {
       continue;
     }
     const bool is_lost = static_cast<double>(below(1'000'000)) < settings_.loss * 1'000'000;
@@ -334,12 +371,12 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
     }
     uint64_t& last_us = last_delivery_us_[{from, node}];  // a link keeps its order
     last_us = std::max(last_us, now_us_ + 50 + below(settings_.delay_us_max));
-    at(last_us,
-       [this, from, node, incarnation = nodes_[node].incarnation, wired = over_the_wire(message)] {
-         if (is_running(node) && nodes_[node].incarnation == incarnation && !nodes_[node].is_hung) {
-           inject(node, address(from), wired);
-         }
-       });
+    at(last_us, [this, source = config(from).peer_address, node,
+                 incarnation = nodes_[node].incarnation, wired = over_the_wire(message)] {
+      if (is_running(node) && nodes_[node].incarnation == incarnation && !nodes_[node].is_hung) {
+        inject(node, source, wired);
+      }
+    });
   }
 }
 
@@ -371,12 +408,12 @@ void World::sync_next(std::size_t node) {
 
 void World::deliver_link(std::size_t to, std::size_t about, bool is_up) {
   at(now_us_ + below(settings_.delay_us_max),
-     [this, to, about, is_up, incarnation = nodes_[to].incarnation] {
+     [this, to, peer = config(about).peer_address, is_up, incarnation = nodes_[to].incarnation] {
        if (!is_running(to) || nodes_[to].incarnation != incarnation) {
          return;
        }
        step(to, [&](Membership& machine, LocalTime now) {
-         is_up ? machine.link_up(address(about), now) : machine.link_down(address(about), now);
+         is_up ? machine.link_up(peer, now) : machine.link_down(peer, now);
        });
      });
 }

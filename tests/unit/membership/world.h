@@ -54,6 +54,8 @@ class World {
   static membership::Address address(std::size_t index);
   membership::MembershipConfig& config(std::size_t node);
 
+  /// Sets the nodes that this node's seed name resolves to. With none, the lookup fails.
+  void resolve(std::size_t node, const std::vector<std::size_t>& listed);
   void start(std::size_t node);
   /// The process dies: unsynced writes may or may not reach the disk, the others' links break.
   void crash(std::size_t node);
@@ -61,6 +63,14 @@ class World {
   void restart(std::size_t node);
   /// Crashes the node and erases its disk.
   void wipe(std::size_t node);
+  /// Gives a stopped node the address `address(index)`.
+  void move(std::size_t node, std::size_t index);
+  /// Gives the stopped node `to` a copy of another node's disk.
+  void copy_disk(std::size_t from, std::size_t to) { nodes_[to].disk = nodes_[from].disk; }
+  /// Replaces the disk of a stopped node.
+  void set_disk(std::size_t node, membership::NodeRecord record) {
+    nodes_[node].disk = std::move(record);
+  }
   /// Freezes or resumes the node without closing its connections.
   void hang(std::size_t node, bool hangs);
   void set_partitioned(std::size_t a, std::size_t b, bool is_partitioned);
@@ -92,6 +102,7 @@ class World {
                                        const membership::ChangeRequests::ConfigEdit& edit);
   membership::ChangeToken commit_staged(std::size_t node);
   membership::ChangeToken clear_staged(std::size_t node);
+  membership::ChangeToken recover(std::size_t node, const std::vector<std::string>& lost = {});
   /// "ok", the error, or "pending" after `ms_max`.
   std::string change_outcome(std::size_t node, membership::ChangeToken token,
                              uint64_t ms_max = 1'250);
@@ -122,6 +133,7 @@ class World {
   };
   struct Node {
     membership::MembershipConfig config;
+    membership::ResolvedSeeds resolved;
     std::optional<membership::NodeRecord> disk;
     int64_t clock_ahead_ms = 0;
     uint64_t incarnation = 0;

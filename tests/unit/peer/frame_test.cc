@@ -50,7 +50,7 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
 
 TEST(FrameTest, GoldenBytes) {
   EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e4452454450d2cb37bcb9eeb8fc0302000007000000efcdab00000000008ab536b8f0f1e58f"
+            "4b494e44524544503211e0fe94528e2e0402000007000000efcdab0000000000b1923e027a664bb7"
             "03000000000000007061796c6f6164");
 }
 

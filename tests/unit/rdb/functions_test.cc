@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/rdb/payload.h"
 #include "tests/unit/rdb/samples.h"
 
 namespace kindred::rdb {
@@ -30,6 +31,14 @@ TEST(RdbFunctions, DecodesARedisPayload) {
                             "#!lua name=lib\n"
                             "redis.register_function('f', function(keys, args) return 1 end)\n"
                             "redis.register_function('g', function(keys, args) return 2 end)"});
+}
+
+TEST(RdbFunctions, DecodesThePayloadOfALaterRedis) {
+  std::string payload = redis_payload();
+  payload.resize(payload.size() - kFooterBytes);
+  end_payload(12, &payload);
+  std::string error;
+  EXPECT_TRUE(decode_functions(payload, kBytesMax, &error)) << error;
 }
 
 TEST(RdbFunctions, RoundTrips) {

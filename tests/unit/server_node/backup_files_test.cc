@@ -6,7 +6,11 @@
 #include <filesystem>
 #include <fstream>
 
+#include "plugins/api/identity.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/scripts/catalog_bytes.h"
+#include "server/node/disk/node_restore.h"
+#include "tests/unit/membership/samples.h"
 
 namespace kindred {
 
@@ -31,6 +35,7 @@ class FakeEngine final : public plugins::Engine {
   plugins::Status checkpoint(const std::string& dir) override {
     fs::create_directory(dir);
     std::ofstream(dir + "/records") << "all of them";
+    EXPECT_TRUE(plugins::write_identity(dir, {"fake", 1, 1}).ok());
     return status_;
   }
 
@@ -44,13 +49,29 @@ std::string content(const std::string& path) {
 }
 
 std::string some_record() {
-  membership::NodeRecord record;
-  record.node_id = 7;
-  record.directory_id = 8;
-  record.name = "node-7";
   std::string bytes;
-  peer::encode_node_record(record, &bytes);
+  peer::encode_node_record(membership_test::sample_record(), &bytes);
   return bytes;
+}
+
+std::string some_libraries() {
+  return scripts::encode_catalog_file({catalog::CatalogKind::kLibraries});
+}
+
+std::string restore_backup(const std::string& backup, const std::string& dir,
+                           const std::string& engine) {
+  plugins::EngineFactory factory;
+  factory.open = [](const plugins::OpenOptions&) {
+    return plugins::OpenedEngine{{}, std::make_unique<FakeEngine>()};
+  };
+  plugins::Registry engines;
+  EXPECT_TRUE(engines.register_engine("fake", factory).ok());
+  config::Config config;
+  config.restore = backup;
+  config.dir = dir;
+  config.storage_engine = engine;
+  fs::create_directories(dir);
+  return restore_node(config, engines);
 }
 
 class BackupFilesTest : public testing::Test {
@@ -68,7 +89,7 @@ class BackupFilesTest : public testing::Test {
 
   std::string back_up(const std::string& name) {
     return write_backup(base_ + "/node/backups/" + name, "fake", engines_, some_record(),
-                        "libraries");
+                        some_libraries());
   }
 
   std::string base_;
@@ -76,15 +97,20 @@ class BackupFilesTest : public testing::Test {
   std::vector<std::unique_ptr<plugins::Engine>> engines_;
 };
 
-TEST_F(BackupFilesTest, ABackupIsRestoredOnce) {
+TEST_F(BackupFilesTest, ABackupIsRestoredOnceWithoutItsMembership) {
   EXPECT_EQ(back_up("monday"), "");
   EXPECT_EQ(back_up("monday"), "there is a backup '" + base_ + "/node/backups/monday' already");
   const std::string backup = base_ + "/node/backups/monday";
   const std::string fresh = base_ + "/fresh";
   EXPECT_EQ(restore_backup(backup, fresh, "fake"), "");
-  EXPECT_EQ(content(fresh + "/functions"), "libraries");
+  EXPECT_EQ(content(fresh + "/functions"), some_libraries());
   EXPECT_EQ(content(fresh + "/data-fake/records"), "all of them");
-  EXPECT_EQ(content(fresh + "/node"), some_record());
+  membership::NodeRecord record;
+  ASSERT_EQ(peer::decode_node_record(content(fresh + "/node"), &record),
+            peer::NodeRecordBytes::kValid);
+  EXPECT_EQ(record.cluster_config, nullptr);
+  ASSERT_NE(record.restored_config, nullptr);
+  EXPECT_NE(record.restored_config->find_member(record.node_id)->directory, record.directory_id);
   EXPECT_FALSE(fs::exists(fresh + "/boot"));
   std::ofstream(fresh + "/node") << "a later record";
   EXPECT_EQ(restore_backup(backup, fresh, "fake"), "") << "a later start says it again";
@@ -100,7 +126,7 @@ TEST_F(BackupFilesTest, AnInterruptedRestoreIsRepeated) {
   std::ofstream(fresh + "/restoring") << "x";
   EXPECT_EQ(restore_backup(base_ + "/node/backups/monday", fresh, "fake"), "");
   EXPECT_FALSE(fs::exists(fresh + "/data-fake/half"));
-  EXPECT_EQ(content(fresh + "/node"), some_record());
+  EXPECT_NE(content(fresh + "/node"), "half");
   EXPECT_FALSE(fs::exists(fresh + "/restoring"));
 }
 

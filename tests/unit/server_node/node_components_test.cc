@@ -6,7 +6,6 @@
 
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/actor_names.h"
-#include "server/node/disk/backups.h"
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/user_directory.h"
@@ -33,10 +32,8 @@ struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts 
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override { return cluster; }
   std::vector<session::MemberStatus> member_statuses() const override { return statuses; }
   bool is_node_reachable(NodeId) override { return true; }
-  const membership::Address* peer_address_of(NodeId) const override { return nullptr; }
   peer::FrameOrigin origin() const override { return {}; }
   void send_frame(NodeId, std::string_view) override { ++frames; }
-  void send_to(const membership::Address&, std::string_view) override { ++frames; }
   bool has_background_thread() const override { return true; }
   void run_in_background(std::function<void()> task) override { task(); }
   void run_on_main(std::function<void()> task) override { task(); }
@@ -147,21 +144,6 @@ TEST_F(NodeComponentsTest, StorageRecoversOnlyWhenEveryWorkerHas) {
   storage.set_fault(0, StorageFault::kNone, "");
   EXPECT_FALSE(storage.needs_reopen());
   EXPECT_EQ(storage.fault_text(), "");
-}
-
-TEST_F(NodeComponentsTest, BackupsReportsInvalidNamesAndUnresponsivePeers) {
-  StorageLifecycle storage(config_, registry_, 1, NextRun(), *log_);
-  std::atomic<uint64_t> last_save_s{0};
-  Checkpoints checkpoints(storage, Checkpoints::Sources(), last_save_s, host_, *log_);
-  Backups backups(*directory_, checkpoints, host_);
-  session::RingMetrics result;
-  backups.begin(7, {"../outside", true},
-                [&](session::RingMetrics&& all) { result = std::move(all); });
-  EXPECT_FALSE(backups.idle());
-  backups.expire(UINT64_MAX);
-  ASSERT_EQ(result.backups.size(), 2U);
-  EXPECT_EQ(result.backups[0].error, "invalid backup name");
-  EXPECT_EQ(result.backups[1].error, "the node did not answer");
 }
 
 }  // namespace

@@ -51,6 +51,7 @@ class Peer final : public peers::PeerLinkEvents {
   }
   bool frame_arrived(const LinkHello& from, const Frame& frame) override {
     frames.emplace_back(from.node, frame.payload);
+    recipients.push_back(from.recipient);
     on_change_();
     return frame.payload != "malformed";
   }
@@ -65,6 +66,7 @@ class Peer final : public peers::PeerLinkEvents {
   int ups = 0;
   int downs = 0;
   std::vector<std::pair<NodeId, std::string>> frames;
+  std::vector<NodeId> recipients;
   std::vector<std::string> rejections;
 
  private:
@@ -121,6 +123,21 @@ TEST_F(PeerLinksTest, FramesArriveInOrderWithTheirSender) {
   }
   EXPECT_EQ(a_.frames[0], (std::pair<NodeId, std::string>(2, "back")));
   EXPECT_EQ(a_.ups, 1);
+}
+
+TEST_F(PeerLinksTest, FramesNeverArriveUnderAnotherRecipient) {
+  const auto send_for = [&](NodeId recipient, const std::string& payload) {
+    ASSERT_TRUE(a_.links->set_recipient(b_.address, recipient));
+    a_.send(b_, payload);
+  };
+  send_for(7, "dropped while connecting");
+  send_for(2, "first");
+  run_until([&] { return !b_.frames.empty(); });
+  send_for(7, "second");
+  send_for(2, std::string(20 << 20, 'x'));
+  EXPECT_FALSE(a_.links->set_recipient(b_.address, 7));
+  run_until([&] { return b_.frames.size() >= 3; });
+  EXPECT_EQ(b_.recipients, (std::vector<NodeId>{2, 7, 2}));
 }
 
 TEST_F(PeerLinksTest, SmallFramesPassBetweenThePartsOfLargeOnes) {
@@ -183,7 +200,7 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 1 and this node uses version 3"));
+      "the peer uses protocol version 1 and this node uses version 4"));
   EXPECT_TRUE(b_.frames.empty());
 }
 
@@ -271,6 +288,27 @@ TEST_F(SecretLinksTest, NodesWithTheSameSecretCommunicate) {
   EXPECT_TRUE(b_.frames[1].second == large);
   EXPECT_EQ(b_.frames[101].second, "99");
   EXPECT_EQ(a_.downs + b_.downs, 0);
+}
+
+TEST_F(SecretLinksTest, ChangingTheSecretLosesNoFrame) {
+  a_.links->set_secret(kSecret);
+  b_.links->set_secret(kSecret);
+  size_t sent = 0;
+  for (const char* alternate : {kSecret, ""}) {
+    for (auto* side : {&b_, &a_}) {
+      a_.send(b_, std::to_string(sent++));
+      side->links->set_secret("the next secret", alternate);
+      a_.send(b_, std::to_string(sent++));
+      run_until([&] { return b_.frames.size() == sent; });
+    }
+  }
+  for (size_t i = 0; i < b_.frames.size(); ++i) {
+    EXPECT_EQ(b_.frames[i].second, std::to_string(i));
+  }
+  EXPECT_EQ(a_.downs, 0);
+
+  b_.links->set_secret("a secret that the sender lacks");
+  run_until([&] { return a_.downs > 0; });
 }
 
 TEST_F(SecretLinksTest, AnotherSecretIsRefusedCountedAndReportedOnce) {

@@ -244,7 +244,7 @@ TEST_F(AclTest, RulesForUnsupportedCommandsAreKept) {
 TEST_F(AclTest, RepliesMatchRedis) {
   const std::unique_ptr<RedisProcess> redis = RedisProcess::start();
   if (redis == nullptr) {
-    GTEST_SKIP() << "no redis-server here";
+    GTEST_SKIP() << "this comparison needs redis-server 7.0";
   }
   const int operator_there = redis->connect();
   const int bob_there = redis->connect();

@@ -23,7 +23,7 @@ class LikeRedisTest : public testing::Test {
 
   void SetUp() override {
     if (redis_ == nullptr) {
-      GTEST_SKIP() << "no redis-server here";
+      GTEST_SKIP() << "this comparison needs redis-server 7.0";
     }
     connection_ = redis_->connect();
     ASSERT_GE(connection_, 0);

@@ -283,6 +283,44 @@ TEST_F(LimitsTest, TheLargestClientIsEvicted) {
   EXPECT_FALSE(protected_one.lifecycle().killed());
 }
 
+TEST_F(LimitsTest, LargeArgumentsWaitForTheRequestWindow) {
+  worker_.settings().request_bytes_max = 90'000;
+  const std::string set = request({"SET", "k", std::string(30'000, 'v')});
+  std::vector<Session*> senders;
+  for (int i = 0; i < 5; ++i) {
+    senders.push_back(&worker_.connect());
+    receive(*senders.back(), set.substr(0, 50));
+    EXPECT_EQ(senders.back()->wants_read(), i < 3);
+  }
+  EXPECT_EQ(say(session_, "SET small v"), "+OK\r\n");
+
+  EXPECT_EQ(talk(*senders[0], set.substr(50)), "+OK\r\n");
+  senders[0]->count_memory();
+  let_run();
+  EXPECT_TRUE(senders[3]->wants_read());
+  EXPECT_FALSE(senders[4]->wants_read());
+
+  worker_.service().set_now_ms(hub().service().mono_ms() + RequestWindow::kPatienceMs);
+  let_run();
+  EXPECT_EQ(talk(*senders[4], set.substr(50)), "+OK\r\n") << "stalled clients stop counting";
+}
+
+TEST_F(LimitsTest, WritesWaitForTheStorageQueueUntilTheTimeout) {
+  worker_.settings().storage_queue_bytes_max = 1;
+  hub().counters().storage_queue_bytes = 2;
+  EXPECT_EQ(say(session_, "SET k v"), "");
+  EXPECT_EQ(say(worker_.connect(), "GET k"), "$-1\r\n");
+  hub().counters().storage_queue_bytes = 0;
+  let_run();
+  EXPECT_EQ(sent(session_), "+OK\r\n");
+
+  hub().counters().storage_queue_bytes = 2;
+  EXPECT_EQ(say(session_, "SET k w"), "");
+  worker_.service().set_now_ms(hub().service().mono_ms() + worker_.settings().request_timeout_ms);
+  let_run();
+  EXPECT_THAT(sent(session_), HasSubstr("-TRYAGAIN"));
+}
+
 TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
   SessionSettings settings;
   SharedCounters counters;

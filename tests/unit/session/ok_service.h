@@ -45,7 +45,9 @@ class OkService final : public session::NodeService {
   void flush(ClientToken token, DatabaseSet databases) override;
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
-  void drain(ClientToken token) override { client_.status_done(token, ""); }
+  void drain(ClientToken token, bool) override { client_.status_done(token, ""); }
+  void undrain(ClientToken token) override { client_.status_done(token, ""); }
+  void can_stop(ClientToken token, std::string) override { client_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
   void change_ring(ClientToken token, session::RingRequest) override {
     client_.status_done(token, "ERR this standalone test server does not support ring changes");
@@ -88,6 +90,8 @@ class OkService final : public session::NodeService {
   std::shared_ptr<const membership::ClusterConfig> cluster() override { return cluster_; }
   NodeId self() override;
   std::vector<session::MemberStatus> member_statuses() override;
+  std::vector<PartitionIndex> unavailable_partitions() override { return {}; }
+  bool serves_any_key() override { return true; }
   std::vector<NodeId> first_live_holders() override;
   uint64_t cluster_now_ms() override { return now_ms_; }
   uint64_t mono_us() override { return now_ms_ * 1000; }

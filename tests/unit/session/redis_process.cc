@@ -36,18 +36,19 @@ int free_port() {
   return bound ? ntohs(address.sin_port) : 0;
 }
 
-/// Reads from `pipe` until `text` appears. Returns false if the pipe closes first.
-bool wait_for_text(int pipe, std::string_view text) {
+/// Reads a server's log from `pipe` until the server is ready. Returns false if the pipe closes
+/// first, or if the server is not Redis 7.0.
+bool wait_for_redis_7_0(int pipe) {
   std::string said;
   std::array<char, 4096> bytes;
-  while (said.find(text) == std::string::npos) {
+  while (said.find("Ready to accept connections") == std::string::npos) {
     const ssize_t size = read(pipe, bytes.data(), bytes.size());
     if (size <= 0) {
       return false;
     }
     said.append(bytes.data(), static_cast<size_t>(size));
   }
-  return true;
+  return said.find("Redis version=7.0.") != std::string::npos;
 }
 
 }  // namespace
@@ -69,7 +70,7 @@ std::unique_ptr<RedisProcess> RedisProcess::start() {
     _exit(127);
   }
   close(pipe_ends[1]);
-  const bool ready = pid > 0 && wait_for_text(pipe_ends[0], "Ready to accept connections");
+  const bool ready = pid > 0 && wait_for_redis_7_0(pipe_ends[0]);
   // Later child processes must not inherit the log pipe. The rest of the log is not read.
   fcntl(pipe_ends[0], F_SETFD, FD_CLOEXEC);
   if (!ready) {

@@ -11,7 +11,8 @@ namespace kindred {
 /// Runs redis-server on a free loopback port without persistence. The destructor stops it.
 class RedisProcess {
  public:
-  /// Returns null if redis-server is not installed or fails to start.
+  /// Returns null if redis-server is not installed, fails to start, or is not version 7.0, whose
+  /// replies Kindred reproduces.
   static std::unique_ptr<RedisProcess> start();
   ~RedisProcess();
   RedisProcess(const RedisProcess&) = delete;

@@ -122,16 +122,15 @@ TEST_F(RingBackupTest, ReportsEachMembersResult) {
   receive(session_, line("RING BACKUP monday"));
   const auto& [token, request] = worker_.service().backups().back();
   EXPECT_EQ(request.name, "monday");
-  EXPECT_TRUE(request.everywhere);
   RingMetrics metrics_snapshot;
-  metrics_snapshot.backups = {{"a", "", "/a/backups/monday"}, {"b", "it is down", ""}};
+  metrics_snapshot.backups = {{"a", "/a/backups/monday"}, {"b", ""}};
   worker_.service().client().ring_metrics_done(token, std::move(metrics_snapshot));
   const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("node")->text, "a");
   EXPECT_EQ(reply.elements[0].find("result")->text, "complete");
   EXPECT_EQ(reply.elements[0].find("directory")->text, "/a/backups/monday");
-  EXPECT_EQ(reply.elements[1].find("result")->text, "it is down");
+  EXPECT_EQ(reply.elements[1].find("result")->text, "skipped: the node is down");
 }
 
 TEST_F(RingBackupTest, RejectsPathsAsNames) {
@@ -174,11 +173,9 @@ TEST_F(RingChangesTest, ACommitReturnsItsEpoch) {
 }
 
 TEST_F(RingChangesTest, ForceAndNowMayComeInAnyOrderAfterTheNodes) {
-  receive(session_, line("RING REMOVE node-3 NOW FORCE"));
-  EXPECT_EQ(asked().kind, RingRequest::kRemove);
-  EXPECT_EQ(asked().node, "node-3");
-  EXPECT_TRUE(asked().now);
-  EXPECT_TRUE(asked().force);
+  receive(session_, line("RING REMOVE node-2 node-3 NOW FORCE"));
+  EXPECT_EQ(asked().kind, RingRequest::kRecover);
+  EXPECT_EQ(asked().lost, (std::vector<std::string>{"node-2", "node-3"}));
   worker_.service().client().status_done(token(), "NOMAJORITY 1 of 3 members answered");
   EXPECT_EQ(sent(session_), "-NOMAJORITY 1 of 3 members answered\r\n");
 }
@@ -199,7 +196,7 @@ TEST_F(RingChangesTest, TooManyOrTooFewNodesAreASyntaxError) {
   for (const char* words : {"RING JOIN NOW", "RING JOIN a b", "RING LEAVE a b", "RING REMOVE FORCE",
                             "RING REPLACE a NOW", "RING JOIN a FORCE"}) {
     receive(session_, line(words));
-    EXPECT_EQ(sent(session_), "-ERR syntax error\r\n") << words;
+    EXPECT_EQ(sent(session_), "-ERR syntax error; see RING HELP\r\n") << words;
   }
   EXPECT_TRUE(worker_.service().ring_requests().empty());
 }
@@ -207,7 +204,7 @@ TEST_F(RingChangesTest, TooManyOrTooFewNodesAreASyntaxError) {
 TEST_F(RingCommandsTest, DrainIsAnsweredOnce) {
   EXPECT_EQ(say(session_, "RING DRAIN"), "+OK\r\n");
   EXPECT_EQ(say(session_, "RING CLEAR GOSSIP"), "+OK\r\n");
-  EXPECT_EQ(say(session_, "RING CLEAR SOMETHING"), "-ERR syntax error\r\n");
+  EXPECT_EQ(say(session_, "RING CLEAR SOMETHING"), "-ERR syntax error; see RING HELP\r\n");
 }
 
 TEST_F(RingCommandsTest, NothingStagedIsAnEmptyPlan) {

@@ -94,7 +94,9 @@ class ScriptedService final : public session::NodeService {
   void info(ClientToken token, std::vector<std::string>) override {
     other_tokens_.push_back(token);
   }
-  void drain(ClientToken token) override { other_tokens_.push_back(token); }
+  void drain(ClientToken token, bool) override { other_tokens_.push_back(token); }
+  void undrain(ClientToken token) override { other_tokens_.push_back(token); }
+  void can_stop(ClientToken token, std::string) override { other_tokens_.push_back(token); }
   void clear_gossip(ClientToken token) override { other_tokens_.push_back(token); }
   void change_ring(ClientToken token, session::RingRequest request) override {
     ring_requests_.emplace_back(token, std::move(request));
@@ -157,6 +159,8 @@ class ScriptedService final : public session::NodeService {
   void renew_config() { renewed_ = std::make_shared<membership::ClusterConfig>(*cluster()); }
   NodeId self() override { return inner_.self(); }
   std::vector<session::MemberStatus> member_statuses() override { return inner_.member_statuses(); }
+  std::vector<PartitionIndex> unavailable_partitions() override { return {}; }
+  bool serves_any_key() override { return true; }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }

@@ -77,6 +77,27 @@ TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
   EXPECT_EQ(client_.loads, (std::vector<RecordingClient::Loaded>{{9, LoadStatus::kLoaded, "two"}}));
 }
 
+TEST_F(ThreadedStoreTest, ALongQueueIsCountedAndSlowsDownUnloggedWrites) {
+  static std::atomic<size_t> queued{0};
+  store_->queue().share(queued, 1 << 20);
+  const std::string value(100'000, 'v');
+  for (StoreToken token = 1; token <= 20; ++token) {
+    EXPECT_EQ(store(std::to_string(token), value, Durability::kSynced, token),
+              StoreStatus::kPending);
+    store_->flush();
+  }
+  EXPECT_TRUE(store_->queue().is_full());
+  EXPECT_EQ(store("k", "v", Durability::kMemory, 21), StoreStatus::kPending);
+  deliver_stores(21);
+  EXPECT_EQ(queued, 0U);
+  for (StoreToken token = 1; token <= 20; ++token) {
+    store_->load(key(std::to_string(token)), token);
+    deliver_loads(token);
+    EXPECT_EQ(client_.loads.back(), (RecordingClient::Loaded{token, LoadStatus::kLoaded, value}));
+  }
+  EXPECT_EQ(store("k", "v", Durability::kMemory, 22), StoreStatus::kDone);
+}
+
 TEST_F(ThreadedStoreTest, LoadsOfAKeyStayOrdered) {
   State state;
   store_->load(key("k"), 1);

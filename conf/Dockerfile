@@ -1,0 +1,36 @@
+# The Kindred image, described in docs/containers.md. Build it from the root of the repository:
+#   docker build -f conf/Dockerfile -t kindred:0.1.0 .
+ARG BASE=docker.io/library/debian:12-slim
+
+FROM ${BASE} AS build
+WORKDIR /src
+COPY . .
+RUN --mount=type=cache,target=/var/cache/ccache CCACHE_DIR=/var/cache/ccache ./kindred package
+
+# To skip the compilation, run ./kindred package on the same release as BASE, and replace this stage with
+# --build-context package=build/package.
+FROM scratch AS package
+COPY --from=build /src/build/package/*.deb /
+
+FROM ${BASE} AS runtime
+LABEL org.opencontainers.image.title="Kindred" \
+      org.opencontainers.image.description="Highly available key-value store that speaks the Redis protocol"
+# The user has a fixed number, so that volumes stay writable after an upgrade of the image.
+RUN --mount=type=bind,from=package,target=/package \
+    groupadd --gid 10001 kindred \
+    && useradd --uid 10001 --gid 10001 --no-log-init --home-dir /var/lib/kindred --shell /usr/sbin/nologin kindred \
+    && apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /package/*.deb redis-tools \
+    && rm -rf /var/lib/apt/lists/* \
+    && chmod 755 /etc/kindred \
+    && install -d -o kindred -g kindred -m 750 /var/backups/kindred
+COPY --chmod=644 conf/container/kindred.conf /etc/kindred/kindred.conf
+COPY --chmod=755 conf/container/bin/ /usr/local/bin/
+
+USER 10001:10001
+WORKDIR /var/lib/kindred
+VOLUME /var/lib/kindred
+# The ports are for clients, for other nodes, and for probes and metrics.
+EXPOSE 6379 16379 9701
+HEALTHCHECK --interval=5s --timeout=3s --start-period=10m CMD ["kindred-ready"]
+ENTRYPOINT ["kindred-entrypoint"]

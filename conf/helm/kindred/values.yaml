@@ -1,0 +1,120 @@
+# The number of nodes. A cluster needs three to tolerate a failure. Before you lower the number, remove the last
+# nodes with RING LEAVE, as docs/containers.md describes.
+replicaCount: 3
+# Helm refuses to remove pods that are still ready, because they still hold data. This option disables the check.
+forceScaleDown: false
+
+# The name of the StatefulSet and the Service. By default it is derived from the release name.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+image:
+  # No image is published. Build conf/Dockerfile, and push it to your own registry.
+  repository: registry.invalid/kindred
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+auth:
+  # A Secret with the keys `password` and `cluster-secret`. By default the chart generates one. Tools that use
+  # `helm template`, such as Argo CD, need this option, because they would generate new secrets each time.
+  existingSecret: ""
+
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt. If it is set, clients and nodes must use TLS. The certificate
+  # must be valid for both server and client authentication.
+  existingSecret: ""
+  # Whether clients must present a certificate.
+  authClients: false
+
+# Additional lines for kindred.conf. A change restarts the nodes one at a time.
+config: ""
+
+# A node derives its memory budget from the memory limit, and its number of workers from the CPU limit.
+resources:
+  requests:
+    cpu: 1
+    memory: 2Gi
+  limits:
+    cpu: 2
+    memory: 2Gi
+
+# Each node's data volume. Kubernetes does not allow these values to change after the installation.
+persistence:
+  size: 20Gi
+  storageClass: ""
+
+backup:
+  # Without existingClaim, this option adds a volume to each node and cannot change after the installation.
+  enabled: true
+  # Use 0 to take backups only with RING BACKUP.
+  intervalSeconds: 86400
+  keep: 7
+  # A ReadWriteMany claim that all nodes share. By default each node keeps its part of a backup on its own volume.
+  existingClaim: ""
+  size: 40Gi
+  storageClass: ""
+
+service:
+  type: ClusterIP
+  port: 6379
+  annotations: {}
+
+networkPolicy:
+  # The policy admits only Kindred's own pods to the peer port.
+  enabled: true
+  # The NetworkPolicy peers that may reach the client and admin ports. An empty list admits everyone.
+  allowFrom: []
+
+# With OnDelete, a change reaches a pod only when you delete the pod.
+updateStrategy: RollingUpdate
+# How long a node may take to open its data before Kubernetes restarts it.
+startupTimeoutSeconds: 3600
+
+shutdown:
+  # How long a terminating pod waits for the Service to stop sending it new connections.
+  delaySeconds: 3
+  # How long it then waits until the cluster can spare it.
+  drainTimeoutSeconds: 60
+  # How long it may then take to finish its requests and flush its data.
+  stopTimeoutSeconds: 120
+
+podDisruptionBudget:
+  enabled: true
+
+# Whether the pods must (required) or should (preferred) run on different machines. Two pods on one machine can
+# fail together, so use `preferred` only for trials. `affinity` replaces this rule.
+antiAffinity: required
+affinity: {}
+# By default the scheduler prefers to spread the pods over zones.
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+serviceAccountName: ""
+podAnnotations: {}
+podLabels: {}
+
+# These settings meet the `restricted` Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# Arguments may refer to $(POD_NAME), $(POD_IP) and the variables in extraEnv.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+# Additional containers, such as one that runs rclone on the volume `backups`.
+sidecars: []

@@ -1,0 +1,29 @@
+#include "replication/atomic/procedure_pause.h"
+
+#include <algorithm>
+
+namespace kindred::atomic {
+
+void ProcedurePause::note_message(NodeId from) {
+  is_intact_ = is_intact_ && std::ranges::count(nodes_, from) > 0;
+}
+
+bool ProcedurePause::settle(uint32_t partitions) {
+  waits_->resize(partitions, Wait::kNotStarted);
+  for (uint32_t partition = 0; partition < partitions; ++partition) {
+    Wait& wait = (*waits_)[partition];
+    if (wait != Wait::kNotStarted) {
+      continue;
+    }
+    const core::PartitionLogs::Pending pending = logs_.pending(static_cast<uint16_t>(partition));
+    wait = pending ? Wait::kRunning : Wait::kDone;
+    if (pending) {
+      logs_.wait(pending, [waits = waits_, partition](bool is_decided, Now) {
+        (*waits)[partition] = is_decided ? Wait::kDone : Wait::kNotStarted;
+      });
+    }
+  }
+  return std::ranges::all_of(*waits_, [](Wait wait) { return wait == Wait::kDone; });
+}
+
+}  // namespace kindred::atomic

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "replication/core/partition_logs.h"
+
+namespace kindred::atomic {
+
+/// The state of a shard whose leaders start no procedures (scripts, transactions and multi-key
+/// commands), so that a backup contains no part of one. See docs/design/backups.md.
+class ProcedurePause {
+ public:
+  /// `nodes` are the nodes that pause together. `logs` must outlive this object.
+  ProcedurePause(core::PartitionLogs& logs, std::vector<NodeId> nodes)
+      : logs_(logs), nodes_(std::move(nodes)) {}
+
+  /// Records a message of the leader protocol.
+  void note_message(NodeId from);
+  /// Returns false if a node outside the pause has taken part in the leader protocol. That node may
+  /// have run procedures.
+  bool is_intact() const { return is_intact_; }
+
+  /// Returns true once the log entries and prepared transactions that existed at the first call
+  /// have been applied or discarded. `partitions` is the number of partitions in the ring.
+  bool settle(uint32_t partitions);
+
+ private:
+  enum class Wait : uint8_t { kNotStarted, kRunning, kDone };
+
+  core::PartitionLogs& logs_;
+  const std::vector<NodeId> nodes_;
+  bool is_intact_ = true;
+  /// The progress of settle() for each partition. Its callbacks can outlive this object.
+  const std::shared_ptr<std::vector<Wait>> waits_ = std::make_shared<std::vector<Wait>>();
+};
+
+}  // namespace kindred::atomic

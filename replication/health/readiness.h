@@ -1,0 +1,37 @@
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "replication/health/cluster_health.h"
+
+namespace kindred::health {
+
+/// Decides whether this node should receive clients (docs/design/health.md). Times are monotonic
+/// microseconds. The class is not thread-safe.
+class Readiness {
+ public:
+  Readiness(ClusterHealth& health, HealthPorts& ports) : health_(health), ports_(ports) {}
+
+  /// Call it after ClusterHealth::update(), once the report reflects the state of the shards.
+  void tick(uint64_t now_us);
+  /// Returns an empty string if the node is ready. Otherwise it returns a fixed text, which is safe
+  /// to show without authentication.
+  std::string_view why_not_ready() const;
+
+ private:
+  enum class Phase : uint8_t { kUnableToServe, kMeetingPeers, kCatchingUp, kCaughtUp };
+
+  bool is_any_member_healthy() const;
+  bool awaits_bootstrap() const;
+  void track_join();
+  void meet_peers(uint64_t until_us);
+
+  ClusterHealth& health_;
+  HealthPorts& ports_;
+  Phase phase_ = Phase::kUnableToServe;
+  bool is_joining_ = false;  // True while the node receives its first share of the partitions.
+  std::shared_ptr<const membership::ClusterConfig> tracked_;  // The source of `is_joining_`.
+};
+
+}  // namespace kindred::health

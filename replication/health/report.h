@@ -1,0 +1,46 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "replication/ring/ring.h"
+
+namespace kindred::health {
+
+enum class Lifecycle : uint8_t {
+  kStarting,  // The node is loading its data or waiting for the cluster time.
+  kRunning,
+  kDrainRequested,  // The node is checking whether it may be drained.
+  kDrained,
+  kStopping,
+};
+
+/// What a node knows about its own condition.
+struct Report {
+  /// The generation and epoch identify the version of the node's cluster configuration.
+  uint32_t generation = 0;
+  uint64_t epoch = 0;
+  Lifecycle lifecycle = Lifecycle::kRunning;
+  bool refuses_writes = false;  // True if the disk is full, read-only or failing.
+  /// The partitions whose replicas on the node do not count towards quorums yet, sorted.
+  std::vector<uint16_t> bootstrapping = {};
+  std::vector<NodeId> unreachable = {};  // The members that the node considers down, sorted.
+
+  bool is_healthy() const {
+    return lifecycle == Lifecycle::kRunning && !refuses_writes && bootstrapping.empty();
+  }
+  friend bool operator==(const Report&, const Report&) = default;
+};
+
+/// Carries the sender's report. The receiver of a query replies with its own, under the same `id`.
+struct HealthMessage {
+  enum class Kind : uint8_t { kAnnouncement, kQuery, kReply };
+
+  Kind kind = Kind::kAnnouncement;
+  uint64_t id = 0;
+  Report report = {};
+
+  friend bool operator==(const HealthMessage&, const HealthMessage&) = default;
+};
+
+}  // namespace kindred::health

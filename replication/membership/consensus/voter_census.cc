@@ -1,0 +1,107 @@
+#include "replication/membership/consensus/voter_census.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kindred::membership {
+
+void VoterCensus::note(const Gossip& gossip) {
+  const Report report{gossip.sender.directory, number_of(gossip.version)};
+  if (reports_.insert_or_assign(gossip.sender.node, report).second) {
+    std::erase_if(reports_,
+                  [this](const auto& entry) { return liveness_.find(entry.first) == nullptr; });
+  }
+}
+
+bool VoterCensus::is_up(NodeId member) const {
+  const MemberView* view = liveness_.find(member);
+  return member == self_.id() || (view != nullptr && view->is_up);
+}
+
+DirectoryId VoterCensus::directory_of(const Member& member) const {
+  if (member.id == self_.id()) {
+    return self_.sender().directory;
+  }
+  // A report from before the installed configuration may name a directory that it has replaced.
+  const auto report = reports_.find(member.id);
+  const bool is_current =
+      report != reports_.end() && report->second.number >= number_of(self_.config());
+  return is_current && report->second.directory != 0 ? report->second.directory : member.directory;
+}
+
+VoterCensus::Standing VoterCensus::standing_of(const Member& member) const {
+  if (!is_up(member.id)) {
+    return Standing::kDown;
+  }
+  return directory_of(member) == member.directory ? Standing::kVoter : Standing::kReplaced;
+}
+
+bool VoterCensus::has_majority(const std::set<NodeId>& excluded) const {
+  const auto votes = [&](const Member& member) {
+    return standing_of(member) == Standing::kVoter && !excluded.contains(member.id);
+  };
+  return std::ranges::count_if(self_.config().members, votes) >
+         std::ssize(self_.config().members) / 2;
+}
+
+bool VoterCensus::are_all_up() const {
+  return std::ranges::all_of(liveness_.views(), &MemberView::is_up);
+}
+
+bool VoterCensus::is_behind() const {
+  return std::ranges::any_of(reports_, [this](const auto& entry) {
+    return is_up(entry.first) && entry.second.number > number_of(self_.config());
+  });
+}
+
+void VoterCensus::readmit_all(ClusterConfig* next) const {
+  for (Member& member : next->members) {
+    if (standing_of(member) == Standing::kReplaced) {
+      member.directory = directory_of(member);
+    }
+  }
+}
+
+std::string VoterCensus::names_of(Standing standing) const {
+  const auto& members = self_.config().members;
+  std::string names;
+  for (const Member& member : members) {
+    if (standing_of(member) == standing) {
+      const bool is_unique = std::ranges::count(members, member.name, &Member::name) == 1;
+      names.append(names.empty() ? "" : " ").append(is_unique ? member.name : id_text(member.id));
+    }
+  }
+  return names;
+}
+
+std::string VoterCensus::advice() const {
+  if (has_majority()) {
+    return "the members did not vote in time; check RING MEMBERS and their disks, and retry";
+  }
+  const std::string replaced = names_of(Standing::kReplaced);
+  const std::string down = names_of(Standing::kDown);
+  const std::string cause =
+      replaced.empty() ? "" : "members with a new data directory cannot vote (" + replaced + "); ";
+  if (down.empty()) {
+    return cause + "if their old directories are lost for good, run RING RECOVER";
+  }
+  return cause +
+         "start the members that are down or, if they and their data are lost for good, run RING "
+         "REMOVE " +
+         down + " FORCE";
+}
+
+std::string VoterCensus::refusal(std::string_view action, std::string_view outcome) const {
+  return "NOMAJORITY " + std::string(action) + " needs a majority of the " +
+         std::to_string(self_.config().members.size()) +
+         " members, up=" + std::to_string(liveness_.up_count()) + ", " + std::string(outcome) +
+         "; " + advice();
+}
+
+bool VoterCensus::take_deadlock() {
+  const bool was_deadlocked =
+      std::exchange(is_deadlocked_, are_all_up() && !has_majority() && !is_behind());
+  return is_deadlocked_ && !was_deadlocked;
+}
+
+}  // namespace kindred::membership

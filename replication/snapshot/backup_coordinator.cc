@@ -1,0 +1,168 @@
+#include "replication/snapshot/backup_coordinator.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kindred::snapshot {
+namespace {
+
+constexpr uint64_t kResendMs = 100;
+/// This limit keeps a hung disk from delaying the whole cluster's transactions indefinitely.
+constexpr uint64_t kCaptureLeases = 5;
+
+}  // namespace
+
+BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan, uint8_t write_quorum,
+                                     uint64_t now_ms)
+    : ports_(ports),
+      cluster_(ports.cluster_config()),
+      write_quorum_(write_quorum),
+      plan_(std::move(plan)) {
+  if (cluster_->key_migration.is_under_way()) {
+    fail("keys are being moved after a KEYSPACE TOGETHER change; retry when that has finished");
+    return;
+  }
+  plan_.generation = cluster_->generation;
+  plan_.epoch = cluster_->epoch;
+  for (const membership::Member& member : cluster_->members) {
+    if (ports_.is_up(member.id)) {
+      plan_.participants.push_back(member.id);
+      nodes_[member.id] = {};
+    }
+  }
+  if (nodes_.empty()) {
+    fail("no member is up; check RING STATUS");
+    return;
+  }
+  begin_step(Step::kPrepare, now_ms);
+}
+
+std::string BackupCoordinator::directory_of(NodeId member) const {
+  const auto found = nodes_.find(member);
+  return found != nodes_.end() ? found->second.directory : "";
+}
+
+void BackupCoordinator::broadcast(Step step) {
+  const BackupMessage request = Request{step, plan_};
+  for (const NodeId node : plan_.participants) {
+    ports_.send(node, request);
+  }
+}
+
+void BackupCoordinator::begin_step(Step step, uint64_t now_ms) {
+  step_ = step;
+  step_began_ms_ = sent_ms_ = now_ms;
+  for (auto& [node, progress] : nodes_) {
+    progress.is_done = false;
+    progress.heard_ms = now_ms;
+  }
+  broadcast(step);
+}
+
+void BackupCoordinator::receive(NodeId from, const Reply& reply, uint64_t now_ms) {
+  const auto found = nodes_.find(from);
+  if (has_ended_ || found == nodes_.end() || reply.id != plan_.id || reply.step != step_) {
+    return;
+  }
+  Progress& progress = found->second;
+  progress.heard_ms = now_ms;
+  if (progress.is_done || reply.result.status == StepResult::Status::kUnfinished) {
+    return;
+  }
+  if (reply.result.status == StepResult::Status::kFailed) {
+    return fail_at(from, reply.result.text);
+  }
+  progress.is_done = true;
+  progress.is_bootstrapping = reply.result.is_bootstrapping;
+  if (step_ == Step::kStore) {
+    progress.directory = reply.result.text;
+  }
+  if (std::ranges::all_of(nodes_, [](const auto& one) { return one.second.is_done; })) {
+    end_step(now_ms);
+  }
+}
+
+void BackupCoordinator::end_step(uint64_t now_ms) {
+  if (std::string error = step_ == Step::kPrepare ? check_coverage() : ""; !error.empty()) {
+    return fail(std::move(error));
+  }
+  has_ended_ = step_ == Step::kConfirm;
+  if (!has_ended_) {
+    begin_step(static_cast<Step>(static_cast<uint8_t>(step_) + 1), now_ms);
+  }
+}
+
+/// Checks that every write quorum and every majority of each partition includes a participant that
+/// has not lost data. The old replicas of a moving partition receive all its writes.
+std::string BackupCoordinator::check_coverage() const {
+  const size_t write_quorum = write_range(cluster_->keyspaces, write_quorum_).least;
+  for (uint32_t partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
+    const auto owners = cluster_->ring.owners(static_cast<PartitionIndex>(partition));
+    std::string down;
+    size_t missing = 0;
+    for (const NodeId owner : owners) {
+      const auto found = nodes_.find(owner);
+      if (found == nodes_.end()) {
+        down += (down.empty() ? "" : ", ") + cluster_->find_member(owner)->name;
+      }
+      missing += found == nodes_.end() || found->second.is_bootstrapping ? 1 : 0;
+    }
+    if (!down.empty() && (missing >= write_quorum || 2 * missing >= owners.size())) {
+      return "acknowledged writes of partition " + std::to_string(partition) +
+             " may exist only on nodes that are down (" + down +
+             "); start those nodes, or remove them with RING REMOVE, and retry";
+    }
+  }
+  return "";
+}
+
+std::string BackupCoordinator::check_progress(NodeId node, const Progress& progress,
+                                              uint64_t now_ms) const {
+  if ((step_ <= Step::kResume && !ports_.is_up(node)) ||
+      now_ms > progress.heard_ms + plan_.silence_ms_max(step_)) {
+    return "it stopped answering; check RING STATUS and retry";
+  }
+  const uint64_t waited_ms = now_ms - step_began_ms_;
+  if ((step_ == Step::kPause || step_ == Step::kSettle) && waited_ms > plan_.lease_ms) {
+    return "its running scripts and transactions did not finish in " +
+           std::to_string(plan_.lease_ms) +
+           " ms; retry, or raise request-timeout-ms to wait longer";
+  }
+  if (step_ == Step::kCapture && waited_ms > kCaptureLeases * plan_.lease_ms) {
+    return "its storage engine took too long to begin a checkpoint; check its disk, or raise "
+           "request-timeout-ms to wait longer";
+  }
+  return "";
+}
+
+void BackupCoordinator::tick(uint64_t now_ms) {
+  if (has_ended_) {
+    return;
+  }
+  for (const auto& [node, progress] : nodes_) {
+    const std::string error = progress.is_done ? "" : check_progress(node, progress, now_ms);
+    if (!error.empty()) {
+      return fail_at(node, error);
+    }
+  }
+  // Nodes that have finished the step receive the request too, because it renews their leases.
+  if (now_ms >= sent_ms_ + kResendMs) {
+    sent_ms_ = now_ms;
+    broadcast(step_);
+  }
+}
+
+void BackupCoordinator::fail_at(NodeId node, const std::string& error) {
+  fail("node " + cluster_->find_member(node)->name + ": " + error);
+}
+
+void BackupCoordinator::fail(std::string error) {
+  has_ended_ = true;
+  error_ = std::move(error);
+  // Once one node has confirmed this backup, it may have removed older ones, so this one must stay.
+  if (step_ != Step::kConfirm) {
+    broadcast(Step::kAbort);
+  }
+}
+
+}  // namespace kindred::snapshot

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "replication/snapshot/ports.h"
+
+namespace kindred::snapshot {
+
+/// Leads the members that are up through the steps of one backup (docs/design/backups.md). Times
+/// are monotonic. This class is not thread-safe.
+class BackupCoordinator {
+ public:
+  /// Starts the backup, and fills in the participants and configuration version of `plan`.
+  /// `write_quorum` is the default W. `ports` must outlive this object.
+  BackupCoordinator(ClusterPorts& ports, Plan plan, uint8_t write_quorum, uint64_t now_ms);
+
+  void receive(NodeId from, const Reply& reply, uint64_t now_ms);
+  /// Repeats requests and detects timeouts. Call it every few milliseconds until has_ended().
+  void tick(uint64_t now_ms);
+
+  bool has_ended() const { return has_ended_; }
+  /// Returns why the backup failed, or an empty string.
+  const std::string& error() const { return error_; }
+  const Plan& plan() const { return plan_; }
+  /// Returns where a member stored its part, or an empty string if it has none.
+  std::string directory_of(NodeId member) const;
+
+ private:
+  struct Progress {
+    uint64_t heard_ms = 0;
+    bool is_done = false;
+    bool is_bootstrapping = false;
+    std::string directory = {};
+  };
+
+  void begin_step(Step step, uint64_t now_ms);
+  void end_step(uint64_t now_ms);
+  void broadcast(Step step);
+  std::string check_coverage() const;
+  std::string check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;
+  void fail_at(NodeId node, const std::string& error);
+  void fail(std::string error);
+
+  ClusterPorts& ports_;
+  const std::shared_ptr<const membership::ClusterConfig> cluster_;
+  const uint8_t write_quorum_;
+  Plan plan_;
+  std::map<NodeId, Progress> nodes_;
+  Step step_ = Step::kPrepare;
+  uint64_t step_began_ms_ = 0;
+  uint64_t sent_ms_ = 0;
+  bool has_ended_ = false;
+  std::string error_;
+};
+
+}  // namespace kindred::snapshot

@@ -1,0 +1,151 @@
+#include "server/config/resources.h"
+
+#include <algorithm>
+#include <optional>
+#include "server/config/machine.h"
+#include "server/config/value_text.h"
+
+namespace kindred::config {
+
+namespace {
+
+constexpr uint64_t kMiB = uint64_t{1} << 20;
+/// The memory for the program's code, thread stacks and allocator metadata.
+constexpr uint64_t kProgramBytes = 32 * kMiB;
+/// The write buffer and RocksDB each hold up to this many tables during a flush.
+constexpr uint64_t kTablesPerBuffer = 3;
+
+struct MemoryShare {
+  std::string_view name;
+  uint64_t MemoryPlan::*part;
+  uint64_t percent;
+  uint64_t bytes_max = UINT64_MAX;  // Any excess goes to the cached collections.
+};
+
+/// The shares of the budget after kProgramBytes. The other quarter is for client buffers.
+constexpr MemoryShare kMemoryShares[] = {
+    {"write_buffer", &MemoryPlan::write_buffer, 6, 192 * kMiB},
+    {"read_cache", &MemoryPlan::read_cache, 5, 128 * kMiB},
+    {"memtables", &MemoryPlan::memtables, 15, 192 * kMiB},
+    {"block_cache", &MemoryPlan::block_cache, 12},
+    {"merkle_trees", &MemoryPlan::merkle_trees, 3, 64 * kMiB},
+    {"expiry_index", &MemoryPlan::expiry_index, 2},
+    {"requests", &MemoryPlan::requests, 2},
+    {"storage_queue", &MemoryPlan::storage_queue, 10},
+    {"peer_queues", &MemoryPlan::peer_queues, 8, 2048 * kMiB},
+    {"collections", &MemoryPlan::collections, 12},
+};
+
+MemoryPlan divide_budget(const Config& config) {
+  MemoryPlan plan;
+  // A cgroup's limit also covers the page cache and socket buffers, which get the last quarter.
+  plan.budget = config.memory_budget_bytes != 0
+                    ? config.memory_budget_bytes
+                    : std::max(usable_memory_bytes() / 4 * 3, 2 * kProgramBytes);
+  for (const MemoryShare& share : kMemoryShares) {
+    const uint64_t bytes = (plan.budget - kProgramBytes) / 100 * share.percent;
+    const uint64_t used = std::min(bytes, share.bytes_max);
+    plan.*share.part += used;
+    plan.collections += bytes - used;
+  }
+  return plan;
+}
+
+/// Returns an explicit engine setting. The engine reports a malformed one when it is opened.
+uint64_t engine_number(const Config& config, std::string_view name, uint64_t otherwise) {
+  std::optional<uint64_t> number;
+  for (const auto& [given, value] : config.engine_settings) {
+    if (given == name) {
+      number = parse_number(value);
+    }
+  }
+  return number.value_or(otherwise);
+}
+
+uint64_t engine_files(const Config& config, uint64_t files_limit) {
+  return config.storage_engine != "rocksdb"
+             ? 0
+             : engine_number(config, "open-files-max",
+                             std::clamp<uint64_t>(files_limit / 4, 64, 512));
+}
+
+/// Returns the number of descriptors that are not available to clients.
+uint64_t own_descriptors(const Config& config, uint64_t files_limit) {
+  constexpr uint64_t kListenersAndLogs = 32;
+  constexpr uint64_t kPerWorker = 8;
+  constexpr uint64_t kPeerLinksMax = 2048;  // The largest cluster has two links to each member.
+  return kListenersAndLogs +
+         kPerWorker * worker_count(config, usable_cores(), /*has_storage_threads=*/false) +
+         engine_files(config, files_limit) + std::min(files_limit / 8, kPeerLinksMax);
+}
+
+}  // namespace
+
+std::vector<std::pair<std::string_view, uint64_t>> MemoryPlan::parts() const {
+  std::vector<std::pair<std::string_view, uint64_t>> all;
+  for (const MemoryShare& share : kMemoryShares) {
+    all.emplace_back(share.name, this->*share.part);
+  }
+  return all;
+}
+
+MemoryPlan memory_plan(const Config& config) {
+  MemoryPlan plan = divide_budget(config);
+  const ClientMemoryDirective& clients = config.client_memory;
+  plan.clients = clients.percent != 0 ? plan.budget / 100 * clients.percent : clients.bytes;
+  if (config.storage_engine != "rocksdb") {
+    plan.write_buffer = plan.read_cache = plan.memtables = plan.block_cache = 0;
+    return plan;
+  }
+  plan.write_buffer = kTablesPerBuffer *
+                      engine_number(config, "buffer-bytes", plan.write_buffer / kTablesPerBuffer);
+  plan.read_cache = engine_number(config, "read-cache-bytes", plan.read_cache);
+  plan.memtables = engine_number(config, "write-buffers-max", kTablesPerBuffer) *
+                   engine_number(config, "write-buffer-bytes", plan.memtables / kTablesPerBuffer);
+  plan.block_cache = engine_number(config, "block-cache-bytes", plan.block_cache);
+  return plan;
+}
+
+std::vector<std::pair<std::string, std::string>> engine_settings(const Config& config) {
+  if (config.storage_engine != "rocksdb") {
+    return config.engine_settings;
+  }
+  const MemoryPlan plan = divide_budget(config);
+  std::vector<std::pair<std::string, std::string>> settings = {
+      {"buffer-bytes", std::to_string(plan.write_buffer / kTablesPerBuffer)},
+      {"read-cache-bytes", std::to_string(plan.read_cache)},
+      {"write-buffer-bytes", std::to_string(plan.memtables / kTablesPerBuffer)},
+      {"block-cache-bytes", std::to_string(std::min(plan.block_cache, kMiB << 20))},
+      // Each compaction and scan holds one value from every table file that it merges.
+      {"file-value-bytes", std::to_string(std::clamp(plan.budget / 1024, kMiB / 4, kMiB))},
+      {"open-files-max", std::to_string(engine_files(config, open_files_limit()))},
+      {"background-jobs-max", std::to_string(std::clamp(usable_cores() / 4, 2U, 8U))},
+  };
+  settings.insert(settings.end(), config.engine_settings.begin(), config.engine_settings.end());
+  return settings;
+}
+
+uint8_t worker_count(const Config& config, uint32_t cores, bool has_storage_threads) {
+  constexpr uint64_t kWorkersMax = 64;
+  constexpr uint64_t kBudgetPerWorker = 128 * kMiB;
+  const uint64_t derived = std::min<uint64_t>(has_storage_threads ? cores * 3 / 4 : cores,
+                                              divide_budget(config).budget / kBudgetPerWorker);
+  return static_cast<uint8_t>(
+      std::clamp<uint64_t>(config.workers != 0 ? config.workers : derived, 1, kWorkersMax));
+}
+
+ClientCapacity reserve_descriptors(const Config& config) {
+  const uint64_t wanted = config.maxclients + own_descriptors(config, UINT64_MAX);
+  const uint64_t limit = raise_open_files_limit(wanted);
+  const uint64_t own = own_descriptors(config, limit);
+  if (config.maxclients + own <= limit) {
+    return {config.maxclients, ""};
+  }
+  return {static_cast<uint32_t>(limit - std::min(limit, own)),
+          "the process may open only " + std::to_string(limit) + " files, and the node needs " +
+              std::to_string(own) + " for storage and peer links. For maxclients " +
+              std::to_string(config.maxclients) +
+              ", raise 'ulimit -n' (LimitNOFILE in systemd) to " + std::to_string(wanted)};
+}
+
+}  // namespace kindred::config

@@ -1,0 +1,55 @@
+// Divides memory, CPU cores and file descriptors among the parts of a node. See
+// docs/design/resources.md.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+#include "server/config/config.h"
+
+namespace kindred::config {
+
+/// The smallest memory-budget that may be configured.
+inline constexpr uint64_t kMemoryBudgetMin = uint64_t{128} << 20;
+
+/// The parts of memory-budget, in bytes for the whole node.
+struct MemoryPlan {
+  uint64_t budget = 0;
+  uint64_t write_buffer = 0;
+  uint64_t read_cache = 0;
+  uint64_t memtables = 0;
+  uint64_t block_cache = 0;
+  uint64_t merkle_trees = 0;
+  uint64_t expiry_index = 0;
+  uint64_t requests = 0;
+  uint64_t storage_queue = 0;
+  uint64_t peer_queues = 0;
+  uint64_t collections = 0;
+  uint64_t clients = 0;  // 0 means no limit.
+
+  /// Returns the name and size of each part, for INFO.
+  std::vector<std::pair<std::string_view, uint64_t>> parts() const;
+};
+
+/// Divides memory-budget. An explicit setting replaces the size of its own part only. If the budget
+/// is 0, this reads the cgroup files to choose one.
+MemoryPlan memory_plan(const Config& config);
+
+/// Returns the settings to open the storage engine with: the derived ones, followed by the explicit
+/// ones, which take precedence.
+std::vector<std::pair<std::string, std::string>> engine_settings(const Config& config);
+
+/// Returns the number of worker threads for a process that may use `cores` cores.
+uint8_t worker_count(const Config& config, uint32_t cores, bool has_storage_threads);
+
+struct ClientCapacity {
+  uint32_t maxclients = 0;  // The number of clients that fit, up to the configured number.
+  std::string advice;       // If fewer fit than configured, this says why and what to do.
+};
+
+/// Raises the process's limit on open files to cover maxclients and the node's own needs.
+ClientCapacity reserve_descriptors(const Config& config);
+
+}  // namespace kindred::config

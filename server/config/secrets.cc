@@ -1,0 +1,176 @@
+#include "server/config/secrets.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+
+#include "server/config/directive_setters.h"
+
+namespace kindred::config {
+namespace {
+
+struct SecretDirective {
+  std::string_view name;
+  Secret Config::*member;
+  bool may_be_empty = false;  // Whether an empty file means that the secret is not set.
+};
+
+constexpr SecretDirective kSecretDirectives[] = {
+    {"cluster-secret", &Config::cluster_secret},
+    {"cluster-secret-alternate", &Config::cluster_secret_alternate, true},
+    {"requirepass", &Config::requirepass},
+    {"tls-key-file-pass", &Config::tls_key_file_pass},
+};
+constexpr std::string_view kVariablePrefix = "KINDRED_";
+constexpr std::string_view kFileSuffix = "_FILE";
+constexpr std::string_view kEnginePrefix = "storage-engine-setting-";
+
+/// Turns KINDRED_CLUSTER_SECRET or KINDRED_CLUSTER_SECRET_FILE into "cluster-secret". Returns an
+/// empty string if the variable does not configure a secret.
+std::string directive_of_variable(std::string_view variable) {
+  variable.remove_suffix(variable.ends_with(kFileSuffix) ? kFileSuffix.size() : 0);
+  if (!variable.starts_with(kVariablePrefix)) {
+    return "";
+  }
+  std::string name = resp::lower_case(variable.substr(kVariablePrefix.size()));
+  std::ranges::replace(name, '_', '-');
+  return secret_member(name) != nullptr || name.starts_with(kEnginePrefix) ? name : "";
+}
+
+void overwrite(char* text) {
+  std::fill_n(text, std::strlen(text), '*');
+}
+
+bool is_secret_word(const std::string& directive, const std::string& previous,
+                    const std::string& word) {
+  if (directive == "user") {
+    return word.find_first_of("><#!") == 0;  // These ACL rules hold a password or its hash.
+  }
+  if (directive == "storage-engine-setting") {
+    return directive_setters::without_secret(previous, word) != word;
+  }
+  return secret_member(directive) != nullptr;
+}
+
+std::string read_secret(std::string_view directive, bool may_be_empty, Secret* secret) {
+  constexpr std::streamsize kBytesMax = 16 * 1024;
+  if (secret->file.empty()) {
+    return "";
+  }
+  const std::string subject =
+      "directive '" + std::string(directive) + "-file': '" + secret->file + "' ";
+  std::string text(kBytesMax + 1, '\0');
+  std::ifstream stream(secret->file, std::ios::binary);
+  if (!stream || stream.read(text.data(), kBytesMax + 1).bad()) {
+    return subject + "can't be read: " + std::strerror(errno);
+  }
+  text.resize(static_cast<size_t>(stream.gcount()));
+  text.erase(text.find_last_not_of("\r\n") + 1);
+  // An empty file is an error, because a truncated file would otherwise turn authentication off.
+  if (stream.gcount() > kBytesMax || (text.empty() && !may_be_empty)) {
+    return subject + "is empty or larger than 16 KB; write the secret into it, and nothing else";
+  }
+  secret->value = std::move(text);
+  return "";
+}
+
+std::string read_directive_secrets(bool skips_pipes, Config* config) {
+  for (const SecretDirective& directive : kSecretDirectives) {
+    Secret& secret = config->*directive.member;
+    if (std::error_code missing; skips_pipes && std::filesystem::is_other(secret.file, missing)) {
+      continue;
+    }
+    if (std::string error = read_secret(directive.name, directive.may_be_empty, &secret);
+        !error.empty()) {
+      return error;
+    }
+  }
+  return check_cluster_secrets(*config);
+}
+
+}  // namespace
+
+Secret Config::*secret_member(std::string_view directive) {
+  const auto* const found = std::ranges::find(kSecretDirectives, directive, &SecretDirective::name);
+  return found != std::end(kSecretDirectives) ? found->member : nullptr;
+}
+
+Environment take_secret_variables(char** variables) {
+  Environment taken;
+  for (; *variables != nullptr; ++variables) {
+    char* const equals = std::strchr(*variables, '=');
+    if (equals != nullptr && equals[1] != '\0' &&
+        !directive_of_variable({*variables, equals}).empty()) {
+      taken.emplace(std::string(*variables, equals), equals + 1);
+      overwrite(equals + 1);
+    }
+  }
+  return taken;
+}
+
+void hide_secret_arguments(std::span<char*> arguments) {
+  std::string directive;
+  std::string previous;
+  for (char* const argument : arguments) {
+    std::string word = argument;
+    if (word.starts_with("--") && word.size() > 2) {
+      directive = resp::lower_case(word.substr(2));
+    } else if (is_secret_word(directive, previous, word)) {
+      overwrite(argument);
+    }
+    previous = std::move(word);
+  }
+}
+
+std::string apply_environment(const Environment& environment, Config* config) {
+  for (const auto& [variable, text] : environment) {
+    if (environment.contains(variable + std::string(kFileSuffix))) {
+      return "environment: " + variable + " is also given as a _FILE variable; unset one of them";
+    }
+    const std::string name = directive_of_variable(variable);
+    const Secret given =
+        variable.ends_with(kFileSuffix) ? Secret{"", text, true} : Secret{text, "", true};
+    if (const auto member = secret_member(name)) {
+      config->*member = given;
+    } else if (!name.empty()) {
+      config->engine_secrets[name.substr(kEnginePrefix.size())] = given;
+    }
+  }
+  return "";
+}
+
+std::string read_secret_files(Config* config) {
+  for (auto& entry : config->engine_secrets) {
+    if (std::string error = read_secret("storage-engine-setting", false, &entry.second);
+        !error.empty()) {
+      return error;
+    }
+    std::erase_if(config->engine_settings,
+                  [&](const auto& setting) { return setting.first == entry.first; });
+    config->engine_settings.emplace_back(entry.first, entry.second.value);
+  }
+  return read_directive_secrets(/*skips_pipes=*/false, config);
+}
+
+std::string reread_secret_files(Config* config) {
+  return read_directive_secrets(/*skips_pipes=*/true, config);
+}
+
+std::string check_cluster_secrets(const Config& config) {
+  const std::string& secret = config.cluster_secret.value;
+  const std::string& alternate = config.cluster_secret_alternate.value;
+  const auto is_short = [](const std::string& text) {
+    return !text.empty() && text.size() < kClusterSecretBytesMin;
+  };
+  if (is_short(secret) || is_short(alternate)) {
+    return "cluster-secret and cluster-secret-alternate must have at least 16 characters; generate "
+           "one with 'openssl rand -hex 32'";
+  }
+  return secret.empty() && !alternate.empty()
+             ? "cluster-secret-alternate needs a cluster-secret; set that too"
+             : "";
+}
+
+}  // namespace kindred::config

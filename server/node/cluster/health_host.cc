@@ -1,0 +1,186 @@
+#include "server/node/cluster/health_host.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/peer/control/peer_messages.h"
+#include "server/io/random_number.h"
+#include "server/worker/settings.h"
+#include "server/worker/shard/shard_driver.h"
+
+namespace kindred::node {
+namespace {
+
+constexpr uint64_t kHealthBusyTickMs = 20;
+constexpr uint64_t kHealthIdleTickMs = 250;
+constexpr uint64_t kStopAnnouncementUs = 500'000;
+
+}  // namespace
+
+HealthHost::HealthHost(const NodeContext& context, ControlChannel& channel,
+                       const membership::Membership& membership, std::function<void()> changed)
+    : context_(context),
+      channel_(channel),
+      membership_(membership),
+      changed_(std::move(changed)),
+      health_(*this, io::random_number()) {}
+
+void HealthHost::refresh() {
+  const uint64_t now_us = io::Loop::mono_us();
+  health_.update(local_view(), now_us);
+  if (shards_) {
+    readiness_.tick(now_us);
+  }
+  health_.tick(now_us);
+  health_.update(local_view(), now_us);  // A finished survey may have started or refused a drain.
+
+  const bool is_busy =
+      health_.is_surveying() || drain_.is_handing_over() || (context_.state.is_ready && !shards_);
+  const uint64_t tick_ms = is_busy ? kHealthBusyTickMs : kHealthIdleTickMs;
+  if (std::exchange(tick_ms_, tick_ms) != tick_ms) {
+    timer_.start(shards_ ? tick_ms : 0, tick_ms);
+  }
+  changed_();
+}
+
+void HealthHost::receive(NodeId from, const health::HealthMessage& message) {
+  health_.update(local_view(), io::Loop::mono_us());
+  health_.receive(from, message, io::Loop::mono_us());
+  refresh();
+  if (message.kind == health::HealthMessage::Kind::kQuery) {
+    // Each worker takes its sample after it has learned whether the sender is departing.
+    sample([this, from, id = message.id] { health_.answer(from, id); });
+  }
+}
+
+void HealthHost::can_stop(worker::Requester requester, std::string node) {
+  const auto reply =
+      std::bind_front(&worker::WorkerPool::reply_status, &context_.workers, requester);
+  sample([=, this] { drain_.can_stop(node, io::Loop::mono_us(), reply); });
+}
+
+void HealthHost::drain(worker::Requester requester, bool is_forced) {
+  drain_.start(is_forced, io::Loop::mono_us(), [this, requester](const std::string& error) {
+    if (error.empty() && shards_ && shards_->handover.hints != 0) {
+      context_.log.warning(
+          "No other node accepts " + std::to_string(shards_->handover.hints) +
+          " hints; restart this node on the same directory so that it can deliver them");
+    }
+    context_.workers.reply_status(requester, error);
+  });
+  refresh();
+}
+
+void HealthHost::undrain(worker::Requester requester) {
+  drain_.cancel();
+  refresh();
+  context_.workers.reply_status(requester, "");
+}
+
+void HealthHost::announce_stop(std::function<void()> done) {
+  if (!context_.state.is_ready) {
+    return done();
+  }
+  health_.survey(io::Loop::mono_us() + kStopAnnouncementUs,
+                 [done](const health::Reports&, uint64_t) { done(); });
+  refresh();
+}
+
+HealthHost::Sample HealthHost::sample_of(worker::Worker& worker) {
+  shard::Shard& shard = worker.driver()->shard();
+  Sample sample{.refuses_writes = !shard.accepts_writes(),
+                .handover = {shard.transferable_leaderships(), shard.hints().pending_count()}};
+  for (const shard::Transfer& transfer : shard.transfers()) {
+    if (transfer.state == core::ReplicaState::kBootstrapping) {
+      sample.bootstrapping.push_back(transfer.partition);
+    }
+  }
+  return sample;
+}
+
+/// Brings the node's report up to date and calls `then`. Workers that may still be loading their
+/// data are not asked, because they could take minutes to answer.
+void HealthHost::sample(std::function<void()> then) {
+  if (!context_.state.is_ready) {
+    then();
+    return refresh();
+  }
+  context_.workers.gather<Sample>(
+      [](worker::Worker& worker, const auto& answer) { answer(sample_of(worker)); },
+      [this, then](const std::vector<Sample>& parts) {
+        Sample sum;
+        for (const Sample& part : parts) {
+          sum.refuses_writes |= part.refuses_writes;
+          std::ranges::copy(part.bootstrapping, std::back_inserter(sum.bootstrapping));
+          sum.handover.leaderships += part.handover.leaderships;
+          sum.handover.hints += part.handover.hints;
+        }
+        std::ranges::sort(sum.bootstrapping);
+        shards_ = std::move(sum);
+        health_.update(local_view(), io::Loop::mono_us());
+        then();
+        refresh();
+      });
+}
+
+health::LocalView HealthHost::local_view() const {
+  health::Report report{.lifecycle = drain_.lifecycle()};
+  if (context_.state.is_stopping) {
+    report.lifecycle = health::Lifecycle::kStopping;
+  } else if (!context_.state.is_ready ||
+             (!shards_ && !context_.workers.all_replicas_bootstrapped())) {
+    report.lifecycle = health::Lifecycle::kStarting;
+  }
+  if (shards_) {
+    report.refuses_writes = shards_->refuses_writes;
+    report.bootstrapping = shards_->bootstrapping;
+  }
+  for (const membership::MemberView& member : membership_.others()) {
+    if (!member.is_up) {
+      report.unreachable.push_back(member.id);
+    }
+  }
+  std::ranges::sort(report.unreachable);
+  return {channel_.cluster_config(), channel_.self_id(), worker::quorum_defaults(*context_.config),
+          std::move(report)};
+}
+
+void HealthHost::tick() {
+  if (std::exchange(is_sampling_, true)) {
+    return refresh();  // A busy worker must not delay timeouts and announcements.
+  }
+  sample([this] {
+    is_sampling_ = false;
+    drain_.on_progress(shards_ ? shards_->handover : health::Handover{}, io::Loop::mono_us());
+  });
+}
+
+void HealthHost::send(NodeId to, const health::HealthMessage& message) {
+  channel_.send_frame(to, peer::control_frame(channel_.origin(), message));
+}
+
+void HealthHost::yield(bool yields) {
+  context_.log.notice(yields ? "Draining: other nodes will coordinate requests from now on"
+                             : "The drain was cancelled, so this node coordinates requests again");
+  context_.workers.post_to_all(
+      [yields](worker::Worker& worker) { worker.driver()->shard().yield(yields); });
+}
+
+void HealthHost::set_departing(const std::vector<NodeId>& members) {
+  context_.workers.post_to_all(
+      [members](worker::Worker& worker) { worker.driver()->shard().set_departing(members); });
+}
+
+void HealthHost::catch_up(std::function<void()> done) {
+  if (context_.config->anti_entropy_interval_ms == 0) {
+    return context_.tasks.run_on_main(std::move(done));
+  }
+  context_.workers.await_all(
+      [](worker::Worker& worker, const auto& finished) {
+        worker.driver()->shard().catch_up(finished);
+      },
+      // The comparison may have revealed that a replica must bootstrap.
+      [this, done] { sample(done); });
+}
+
+}  // namespace kindred::node

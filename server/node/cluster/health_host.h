@@ -1,0 +1,70 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "replication/health/cluster_health.h"
+#include "replication/health/drain.h"
+#include "replication/health/readiness.h"
+#include "replication/membership/membership.h"
+#include "server/node/cluster/control_channel.h"
+#include "server/node/node_context.h"
+
+namespace kindred::node {
+
+/// Connects the state machines of replication/health to the clock, the workers and the peer links.
+/// Use it on the main thread. Requests and messages require that the node has joined a cluster.
+class HealthHost final : private health::HealthPorts {
+ public:
+  /// `changed` is called whenever state() may have changed.
+  HealthHost(const NodeContext& context, ControlChannel& channel,
+             const membership::Membership& membership, std::function<void()> changed);
+
+  const health::ClusterHealth& state() const { return health_; }
+  std::string_view why_not_ready() const { return readiness_.why_not_ready(); }
+
+  /// Call this when the cluster configuration, the members' liveness or the RunState has changed.
+  void refresh();
+  void receive(NodeId from, const health::HealthMessage& message);
+
+  void can_stop(worker::Requester requester, std::string node);
+  void drain(worker::Requester requester, bool is_forced);
+  void undrain(worker::Requester requester);
+  /// Calls `done` once the peers have stopped forwarding requests to this node, which is shutting
+  /// down, or after a short timeout.
+  void announce_stop(std::function<void()> done);
+
+ private:
+  /// The condition of one shard, or of all of them together.
+  struct Sample {
+    bool refuses_writes = false;
+    std::vector<uint16_t> bootstrapping = {};
+    health::Handover handover = {};
+  };
+
+  static Sample sample_of(worker::Worker& worker);
+  void sample(std::function<void()> then);
+  health::LocalView local_view() const;
+  void tick();
+
+  void send(NodeId to, const health::HealthMessage& message) override;
+  void yield(bool yields) override;
+  void set_departing(const std::vector<NodeId>& members) override;
+  void catch_up(std::function<void()> done) override;
+
+  const NodeContext& context_;
+  ControlChannel& channel_;
+  const membership::Membership& membership_;
+  const std::function<void()> changed_;
+  health::ClusterHealth health_;
+  health::Drain drain_{health_, *this};
+  health::Readiness readiness_{health_, *this};
+  std::optional<Sample> shards_;  // Empty until the node has loaded its data.
+  bool is_sampling_ = false;      // True while the sample that tick() requested is outstanding.
+  uint64_t tick_ms_ = 0;
+  io::Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
+};
+
+}  // namespace kindred::node

@@ -1,0 +1,210 @@
+#include "server/node/disk/backup_steps.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "server/backup/part_writer.h"
+#include "server/backup/retention.h"
+#include "server/node/disk/backup_files.h"
+
+namespace kindred::node {
+namespace {
+
+/// Checkpoints are made inside the data directory, where the engines can use hard links.
+constexpr char kBackupStagingDirectory[] = "backup-staging";
+
+}  // namespace
+
+struct BackupSteps::Job {
+  template <typename... Arguments>
+  explicit Job(Arguments... arguments) : writer(std::move(arguments)...) {}
+
+  backup::PartWriter writer;
+  std::string checkpoint;
+  // Only the main thread uses the fields below.
+  std::optional<std::string> checkpoint_error;  // Unset until the checkpoint has been written.
+  uint64_t paused_us = 0;
+};
+
+void BackupSteps::perform(snapshot::Step step, const snapshot::Plan& plan, const Done& done) {
+  KINDRED_ASSERT(step == snapshot::Step::kPrepare || job_ != nullptr,
+                 "A backup is prepared before its other steps.");
+  switch (step) {
+    case snapshot::Step::kPrepare:
+      return prepare(plan, done);
+    case snapshot::Step::kPause:
+      job_->paused_us = job_->paused_us != 0 ? job_->paused_us : io::Loop::mono_us();
+      return poll_shards([nodes = plan.participants](
+                             shard::Shard& shard) { return shard.pause_procedures(nodes); },
+                         done);
+    case snapshot::Step::kSettle:
+      return poll_shards(&shard::Shard::settle_logs, done);
+    case snapshot::Step::kCapture:
+      return capture(done);
+    case snapshot::Step::kResume:
+      return resume(done);
+    case snapshot::Step::kStore:
+      return store(done);
+    case snapshot::Step::kConfirm:
+      return confirm(plan, done);
+    case snapshot::Step::kAbort:
+      break;  // The participant calls abandon() instead.
+  }
+}
+
+std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& plan) const {
+  const auto cluster = channel_.cluster_config();
+  const auto named = [&cluster](NodeId id) {
+    const membership::Member* member = cluster->find_member(id);
+    return backup::Participant{id, member != nullptr ? member->name : membership::id_text(id)};
+  };
+  backup::Manifest manifest{.backup_id = plan.id,
+                            .cluster = membership::id_text(cluster->cluster_id),
+                            .time_ms = plan.time_ms,
+                            .is_automatic = plan.is_automatic,
+                            .node = named(channel_.self_id()),
+                            .engine = storage_.engine_name()};
+  std::ranges::transform(plan.participants, std::back_inserter(manifest.participants), named);
+
+  using Layout = backup::PartWriter::Layout;
+  const std::string& configured = context_.config->backup_dir;
+  const std::string root =
+      configured.empty() ? storage_.directory().path_of(kBackupsDirectory) : configured;
+  auto job = std::make_shared<Job>(std::filesystem::absolute(root), plan.name,
+                                   configured.empty() ? Layout::kLinked : Layout::kShared,
+                                   std::move(manifest));
+  job->checkpoint =
+      storage_.directory().path_of(kBackupStagingDirectory) + "/" + membership::id_text(plan.id);
+  return job;
+}
+
+void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
+  if (const std::string error = checkpoints_.why_unsupported(); !error.empty()) {
+    return done(
+        snapshot::StepResult::from_error(error + "; export the data with kindred-transfer"));
+  }
+  if (!context_.state.is_ready || context_.state.is_stopping) {
+    return done(snapshot::StepResult::from_error("it is starting or stopping; retry afterwards"));
+  }
+  job_ = make_job(plan);
+  const auto task = [job = job_, &engine = *storage_.engines().front()] {
+    const plugins::Status status = engine.prepare_checkpoint();
+    return status.ok() ? job->writer.prepare() : status.text() + "; check its disk and retry";
+  };
+  checkpoints_.run(task, [this, done](const std::string& error) {
+    auto result = snapshot::StepResult::from_error(error);
+    result.is_bootstrapping = !context_.workers.all_replicas_bootstrapped();
+    done(result);
+  });
+}
+
+void BackupSteps::poll_shards(const std::function<bool(shard::Shard&)>& condition,
+                              const Done& done) {
+  context_.workers.gather<bool>(
+      [condition](worker::Worker& worker, const auto& answer) {
+        answer(condition(worker.driver()->shard()));
+      },
+      [done](const std::vector<bool>& answers) {
+        using Status = snapshot::StepResult::Status;
+        done({std::count(answers.begin(), answers.end(), false) == 0 ? Status::kDone
+                                                                     : Status::kUnfinished});
+      });
+}
+
+void BackupSteps::capture(const Done& done) {
+  const auto written = [this, job = job_](const std::string& error) {
+    job->checkpoint_error = error;
+    if (job->writer.is_cancelled()) {
+      clean_up([job] { return backup::remove_tree(job->checkpoint); });
+    }
+  };
+  // store() reports the error if the checkpoint fails.
+  checkpoints_.create(job_->checkpoint, written,
+                      [done] { done({snapshot::StepResult::Status::kDone}); });
+}
+
+void BackupSteps::resume(const Done& done) {
+  last_pause_ms_ = (io::Loop::mono_us() - job_->paused_us) / 1000;
+  poll_shards(&shard::Shard::resume_procedures, [done](const snapshot::StepResult& result) {
+    done(result.status == snapshot::StepResult::Status::kDone
+             ? result
+             : snapshot::StepResult::from_error(
+                   "its disk rejected writes, or a member that was down returned; check RING "
+                   "STATUS and the node's log, and retry"));
+  });
+}
+
+void BackupSteps::store(const Done& done) {
+  if (!job_->checkpoint_error) {
+    return done({snapshot::StepResult::Status::kUnfinished});
+  }
+  const auto report = [done, path = job_->writer.path()](const std::string& error) {
+    done(error.empty() ? snapshot::StepResult{snapshot::StepResult::Status::kDone, path}
+                       : snapshot::StepResult::from_error(error + "; check that disk and retry"));
+  };
+  if (!job_->checkpoint_error->empty()) {
+    return report(*job_->checkpoint_error);
+  }
+  checkpoints_.run([job = job_] { return job->writer.store(job->checkpoint); }, report);
+  clean_up([job = job_] { return backup::remove_tree(job->checkpoint); });
+}
+
+void BackupSteps::confirm(const snapshot::Plan& plan, const Done& done) {
+  const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
+  const auto then = [this, job, plan, done](const std::string& error) {
+    if (!error.empty()) {
+      return done(snapshot::StepResult::from_error(error + "; check that disk and retry"));
+    }
+    std::vector<NodeId> members;
+    const auto cluster = channel_.cluster_config();
+    std::ranges::transform(cluster->members, std::back_inserter(members), &membership::Member::id);
+    clean_up([job, members, keep = plan.keep] {
+      return backup::apply_retention(job->writer.root(), job->writer.manifest(), keep, members);
+    });
+    last_added_bytes_ = job->writer.added_bytes();
+    context_.log.notice("Backup '" + job->writer.path().string() + "' is complete: added " +
+                        std::to_string(last_added_bytes_) +
+                        " bytes, and delayed transactions for " + std::to_string(last_pause_ms_) +
+                        " ms");
+    confirmed_(plan);
+    checkpoints_.after_queued_tasks([done] { done({snapshot::StepResult::Status::kDone}); });
+  };
+  checkpoints_.run([job] { return job->writer.confirm(); }, then);
+}
+
+void BackupSteps::abandon(bool keeps_part) {
+  const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
+  if (job == nullptr) {
+    return;
+  }
+  job->writer.cancel();
+  context_.workers.post_to_all(
+      [](worker::Worker& worker) { worker.driver()->shard().resume_procedures(); });
+  clean_up([job] { return backup::remove_tree(job->checkpoint); });
+  if (!keeps_part) {
+    clean_up([job] { return job->writer.discard(); });
+  }
+}
+
+void BackupSteps::cancel() {
+  if (job_ != nullptr) {
+    job_->writer.cancel();
+  }
+}
+
+void BackupSteps::remove_leftovers() {
+  clean_up([path = storage_.directory().path_of(kBackupStagingDirectory)] {
+    return backup::remove_tree(path);
+  });
+}
+
+void BackupSteps::clean_up(std::function<std::string()> task) {
+  checkpoints_.run(std::move(task), [this](const std::string& error) {
+    if (!error.empty()) {
+      context_.log.warning("Could not remove unneeded backup files: " + error);
+    }
+  });
+}
+
+}  // namespace kindred::node

@@ -1,0 +1,59 @@
+#include "server/restore/checkpoint.h"
+
+#include "protocol/record/record.h"
+#include "server/storage/split/split_records.h"
+
+namespace kindred::restore {
+
+std::unique_ptr<Checkpoint> Checkpoint::open(const std::string& directory,
+                                             CheckpointMetadata metadata,
+                                             const plugins::Registry& engines,
+                                             const EngineSettings& settings, std::string* error) {
+  plugins::OpenedEngine opened = engines.open(
+      metadata.engine, {.dir = directory + "/data-" + metadata.engine, .settings = settings});
+  if (opened.status.ok()) {
+    opened = storage::SplitRecords::open(std::move(opened.engine));
+  }
+  std::unique_ptr<Checkpoint> checkpoint(new Checkpoint(std::move(metadata)));
+  if (!opened.status.ok()) {
+    *error = checkpoint->unreadable(opened.status.text());
+    return nullptr;
+  }
+  checkpoint->engine_ = std::move(opened.engine);
+  return checkpoint;
+}
+
+std::string Checkpoint::for_each(const record::StoredKeyRange& range,
+                                 const std::function<void(const KeyRef&, const State&)>& visit) {
+  const KeyPartitions partitions = config().partitions();
+  bool is_intact = true;
+  const plugins::Status status =
+      engine_->scan(range.begin, range.end, [&](std::string_view stored, std::string_view bytes) {
+        KeyRef key;
+        State state;
+        is_intact = record::decode_stored_key(stored, partitions, &key) &&
+                    record::decode_record(key, bytes, &state);
+        if (is_intact) {
+          visit(key, state);
+        }
+        return is_intact;
+      });
+  if (!status.ok()) {
+    return unreadable(status.text());
+  }
+  return is_intact ? "" : unreadable("a record has a wrong checksum");
+}
+
+std::string Checkpoint::verify() {
+  const auto ignore = [](const KeyRef&, const State&) {};
+  // The keys and the hints sort before the round marks.
+  const std::string error = for_each({"", record::all_round_marks_range().end}, ignore);
+  return error.empty() ? for_each(record::all_log_records_range(), ignore) : error;
+}
+
+std::string Checkpoint::unreadable(const std::string& why) const {
+  return "the backup of " + metadata_.record.name + " is damaged or unreadable (" + why +
+         "): restore another backup";
+}
+
+}  // namespace kindred::restore

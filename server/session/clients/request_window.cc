@@ -1,0 +1,119 @@
+#include "server/session/clients/request_window.h"
+
+#include <algorithm>
+#include <utility>
+#include "server/session/hub.h"
+#include "server/session/session.h"
+
+namespace kindred::session {
+
+bool RequestWindow::reserve(Session& session, size_t bytes) {
+  WindowShare& share = session.window_share();
+  if (share.waits_for_room) {
+    return false;
+  }
+  // One very large request must leave room for others.
+  const size_t limit = hub_.settings().request_bytes_max;
+  const size_t before = share.next_bytes;
+  share.next_bytes = std::max(
+      before, std::min({bytes, std::max(limit / 3 + 1, size_t{1} << 20), size_t{UINT32_MAX}}));
+  if (before != 0 || (waiting_.empty() && held_bytes_ < limit)) {
+    grant(share, share.next_bytes - before);
+    return true;
+  }
+  if (waiting_.empty()) {
+    last_turn_ms_ = hub_.service().mono_ms();
+  }
+  share.waits_for_room = true;
+  waiting_.push_back(session.id());
+  return false;
+}
+
+void RequestWindow::grant(WindowShare& share, size_t bytes) {
+  if (std::exchange(share.round, round_) != round_) {
+    share.held_bytes = 0;
+  }
+  share.waits_for_room = false;
+  share.held_bytes += bytes;
+  held_bytes_ += bytes;
+}
+
+void RequestWindow::settle(Session& session, size_t output_bytes) {
+  WindowShare& share = session.window_share();
+  const size_t running = session.lifecycle().is_gone() ? 0 : share.running_bytes;
+  running_bytes_ += running - std::exchange(share.counted_running_bytes, running);
+  if (share.held_bytes == 0 || share.round != round_) {
+    return;
+  }
+  const size_t used = session.lifecycle().is_gone()
+                          ? 0
+                          : (share.waits_for_room ? 0 : share.next_bytes) + running + output_bytes;
+  const size_t released = share.held_bytes - std::min(share.held_bytes, used);
+  share.held_bytes -= released;
+  held_bytes_ -= released;
+}
+
+RequestWindow::Write RequestWindow::check_storage() {
+  if (hub_.counters().storage_queue_bytes.load(std::memory_order_relaxed) <=
+      hub_.settings().storage_queue_bytes_max) [[likely]] {
+    storage_deadline_ms_ = 0;
+    return Write::kRuns;
+  }
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (storage_deadline_ms_ == 0) {
+    storage_deadline_ms_ = now_ms + hub_.settings().request_timeout_ms;
+  }
+  return now_ms < storage_deadline_ms_ ? Write::kWaits : Write::kFails;
+}
+
+RequestWindow::Write RequestWindow::admit_write(Session& session) {
+  const Write verdict = check_storage();
+  if (verdict == Write::kWaits && !std::exchange(session.window_share().waits_for_storage, true)) {
+    writers_.push_back(session.id());
+  }
+  return verdict;
+}
+
+/// The window waits longer if the delay is the cluster's own, or if admitting more requests would
+/// soon get clients disconnected.
+bool RequestWindow::is_patience_over(uint64_t now_ms) const {
+  constexpr uint64_t kNearEvictionMs = 5000;
+  const SessionSettings& settings = hub_.settings();
+  const bool is_own_delay = running_bytes_ > settings.request_bytes_max / 2;
+  const bool is_near_eviction =
+      settings.client_bytes_max != 0 &&
+      hub_.counters().client_memory.bytes() > settings.client_bytes_max / 2;
+  return now_ms >=
+         last_turn_ms_ + std::max<uint64_t>(is_near_eviction ? kNearEvictionMs : kPatienceMs,
+                                            is_own_delay ? settings.request_timeout_ms : 0);
+}
+
+void RequestWindow::resume() {
+  if (!needs_polling()) {
+    return;
+  }
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (check_storage() != Write::kWaits) {
+    for (const SessionId id : std::exchange(writers_, {})) {
+      if (Session* session = hub_.sessions().find(id)) {
+        session->window_share().waits_for_storage = false;
+        hub_.scheduler().note_stall_ended(*session);
+      }
+    }
+    if (!waiting_.empty() && is_patience_over(now_ms)) {
+      ++round_;
+      held_bytes_ = 0;
+    }
+  }
+  for (; !waiting_.empty() && held_bytes_ < hub_.settings().request_bytes_max;
+       waiting_.pop_front()) {
+    Session* const session = hub_.sessions().find(waiting_.front());
+    if (session != nullptr && session->window_share().waits_for_room) {
+      last_turn_ms_ = now_ms;
+      grant(session->window_share(), session->window_share().next_bytes);
+      hub_.scheduler().note_stall_ended(*session);
+    }
+  }
+}
+
+}  // namespace kindred::session

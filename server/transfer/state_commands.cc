@@ -1,0 +1,133 @@
+#include "server/transfer/state_commands.h"
+
+#include <algorithm>
+#include <iterator>
+#include <unordered_set>
+
+#include "protocol/rdb/payload.h"
+#include "protocol/resp/number.h"
+#include "replication/types/data_type.h"
+#include "replication/types/zset/sorted_set.h"
+
+namespace kindred::transfer {
+namespace {
+
+/// Runs several commands on one key, for what RESTORE alone cannot express. After the first
+/// argument, each command is given as its number of words, its name and the words after the key.
+constexpr char kRecreateScript[] = R"(
+if ARGV[1] == 'keep' and redis.call('EXISTS', KEYS[1]) == 1 then
+  return redis.error_reply('BUSYKEY Target key name already exists.')
+end
+redis.call('DEL', KEYS[1])
+local at = 2
+while at <= #ARGV do
+  local last = at + tonumber(ARGV[at])
+  redis.call(ARGV[at + 1], KEYS[1], unpack(ARGV, at + 2, last))
+  at = last + 1
+end)";
+
+Command script_command(std::string_view name, std::vector<Command> steps,
+                       const RecreateOptions& options) {
+  Command command = {"EVAL", kRecreateScript, "1", std::string(name),
+                     options.keeps_existing ? "keep" : "replace"};
+  for (Command& step : steps) {
+    command.push_back(std::to_string(step.size()));
+    std::ranges::move(step, std::back_inserter(command));
+  }
+  return command;
+}
+
+/// Returns a command that restores a DUMP payload and then runs `steps`.
+Command payload_command(std::string_view name, std::string payload, uint64_t expire_at_ms,
+                        std::vector<Command> steps, const RecreateOptions& options) {
+  if (steps.empty() && (expire_at_ms != 0 || !options.has_default_ttl)) {
+    Command command = {"RESTORE", std::string(name), std::to_string(expire_at_ms), "", "ABSTTL"};
+    command[3] = std::move(payload);
+    if (!options.keeps_existing) {
+      command.emplace_back("REPLACE");
+    }
+    return command;
+  }
+  steps.insert(steps.begin(), {"RESTORE", "0", std::move(payload)});
+  steps.push_back(expire_at_ms == 0 ? Command{"PERSIST"}
+                                    : Command{"PEXPIREAT", std::to_string(expire_at_ms)});
+  return script_command(name, std::move(steps), options);
+}
+
+/// Leaves only the oldest version of each field in `state`. Returns the steps that add the others
+/// in their order, so that the same version remains the newest.
+std::vector<Command> take_field_siblings(const types::DataType& type, State* state,
+                                         uint64_t now_ms) {
+  std::vector<Command> steps;
+  if (!type.traits().has_fields || !type.traits().has_values) {
+    return steps;
+  }
+  const ExpiryTimes expiry(*state);
+  std::unordered_set<std::string_view> seen;
+  Siblings oldest;
+  for (const Sibling& sibling : state->siblings) {
+    if (sibling.type != type.tag() || !expiry.is_alive(sibling, now_ms)) {
+      continue;
+    }
+    const types::Element element = type.decode(sibling);
+    if (seen.insert(element.name).second) {
+      oldest.push_back(sibling);
+    } else {
+      steps.push_back({"DPUT", "",
+                       type.traits().has_scores
+                           ? resp::format_double(types::score_of(element.value))
+                           : std::string(element.value),
+                       "FIELD", std::string(element.name)});
+    }
+  }
+  state->siblings = std::move(oldest);
+  return steps;
+}
+
+Command collection_command(std::string_view name, const Sibling& shown, State state,
+                           const RecreateOptions& options) {
+  const types::DataType& type = types::data_type(shown.type);
+  std::vector<Command> steps = take_field_siblings(type, &state, options.now_ms);
+  const types::ElementRequest all{.what = types::ElementRequest::What::kAll, .type = shown.type};
+  // A HyperLogLog appears as a string.
+  const Value contents =
+      shown.type == kTypeString ? shown.value : type.read(all, state, options.now_ms, {}).value;
+  return payload_command(name, rdb::encode_payload(shown.type, contents.bytes()),
+                         shown.expire_at_ms, std::move(steps), options);
+}
+
+}  // namespace
+
+Command recreate_command(std::string_view name, const State& state,
+                         const RecreateOptions& options) {
+  if (const std::optional<Sibling> shown = types::collection_of(state, options.now_ms)) {
+    return collection_command(name, *shown, state, options);
+  }
+  Siblings live;
+  std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(live),
+               [&options](const Sibling& sibling) {
+                 return sibling.type == kTypeString && !sibling.expired(options.now_ms);
+               });
+  if (live.empty()) {
+    return {};
+  }
+  if (live.size() == 1) {
+    return payload_command(name, rdb::encode_payload(kTypeString, live[0].value.bytes()),
+                           live[0].expire_at_ms, {}, options);
+  }
+  std::vector<Command> steps;
+  bool any_expires = false;
+  for (const Sibling& sibling : live) {
+    steps.push_back({"DPUT", "", std::string(sibling.value.bytes())});
+    if (sibling.expire_at_ms != 0) {
+      steps.back().insert(steps.back().end(), {"PXAT", std::to_string(sibling.expire_at_ms)});
+      any_expires = true;
+    }
+  }
+  if (options.has_default_ttl && !any_expires) {
+    steps.push_back({"PERSIST"});
+  }
+  return script_command(name, std::move(steps), options);
+}
+
+}  // namespace kindred::transfer

@@ -1,0 +1,175 @@
+"""Checks the deployment files with their own tools. A test is skipped if its tools are not on PATH."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import unittest
+
+import yaml
+from deploy import manifest
+from deploy.containers import GATEWAY, SCRATCH, isolated, run, volume
+from deploy.load import Load, connect
+from deploy.manifest import CHART, ROOT
+from deploy.pods import StatefulSet
+from harness.packages import succeeds
+from harness.process import Process
+from harness.wait import wait_until
+
+ALL_OPTIONS = ",".join("""
+    replicaCount=5 auth.existingSecret=own tls.existingSecret=tls backup.existingClaim=shared antiAffinity=preferred
+    persistence.storageClass=fast service.type=NodePort service.annotations.a=b podLabels.a=b podAnnotations.a=b
+    networkPolicy.allowFrom[0].podSelector.matchLabels.a=b nodeSelector.a=b tolerations[0].operator=Exists
+    priorityClassName=high serviceAccountName=own imagePullSecrets[0].name=pull updateStrategy=OnDelete
+    extraArgs={--zone,a} extraEnv[0].name=A extraVolumes[0].name=more extraVolumeMounts[0].name=more
+    extraVolumeMounts[0].mountPath=/more sidecars[0].name=copy sidecars[0].image=rclone""".split())
+
+
+def needs(*programs):
+    missing = [program for program in programs if not shutil.which(program)]
+    return unittest.skipIf(missing, f"install {', '.join(missing)}, as docs/containers.md describes")
+
+
+def output(*command, fails=False):
+    done = subprocess.run(command, text=True, capture_output=True)
+    assert (done.returncode != 0) == fails, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
+    return done.stderr if fails else done.stdout
+
+
+class FilesTest(unittest.TestCase):
+    @needs("docker-compose")
+    def test_the_compose_file_is_valid(self):
+        output("docker-compose", "--file", ROOT / "conf/compose.yaml", "config")
+
+    @needs("helm")
+    def test_the_chart_is_valid_and_yields_the_manifest(self):
+        output("helm", "lint", "--strict", CHART)
+        self.assertEqual(list(yaml.safe_load_all(manifest.render())), list(yaml.safe_load_all(manifest.PATH.read_text())))
+
+    @needs("helm")
+    def test_mistaken_values_are_refused(self):
+        for setting in ("replicas=5", "replicaCount=0", "persistence.size=20GB", "antiAffinity=hard"):
+            self.assertIn("schema", output("helm", "template", CHART, "--set", setting, fails=True))
+
+
+@needs("helm")
+class PodsTest(unittest.TestCase):
+    @isolated
+    def test_scaling_up_and_down_under_load(self):
+        cluster = StatefulSet(manifest.render())
+        load, admin = Load(cluster.pods.values()), connect(cluster.pods[0])
+        load.visit_all_counters()
+        cluster.apply(manifest.render("replicaCount=4"))
+        added = cluster.create(3)
+        added.wait_ready()
+        self.assertEqual(len(admin.execute_command("RING", "MEMBERS")), 4)
+        wait_until(lambda: not admin.execute_command("RING", "TRANSFERS"), 120, "the new node has its data")
+        admin.execute_command("RING", "LEAVE", added.name, "NOW")
+        self.assertEqual(added.wait_for_exit(120), 0)
+        added.start()  # Kubernetes restarts a container that exits.
+        added.wait_for("livenessProbe")
+        load.visit_all_counters()
+        self.assertFalse(added.passes("readinessProbe"))
+        self.assertEqual(len(admin.execute_command("RING", "MEMBERS")), 3)
+        added.pre_stop()
+        added.terminate()
+        load.verify(cluster.pods[0])
+
+    @isolated
+    def test_a_pod_that_lost_its_volume_is_ready_only_when_another_may_fail(self):
+        cluster = StatefulSet(manifest.render())
+        load = Load([cluster.pods[0]])
+        for ordinal in (1, 2):
+            load.visit_all_counters()
+            cluster.pods[ordinal].send_signal(signal.SIGKILL)
+            cluster.remove(ordinal)
+            load.visit_all_counters()
+            shutil.rmtree(volume(f"data-kindred-{ordinal}"))
+            cluster.create(ordinal).wait_ready()
+        load.verify(cluster.pods[2])
+        self.assertEqual(len(connect(cluster.pods[0]).execute_command("RING", "MEMBERS")), 3)
+
+    @isolated
+    def test_rotating_the_cluster_secret_under_load(self):
+        cluster = StatefulSet(manifest.render("shutdown.delaySeconds=0"))
+        load, secret = Load(cluster.pods.values()), cluster.secrets["kindred"]
+        for alternate in (secret["cluster-secret"], ""):
+            secret.update({"cluster-secret": "the next cluster secret", "cluster-secret-alternate": alternate})
+            load.replace_one_by_one(cluster)
+        load.verify(cluster.pods[0])
+
+    @isolated
+    def test_the_probes_and_the_hook_work_with_tls(self):
+        pem = output(*"openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=kindred".split())
+        cluster = StatefulSet(manifest.render("tls.existingSecret=tls", "tls.authClients=true"),
+                              tls=dict.fromkeys(("tls.crt", "tls.key", "ca.crt"), pem))
+        replies = [pod.execute("kindred-cli", "INCR", "visits").stdout for pod in cluster.pods.values()]
+        self.assertEqual(replies, ["1\n", "2\n", "3\n"])
+        cluster.pods[0].pre_stop()
+
+    @isolated
+    def test_a_single_pod_takes_a_backup_and_stops(self):
+        pod = StatefulSet(manifest.render("replicaCount=1", "backup.intervalSeconds=0")).pods[0]
+        connect(pod).execute_command("RING", "BACKUP", "monday")
+        verified = pod.execute("kindred-entrypoint", "--verify-backup", "/var/backups/kindred/monday")
+        self.assertEqual(verified.returncode, 0, verified.stdout)
+        self.assertNotIn("lost+found", pod.log())
+        pod.pre_stop()
+        pod.terminate()
+
+
+def start_control_plane():
+    """Starts Kubernetes without any machines, so pods are created but do not run."""
+    key, tokens, config = SCRATCH / "key", SCRATCH / "tokens", SCRATCH / "kubeconfig"
+    run(f"openssl genrsa -out {key}")
+    tokens.write_text("token,admin,1\n")
+    os.environ.update(KUBECONFIG=str(config), HOME=str(SCRATCH))
+    for setting in ("set-cluster test --server=https://127.0.0.1:6443 --insecure-skip-tls-verify",
+                    "set-credentials test --token=token", "set-context test --cluster=test --user=test", "use-context test"):
+        output("kubectl", "config", *setting.split())
+
+    def start(program, options=""):
+        Process(program, [program, *options.split()], SCRATCH / program).start()
+
+    start("etcd")
+    start("kube-apiserver", f"""--etcd-servers=http://127.0.0.1:2379 --advertise-address={GATEWAY} --cert-dir=.
+        --token-auth-file={tokens} --service-account-issuer=https://test --service-account-key-file={key}
+        --service-account-signing-key-file={key}""")
+    wait_until(lambda: succeeds("kubectl", "get", "namespace", "default"), 180, "the API server answers")
+    start("kube-controller-manager", f"""--kubeconfig={config} --leader-elect=false --secure-port=0
+        --controllers=statefulset,serviceaccount""")
+
+
+def get(*names):
+    return json.loads(output("kubectl", "get", "--output=json", *names))
+
+
+@needs("helm", "etcd", "kubectl", "kube-apiserver", "kube-controller-manager")
+class KubernetesTest(unittest.TestCase):
+    def scale(self, count):
+        """Returns the parts of the release that scaling must not change."""
+        output("helm", "upgrade", "--install", "kindred", CHART, f"--set=replicaCount={count}")
+        wait_until(lambda: len(get("pods")["items"]) == count, 120, f"there are {count} pods")
+        return get("secret/kindred")["data"], get("statefulset/kindred")["spec"]["template"]
+
+    def set_ready(self, pod, ready):
+        status = {"status": {"conditions": [{"type": "Ready", "status": str(ready)}]}}
+        output("kubectl", "patch", "pod", pod, "--subresource=status", "--patch", json.dumps(status))
+
+    @isolated
+    def test_the_release_installs_and_scales_in_a_restricted_namespace(self):
+        start_control_plane()
+        other = SCRATCH / "other.yaml"
+        for text in (manifest.PATH.read_text(), manifest.render(ALL_OPTIONS), manifest.render("backup.enabled=false")):
+            other.write_text(text)
+            output("kubectl", "create", "--dry-run=server", "--validate=strict", "--filename", other)
+        output("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
+        installed = self.scale(3)
+        self.assertEqual(self.scale(4), installed)
+        self.set_ready("kindred-3", True)
+        self.assertIn("RING LEAVE kindred-3", output("helm", "upgrade", "kindred", CHART, "--set=replicaCount=3", fails=True))
+        self.set_ready("kindred-3", False)
+        self.assertEqual(self.scale(3), installed)
+        output("helm", "uninstall", "kindred")
+        self.assertEqual(get("secret/kindred")["data"], installed[0])

@@ -1,0 +1,250 @@
+"""Taking backups: consistency under load, the schedule, retention, verification and the rclone recipe."""
+
+import concurrent.futures
+import os
+import pathlib
+import random
+import re
+import shutil
+import subprocess
+import tempfile
+import threading
+import unittest
+
+import redis
+from harness.cluster import Cluster, server_program
+from harness.wait import wait_until
+
+DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000, "ring-partitions": 16}
+GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "backup.md"
+TRANSFER = "redis.call('DECRBY', KEYS[1], ARGV[1]) redis.call('INCRBY', KEYS[2], ARGV[1])"
+BANKS = ([f"spread:{number}" for number in range(40)], [f"{{together}}:{number}" for number in range(40)])
+
+
+def client_of(node):
+    return redis.Redis(port=node.port, socket_timeout=120, decode_responses=True)
+
+
+def status(node, field):
+    return client_of(node).info("persistence")["backup_" + field]
+
+
+def back_up(node, *name):
+    rows = client_of(node).execute_command("RING", "BACKUP", *name)
+    return [dict(zip(row[::2], row[1::2])) for row in rows]
+
+
+def run(*command, **options):
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120,
+                          check=False, **options)
+
+
+def files_in(folder):
+    return sorted((path for path in folder.rglob("*") if path.is_file()), key=lambda path: path.stat().st_size)
+
+
+def size_of(folder):
+    return sum(path.stat().st_size for path in files_in(folder))
+
+
+def fill(node, keys):
+    client_of(node).mset({f"key:{number}": os.urandom(4000) for number in range(keys)})
+
+
+def transfer_until(stop, node, number, counts):
+    """Moves money between the accounts of one bank, by scripts and by transactions."""
+    client, generator = client_of(node), random.Random(number)
+    while not stop.is_set():
+        source, target = generator.sample(BANKS[number % 4 == 0], 2)
+        amount = generator.randrange(1, 10**9)
+        client.eval(TRANSFER, 2, source, target, amount)
+        client.pipeline().decrby(source, amount).incrby(target, amount).incr(f"{{together}}:done:{number}").execute()
+        counts[number] += 1
+
+
+class BackupTakingTest(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-backups-"))
+        self.addCleanup(shutil.rmtree, self.folder)
+        self.backups = self.folder / "shared"
+
+    def start(self, size, directives=None, shared=True):
+        cluster = Cluster(size, {**DIRECTIVES, **(directives or {})})
+        self.addCleanup(cluster.destroy)
+        for node in cluster.nodes:
+            node.set_option("backup-dir", self.backups if shared else self.folder / node.name)
+        cluster.start()
+        for node in cluster.nodes:
+            client = client_of(node)
+            wait_until(lambda at=client: not at.execute_command("RING", "TRANSFERS"), 60, "the ring is settled")
+        return cluster
+
+    def names(self):
+        return sorted(path.name for path in self.backups.iterdir() if path.is_dir() and path.name != "files")
+
+    def assert_verifies(self, path, error=None):
+        result = run(server_program(), "--verify-backup", path)
+        self.assertEqual(result.returncode, 1 if error else 0, result.stdout)
+        self.assertIn(error or "OK", result.stdout)
+
+    def assert_balanced(self, node, acknowledged):
+        client = client_of(node)
+        for accounts in BANKS:
+            self.assertEqual(sum(int(balance or 0) for balance in client.mget(accounts)), 0)
+        for number, count in enumerate(acknowledged):
+            self.assertGreaterEqual(int(client.get(f"{{together}}:done:{number}")), count)
+
+    def back_up_during_transfers(self, nodes, names, delay_first_node=False):
+        """Returns how many transfers each client had finished before each backup. No client may see an error."""
+        stop, counts, acknowledged = threading.Event(), [0] * 8, {}
+        with concurrent.futures.ThreadPoolExecutor(len(counts)) as pool:
+            clients = [pool.submit(transfer_until, stop, nodes[number % len(nodes)], number, counts)
+                       for number in range(len(counts))]
+            try:
+                for number, name in enumerate(names):
+                    wait_until(lambda old=tuple(counts): all(a > b for a, b in zip(counts, old)), 60, "transfers run")
+                    if delay_first_node:
+                        fill(nodes[0], 2000)
+                        client_of(nodes[0]).bgsave()
+                    acknowledged[name] = list(counts)
+                    back_up(nodes[number % len(nodes)], name)
+            finally:
+                stop.set()
+                for client in clients:
+                    client.result()
+        return acknowledged
+
+    def assert_all_restore_balanced(self, acknowledged):
+        target = self.start(1, {"storage-engine": "memory"}).nodes[0]
+        for name, counts in acknowledged.items():
+            client_of(target).flushall()
+            result = run(pathlib.Path(server_program()).with_name("kindred-transfer"), "restore", self.backups / name,
+                         f"127.0.0.1:{target.port}")
+            self.assertEqual(result.returncode, 0, result.stdout)
+            self.assert_balanced(target, counts)
+
+    def check_bank(self, engine):
+        cluster = self.start(3, {"storage-engine": engine, "workers": 2})
+        acknowledged = self.back_up_during_transfers(cluster.nodes, ["b", "c"])
+        cluster.nodes[2].kill()
+        for node in cluster.nodes[:2]:
+            wait_until(lambda at=node: client_of(at).info()["members_down"] == 1, 30, "the node is seen down")
+        acknowledged.update(self.back_up_during_transfers(cluster.nodes[:2], ["degraded"]))
+        cluster.kill()
+        self.assert_all_restore_balanced(acknowledged)
+        restored = self.start(3, {"storage-engine": engine, "restore": self.backups / "c"})
+        self.assert_balanced(restored.nodes[0], acknowledged["c"])
+
+    def test_a_rocksdb_backup_under_load_holds_no_half_of_a_transfer(self):
+        self.check_bank("rocksdb")
+
+    def test_an_lmdb_backup_under_load_holds_no_half_of_a_transfer(self):
+        self.check_bank("lmdb")
+
+    def test_transfers_stay_whole_between_nodes_that_share_no_partition(self):
+        """With one replica, no other node's log can complete a transfer that a checkpoint has missed."""
+        cluster = self.start(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1})
+        self.assert_all_restore_balanced(self.back_up_during_transfers(cluster.nodes, "abc", delay_first_node=True))
+
+    def test_a_failed_backup_is_an_error_and_leaves_nothing(self):
+        nodes = self.start(3, shared=False).nodes
+        for node in nodes:
+            (self.folder / node.name).touch()
+        with self.assertRaisesRegex(redis.ResponseError, "backup failed: node node-.*backup-dir"):
+            back_up(nodes[0], "b")
+        for node in nodes:
+            (self.folder / node.name).unlink()
+        obstacle = self.folder / "node-2" / "files"
+        obstacle.parent.mkdir(exist_ok=True)
+        obstacle.touch()
+        with self.assertRaisesRegex(redis.ResponseError, "node node-2: can't create"):
+            back_up(nodes[0], "b")
+        obstacle.unlink()
+        wait_until(lambda: not any(files for _, _, files in os.walk(self.folder)), 30, "the parts are removed")
+        self.assertEqual((status(nodes[0], "failures"), status(nodes[0], "last_success_age_seconds")), (2, -1))
+        self.assertEqual([row["result"] for row in back_up(nodes[0], "b")], ["complete"] * 3)
+        self.assertEqual(files_in(nodes[1].data / "backup-staging"), [])
+        for node in nodes[1:]:
+            node.kill()
+        wait_until(lambda: client_of(nodes[0]).info()["members_down"] == 2, 30, "the nodes are seen down")
+        with self.assertRaisesRegex(redis.ResponseError, "only on nodes that are down"):
+            back_up(nodes[0], "c")
+
+    def test_the_schedule_takes_one_backup_per_interval_and_outlives_its_node(self):
+        cluster = self.start(3, {"backup-interval": 10**9})
+        wait_until(lambda: all(status(node, "last_success_time") for node in cluster.nodes), 90, "the first backup")
+        [name] = self.names()
+        first = next(node for node in cluster.nodes if f"Backup '{name}' started" in node.log())
+        other = next(node for node in cluster.nodes if node is not first)
+        before = status(first, "last_success_time")
+        first.stop()
+        client_of(other).config_set("backup-interval", 1)
+        wait_until(lambda: status(other, "last_success_time") > before, 60, "a backup without that node")
+        client_of(other).config_set("backup-interval", 0)
+        wait_until(lambda: not status(other, "in_progress"), 60, "the backups end")
+        latest = status(other, "last_success_time")
+        self.assert_verifies(self.backups)
+        cluster.kill()
+        cluster.start()
+        self.assertEqual(status(other, "last_success_time"), latest)
+        wait_until(lambda: status(first, "last_success_time") == latest, 30, "the node learns what it missed")
+        self.assertGreaterEqual(status(first, "last_success_age_seconds"), 0)
+
+    def test_retention_spares_named_backups_and_other_clusters(self):
+        [foreign] = back_up(self.start(1).nodes[0])
+        node = self.start(2, {"backup-keep": 2}).nodes[0]
+        back_up(node, "named")
+        rows = [foreign]
+        for _ in range(4):
+            fill(node, 10)
+            rows.append(back_up(node)[0])
+        self.assertEqual(self.names(), [pathlib.Path(rows[i]["directory"]).name for i in (0, 3, 4)] + ["named"])
+        self.assert_verifies(self.backups)
+        manifests = "".join(path.read_text() for path in self.backups.glob("*/*.manifest"))
+        self.assertEqual([path for path in files_in(self.backups / "files") if path.name not in manifests], [])
+
+    def test_damage_is_found_and_does_not_spread_to_the_next_backup(self):
+        node = self.start(1).nodes[0]
+        fill(node, 100)
+        back_up(node, "first")
+        [manifest] = self.backups.glob("first/*.manifest")
+        largest = files_in(self.backups)[-1]
+        for path in (manifest, largest):
+            good = path.read_bytes()
+            for bad in (b"", good[:-1], good[:20] + bytes([good[20] ^ 1]) + good[21:]):
+                path.write_bytes(bad)
+                self.assert_verifies(self.backups / "first", "damaged")
+            path.unlink()
+            self.assert_verifies(self.backups, "FAILED")
+            path.write_bytes(good)
+        largest.write_bytes(bytes(largest.stat().st_size))
+        back_up(node, "second")
+        self.assert_verifies(self.backups / "second")
+
+    def test_the_rclone_recipe_keeps_backups_incremental(self):
+        section = GUIDE.read_text().split("## Copy to object storage")[1]
+        upload, download = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:2]
+        remote = self.folder / "remote"
+
+        def follow(recipe, **variables):
+            path = f"{pathlib.Path(server_program()).parent}:{os.environ['PATH']}"
+            return run("bash", "-ec", recipe, env={"PATH": path, "HOME": self.folder, "REMOTE": remote, **variables})
+
+        nodes, sizes = self.start(2, shared=False).nodes, []
+        for name, keys in (("full", 500), ("next", 5)):
+            fill(nodes[0], keys)
+            back_up(nodes[0], name)
+            for node in nodes:
+                result = follow(upload, NODE=node.name, BACKUP_DIR=self.folder / node.name)
+                self.assertEqual(result.returncode, 0, result.stdout)
+            sizes.append(size_of(remote))
+        self.assertLess(sizes[1], sizes[0] * 1.05)
+        self.assert_verifies(remote / "node-1" / "next", "lacks the parts of node-2")
+        self.backups.mkdir()
+        self.assertNotEqual(follow(upload, NODE="node-1", BACKUP_DIR=self.backups).returncode, 0)
+        result = follow(download, DOWNLOAD_DIR=self.backups, NAME="next")
+        self.assertEqual(result.returncode, 0, result.stdout)
+
+
+if __name__ == "__main__":
+    unittest.main()

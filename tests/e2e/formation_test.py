@@ -1,0 +1,162 @@
+"""Forming a cluster: DNS names, bootstrap-expect, the log of a healthy start, and nodes that have left."""
+
+import pathlib
+import re
+import tempfile
+import unittest
+
+from harness.cluster import Cluster, Node, redis_cli
+from harness.names import Names, can_control_names
+from harness.process import free_port
+from harness.wait import wait_until
+
+TIMEOUT_S = 30
+HOSTS = [f"127.0.0.{number}" for number in range(11, 15)]
+SMALL = {"storage-engine": "memory", "workers": 1, "ring-partitions": 16}
+SECRET = {"cluster-secret": "the secret of this test"}
+
+
+def warnings(nodes):
+    """Returns the warnings of all runs of the nodes."""
+    return [f"{node.name}: {line}" for node in nodes
+            for line in re.findall(r"\.\d{3} # (.*)", node.log_path.read_text())]
+
+
+@unittest.skipUnless(can_control_names(), "needs a private mount namespace")
+class NamesTest(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kindred-")))
+        self.names = Names(self.folder)
+        self.port, self.peer_port = free_port(), free_port()
+        self.nodes = []
+
+    def start(self, host, directives=None, extra=()):
+        directives = {**SMALL, "bind": host, "seed": f"kindred:{self.peer_port}", **(directives or {})}
+        node = Node(f"node-{host}", self.folder / host, self.port, self.peer_port, [], directives, self.names.prefix)
+        self.addCleanup(node.kill)
+        self.nodes.append(node)
+        node.start(extra)
+        return node
+
+    def wait_for_cluster(self, hosts):
+        for host in hosts:
+            wait_until(lambda: f"members_up:{len(hosts)}" in redis_cli(self.port, "-h", host, "INFO", "kindred"),
+                       TIMEOUT_S, f"{host} sees {len(hosts)} members")
+        self.assertEqual(sum(node.log_path.read_text().count("Forming cluster") for node in self.nodes), 1)
+
+    def test_a_name_that_lists_three_nodes_gives_one_cluster(self):
+        self.names.set("kindred", *HOSTS[:3], "::1")
+        for host in HOSTS[:2]:
+            self.start(host).wait_for_log("no answer yet from", TIMEOUT_S)
+        self.start(HOSTS[2])
+        self.wait_for_cluster(HOSTS[:3])
+
+    def test_expected_nodes_form_one_cluster_as_the_name_grows_and_later_ones_join(self):
+        for count, host in enumerate(HOSTS, 1):
+            node = self.start(host, {"bootstrap-expect": 3, "announce-host": f"pod-{count}", **SECRET})
+            node.wait_for_log(f"Cannot resolve 'pod-{count}'", TIMEOUT_S)
+            self.names.set(f"pod-{count}", host)
+            self.names.set("kindred", *reversed(HOSTS[:count]))
+            if count < 3:
+                node.wait_for_log(f"found {count} of the 3 nodes", TIMEOUT_S)
+            else:
+                self.wait_for_cluster(HOSTS[:count])
+        self.assertEqual(warnings(self.nodes), [])
+
+    def test_expected_nodes_form_without_a_stopped_node_and_an_unknown_name(self):
+        self.names.set("kindred", *HOSTS)
+        for host in HOSTS[:3]:
+            self.start(host, {"bootstrap-expect": 3}, ["--seed", "unknown:1"])
+        self.wait_for_cluster(HOSTS[:3])
+
+    def test_a_member_serves_and_keeps_trying_a_name_that_does_not_resolve(self):
+        self.names.set("kindred", HOSTS[0])
+        node = self.start(HOSTS[0], {"bootstrap-expect": 1})
+        node.wait_ready()
+        node.stop()
+        self.names.set("kindred")
+        node.start()
+        node.wait_ready()
+        self.names.set("kindred", HOSTS[0])
+        node.wait_for_log("Resolved 'kindred'", TIMEOUT_S)
+
+    def test_a_hanging_resolver_stalls_neither_startup_nor_the_disk_nor_shutdown(self):
+        with Cluster(1, {"workers": 1}, prefix=Names(self.folder / "hung", hangs=True).prefix) as cluster:
+            node = cluster.nodes[0]
+            node.stop()
+            node.start(["--announce-host", "own", *(word for n in range(8) for word in ("--seed", f"seed-{n}:1"))])
+            node.wait_ready()
+            self.assertEqual(redis_cli(node.port, "SET", "key", "value"), "OK")
+            self.assertEqual(redis_cli(node.port, "SAVE"), "OK")
+            self.assertEqual(node.stop(), 0)
+            self.assertNotIn("Cannot resolve", node.log())
+
+    def test_a_running_member_follows_its_own_name_from_an_outdated_address(self):
+        self.names.set("kindred", *HOSTS[:3])
+        node = [self.start(host) for host in HOSTS[:3]][2]
+        self.wait_for_cluster(HOSTS[:3])
+        node.stop()
+        self.names.set("own", HOSTS[2])
+        node.start(["--bind", HOSTS[3], "--announce-host", "own"])
+        node.wait_ready()
+        self.names.set("own", HOSTS[3])
+        self.wait_for_cluster([*HOSTS[:2], HOSTS[3]])
+        self.assertIn(f"{HOSTS[3]}:{self.port}", redis_cli(self.port, "-h", HOSTS[0], "CLUSTER", "NODES"))
+
+    def test_a_wildcard_listener_announces_the_interface_that_leads_to_its_seeds(self):
+        script = ("ip link add eth1 type veth peer name eth2 && for n in 1 2; do ip link set eth$n up"
+                  ' && ip address add 10.$n.0.5/24 dev eth$n; done && exec "$@"')
+        self.names.prefix += ("unshare", "--net", "sh", "-c", script, "sh")
+        for network in ("10.1.0", "10.2.0"):
+            self.names.set("kindred", f"{network}.9")
+            node = self.start("0.0.0.0", SECRET)
+            node.wait_for_log(f"Announcing the address {network}.5", TIMEOUT_S)
+            self.assertEqual(node.stop(), 0)
+
+
+class LifecycleTest(unittest.TestCase):
+    def test_starts_and_clean_stops_log_no_warning_but_a_crash_does(self):
+        for directives in ({}, SECRET):
+            with self.subTest(directives), Cluster(3, {"workers": 1, **directives}) as cluster:
+                for node in cluster.nodes:
+                    self.assertEqual(redis_cli(node.port, "SET", "key", node.name), "OK")
+                    node.stop()
+                    cluster.start()
+                cluster.add_node()
+                cluster.start()
+                cluster.stop()
+                cluster.start()
+                self.assertEqual(warnings(cluster.nodes), [])
+                cluster.nodes[0].kill()
+                wait_until(lambda: warnings(cluster.nodes), TIMEOUT_S, "the crash is reported")
+
+    def check_stays_out_until_asked(self, cluster, node, member):
+        self.assertEqual(node.wait_for_exit(), 0)
+        node.start()
+        command = f"RING JOIN 127.0.0.1:{node.peer_port} NOW"
+        # The advice is repeated after five seconds, which is much longer than an automatic join takes.
+        wait_until(lambda: node.log().count(command) >= 2, TIMEOUT_S, "the node keeps waiting")
+        cluster.wait_for_members(member, len(cluster.nodes) - 1)
+        self.assertRegex(redis_cli(member.port, *command.split()), r"^\d+$")
+        cluster.start()
+
+    def test_a_first_node_without_seeds_stays_out_after_leaving(self):
+        with Cluster(1, SMALL) as cluster:
+            first, second = cluster.nodes[0], cluster.add_node()
+            cluster.start()
+            self.assertRegex(redis_cli(first.port, "RING", "LEAVE", "NOW"), r"^\d+$")
+            self.check_stays_out_until_asked(cluster, first, second)
+
+    def test_a_node_that_was_removed_while_down_stays_out(self):
+        with Cluster(3, SMALL) as cluster:
+            member, _, node = cluster.nodes
+            node.stop()
+            cluster.wait_for_members(member, 2)
+            self.assertRegex(redis_cli(member.port, "RING", "REMOVE", node.name, "NOW"), r"^\d+$")
+            wait_until(lambda: f"{node.name} is gone" in member.log(), TIMEOUT_S, "the removal is complete")
+            node.start()
+            self.check_stays_out_until_asked(cluster, node, member)
+
+
+if __name__ == "__main__":
+    unittest.main()
