@@ -430,10 +430,11 @@ class DamageTest(DisksTest):
         """The iterators of RocksDB before 8.5.3 skip such a file without an error."""
         nodes = self.make(3, {"storage-engine-setting": ("write-buffer-bytes", "262144")})
         self.cluster.start()
-        wanted = {f"k{number}": random.randbytes(200) for number in range(self.KEYS)}
+        # The defect needs a scan that crosses from one file into the next, so all keys share one partition.
+        wanted = {f"{{tag}}{number}": random.randbytes(200) for number in range(self.KEYS)}
         self.assertEqual(set(in_batches(nodes[0], [("SET", *item) for item in wanted.items()])), {True})
         victim = nodes[1]
-        self.damage_and_restart(victim, lambda: sorted(self.data_files(victim, "*.sst"))[2:3], flips=1, share=0.001)
+        self.damage_and_restart(victim, lambda: sorted(self.data_files(victim, "*.sst"))[5:6], flips=1, share=0.001)
         self.assertRegex(victim.log(), "Kept [1-9][0-9]* records")
         self.check_healed(victim, wanted)
 

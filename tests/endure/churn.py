@@ -41,8 +41,11 @@ def footprint(cluster):
 
 
 def footprint_at_rest(cluster):
+    """Restarts the nodes, and measures them without the memory that they used and freed during startup."""
     cluster.stop()
     cluster.start()
+    for port in cluster.ports:
+        redis_cli(port, "MEMORY", "PURGE")  # Otherwise jemalloc keeps freed pages for about a second.
     return footprint(cluster)
 
 
@@ -75,7 +78,7 @@ def main():
         parser.error(f"fewer than {20 * WAVE} jobs show nothing")
     sizes, began = [], time.monotonic()
     with Cluster(3, {"request-timeout-ms": 10000}) as cluster:
-        before = footprint(cluster)
+        before = footprint_at_rest(cluster)
         for disk, memory in churn(cluster, jobs):
             sizes.append((disk, memory))
             if len(sizes) % (jobs // WAVE // 20) == 0:
