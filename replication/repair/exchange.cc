@@ -588,7 +588,8 @@ void Exchanges::fail(Exchange& exchange) {
 void Exchanges::finish(Exchange& exchange, bool ok) {
   for (const uint64_t id : exchange.open_keys > 0 ? keys_.ids() : std::vector<uint64_t>()) {
     ExchangedKey* key = keys_.find(id);
-    // Keep keys with a pending write, so that a write failure is still noticed.
+    // A key that is being written to disk keeps its entry, because the completion handler needs
+    // the entry to report a failed write.
     if (key->exchange == exchange.id && !key->is_storing) {
       keys_.free(*key);
     }

@@ -447,7 +447,8 @@ void Swim::send(NodeId to, SwimMessage message) {
   effects_->sends.push_back({to, std::move(message)});
 }
 
-// Sends a probe. It includes any rumour that the member has failed, so that it can be refuted.
+// Pings a member. If the member has been reported as failed, the ping carries that report, because
+// only the member itself can override it by announcing that it is alive.
 void Swim::send_probe(SwimPeer& peer, const Rumour* accusation) {
   Probe probe;
   probe.sequence = ++last_sequence_;

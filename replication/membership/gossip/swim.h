@@ -99,7 +99,9 @@ enum class LinkState : uint8_t { kUnknown, kUp, kDown };
 
 /// The failure detector's state for one other member.
 struct SwimPeer {
-  Rumour gossip;  // The latest rumour, initially with incarnation 0 and state kUnknown.
+  /// The newest report, from any node, on whether the member is alive. Its state is kUnknown until
+  /// the first report arrives.
+  Rumour gossip;
   LinkState link = LinkState::kUnknown;
   bool is_up = false;
   AccrualEstimator answers;
