@@ -1,5 +1,6 @@
 // An example conflict resolver. The longest of the concurrent values wins, and ties go to the last
 // in byte order. The result does not depend on input order, so all nodes agree.
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 

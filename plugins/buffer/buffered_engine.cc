@@ -481,7 +481,8 @@ void BufferedEngine::flush_loop() {
     }
     changed_.notify_all();
     lock.unlock();
-    generation.reset();  // Freeing the flushed buffer is slow, so do it outside the lock.
+    generation.reset();     // Freeing the flushed buffer is slow, so do it outside the lock.
+    cache_.free_dropped();  // Under constant writes, the next flush is always due already.
     lock.lock();
   }
 }

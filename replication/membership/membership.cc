@@ -37,6 +37,11 @@ std::string describe_change(const ClusterConfig& before, const ClusterConfig& af
   return text;
 }
 
+Gossip with_only_rumours_about(NodeId node, Gossip gossip) {
+  std::erase_if(gossip.message.rumours, [node](const Rumour& each) { return each.node != node; });
+  return gossip;
+}
+
 std::vector<NodeId> members_at(const ClusterConfig& config, const Address& address) {
   std::vector<NodeId> found;
   for (const Member& member : config.members) {
@@ -364,8 +369,8 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     sync_.answer_foreign(from, now);
     return;
   }
-  if (gossip.message.kind == SwimKind::kPing &&
-      gossip.address_digest != self_.addresses().digest()) {
+  const bool books_differ = gossip.address_digest != self_.addresses().digest();
+  if (gossip.message.kind == SwimKind::kPing && books_differ) {
     addresses_.exchange_with(from);
   }
   if (liveness_.find(gossip.sender.node) == nullptr) {
@@ -381,7 +386,12 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   SwimEffects effects;
   clock_sync_.follow_wall_clock(now);
   census_.note(gossip);
-  liveness_.receive(gossip, now, &effects);
+  if (books_differ) {
+    // The sender may reach a member at an address that this node does not use yet.
+    liveness_.receive(with_only_rumours_about(self_.id(), gossip), now, &effects);
+  } else {
+    liveness_.receive(gossip, now, &effects);
+  }
   apply_swim_effects(effects, now);
   clock_sync_.await_time(now);
   sync_.request_if_newer(from, number_of(gossip.version), now);

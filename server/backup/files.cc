@@ -24,6 +24,10 @@ std::string errno_error(std::string_view action, const Path& path, int number) {
 /// Passes the blocks of a file to `consume`, until that returns an error.
 std::string read_blocks(const Path& path,
                         const std::function<std::string(std::string_view)>& consume) {
+  // Reading a pipe or a device might never end.
+  if (std::error_code code; std::filesystem::is_other(path, code)) {
+    return "'" + path.string() + "' is not a regular file";
+  }
   const plugins::File file(path, O_RDONLY);
   std::string error = errno_error("read", path, file.is_open() ? 0 : errno);
   std::string block(kBlockBytes, '\0');

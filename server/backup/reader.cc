@@ -22,9 +22,15 @@ Path find_pool(const Path& backup, const Manifest& part) {
                                             : pool_of(backup / "..", part.cluster, part.node.id);
 }
 
-std::string describe_file_error(const Manifest& part, const StoredFile& file,
+std::string describe_file_error(const Path& pool, const Manifest& part, const StoredFile& file,
                                 const std::string& error) {
-  return "file '" + file.path + "' of node " + part.node.name + ": " + error;
+  if (std::error_code code; !std::filesystem::exists(pool, code) && !code) {
+    return "the backup is incomplete: '" + pool.string() +
+           "' is missing; copy the whole backup-dir of node " + part.node.name +
+           ", including 'files'";
+  }
+  return "file '" + file.path + "' of node " + part.node.name + ": " + error +
+         "; remove the cause, or use another backup";
 }
 
 }  // namespace
@@ -77,15 +83,9 @@ bool is_confirmed(const std::string& path, const Manifest& part) {
 
 std::string verify_part(const std::string& path, const Manifest& part) {
   const Path pool = find_pool(path, part);
-  std::error_code code;
-  if (!std::filesystem::exists(pool, code) && !code) {
-    return "'" + path + "' is incomplete: '" + pool.string() +
-           "' is missing; copy the whole backup-dir of node " + part.node.name +
-           ", including 'files'";
-  }
   for (const StoredFile& file : part.files) {
     if (const std::string error = check_file(pool / file.sha256, {}, file); !error.empty()) {
-      return describe_file_error(part, file, error) + kRemedy;
+      return describe_file_error(pool, part, file, error);
     }
   }
   return "";
@@ -113,7 +113,7 @@ std::string extract_part(const std::string& path, const Manifest& part, const st
       error = check_file(pool / file.sha256, copy, file);
     }
     if (!error.empty()) {
-      return describe_file_error(part, file, error);
+      return describe_file_error(pool, part, file, error);
     }
   }
   for (const Path& directory : directories) {

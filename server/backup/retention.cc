@@ -1,5 +1,7 @@
 #include "server/backup/retention.h"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <functional>
 #include <map>
@@ -9,6 +11,11 @@
 
 namespace kindred::backup {
 namespace {
+
+/// Returns false for a copy, link or renamed backup, which an operator wants to keep.
+bool is_named_after_time(const Path& backup) {
+  return ::fnmatch("[0-9][0-9][0-9][0-9]-*T*.[0-9][0-9][0-9]Z", backup.filename().c_str(), 0) == 0;
+}
 
 std::string remove_expired(const Path& root, const Manifest& latest, uint32_t keep) {
   struct Candidate {
@@ -20,8 +27,9 @@ std::string remove_expired(const Path& root, const Manifest& latest, uint32_t ke
   std::string error = list_directory(root, &paths);
   for (const Path& path : paths) {
     std::vector<Manifest> parts;
-    if (read_parts(path, &parts).empty() && parts.front().is_automatic &&
-        parts.front().cluster == latest.cluster && parts.front().time_ms <= latest.time_ms) {
+    if (is_named_after_time(path) && read_parts(path, &parts).empty() &&
+        parts.front().is_automatic && parts.front().cluster == latest.cluster &&
+        parts.front().time_ms <= latest.time_ms) {
       const auto confirms = [&path](const Manifest& part) { return is_confirmed(path, part); };
       newest_first.emplace(parts.front().time_ms,
                            Candidate{path, std::ranges::any_of(parts, confirms)});

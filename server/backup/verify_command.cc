@@ -20,7 +20,8 @@ bool report_one(const std::string& path, std::ostream& out) {
       bytes += file.bytes;
     }
   }
-  out << "OK " << path << ": " << bytes << " bytes from " << nodes << std::endl;
+  out << "OK " << path << ": " << bytes << " bytes from " << nodes << " of cluster "
+      << parts.front().cluster << std::endl;
   return true;
 }
 

@@ -91,6 +91,14 @@ std::string list_parts(const std::string& path, std::vector<Part>* parts) {
     }
     return error;
   }
+  std::error_code failure;
+  for (fs::directory_iterator entry(path, failure), end; entry != end; entry.increment(failure)) {
+    if (backup::has_manifests(entry->path())) {
+      return "'" + path +
+             "' is a directory of backups: name one of them, which kindred-server --verify-backup "
+             "lists";
+    }
+  }
   for (const std::string& directory : plain_checkpoints(path)) {
     CheckpointMetadata metadata;
     if (std::string error = read_metadata(directory, &metadata); !error.empty()) {

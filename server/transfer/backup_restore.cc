@@ -172,7 +172,9 @@ class BackupRestore {
     const bool adds_users = !is_partial() && !is_source_;
     for (const membership::CommittedUser& user : backup_->config().users) {
       if (adds_users && !user.rules.empty() && !target.add_user(user) && target.error().empty()) {
-        report_step("kept: the target's own user '" + printable_key(user.name) + "'");
+        report_step("warning: the user '" + printable_key(user.name) +
+                    "' exists in the target, so its passwords and permissions were not restored: "
+                    "check them with ACL GETUSER");
       }
     }
     target.mark_finished();

@@ -35,6 +35,8 @@ Reply RestoreTarget::call(const Command& command, std::string_view tolerated) {
       return reply;
     } else if (is_transient_error(text_of(*reply)) && std::chrono::steady_clock::now() < deadline) {
       std::this_thread::sleep_for(std::chrono::milliseconds(200));
+    } else if (text_of(*reply).starts_with("NOAUTH")) {
+      error_ = "the target requires a password: give it with --auth FILE or in KINDRED_AUTH";
     } else {
       error_ = "the target refused " + command.front() + ": " + std::string(text_of(*reply));
     }

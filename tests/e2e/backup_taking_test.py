@@ -194,11 +194,12 @@ class BackupTakingTest(unittest.TestCase):
         [foreign] = back_up(self.start(1).nodes[0])
         node = self.start(2, {"backup-keep": 2}).nodes[0]
         back_up(node, "named")
+        pathlib.Path(back_up(node)[0]["directory"]).rename(self.backups / "renamed")
         rows = [foreign]
         for _ in range(4):
             fill(node, 10)
             rows.append(back_up(node)[0])
-        self.assertEqual(self.names(), [pathlib.Path(rows[i]["directory"]).name for i in (0, 3, 4)] + ["named"])
+        self.assertEqual(self.names(), [pathlib.Path(rows[i]["directory"]).name for i in (0, 3, 4)] + ["named", "renamed"])
         self.assert_verifies(self.backups)
         manifests = "".join(path.read_text() for path in self.backups.glob("*/*.manifest"))
         self.assertEqual([path for path in files_in(self.backups / "files") if path.name not in manifests], [])
@@ -216,6 +217,9 @@ class BackupTakingTest(unittest.TestCase):
                 self.assert_verifies(self.backups / "first", "damaged")
             path.unlink()
             self.assert_verifies(self.backups, "FAILED")
+            os.mkfifo(path)
+            self.assert_verifies(self.backups, "not a regular file")
+            path.unlink()
             path.write_bytes(good)
         largest.write_bytes(bytes(largest.stat().st_size))
         back_up(node, "second")

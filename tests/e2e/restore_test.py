@@ -171,6 +171,18 @@ class TransferTest(RestoreCase):
         restore(target, self.backup, "--existing", "keep", "--match", "key:7", "--to-database", "3")
         self.assertEqual(connect(target, db=3).keys(), ["key:7"])
 
+    def test_common_mistakes_are_explained(self):
+        self.start_source(1)
+        self.client.execute_command("ACL", "SETUSER", "default", "-flushall")
+        self.back_up()
+        target = self.new_node()
+        self.assertIn("name one of them", restore(target, self.folder, exit_code=1))
+        only_manifests = shutil.copytree(self.backup, target.folder / "copy")
+        self.assertIn("copy the whole backup-dir", restore(target, only_manifests, exit_code=1))
+        self.assertIn("warning: the user 'default'", restore(target, self.backup))
+        connect(target).config_set("requirepass", "password")
+        self.assertIn("--auth", restore(target, self.backup, exit_code=1))
+
     def test_the_endurance_run_at_a_small_size(self):
         done = subprocess.run([sys.executable, ROOT / "tests/endure/restore.py", "--keys", "1400", "--partitions", "16"],
                               text=True, capture_output=True, timeout=300)

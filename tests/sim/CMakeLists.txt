@@ -40,6 +40,8 @@ function(kindred_serial_seed name seed)
   set_tests_properties(sim_${name}_test PROPERTIES TIMEOUT 120)
 endfunction()
 add_test(NAME sim_read_after_discarded_entry_test COMMAND kindred-sim --seeds 1 --first-seed 8281 --clients bank)
+add_test(NAME sim_rumour_about_moved_member_test
+  COMMAND kindred-sim --seeds 1 --first-seed 1060 --ring-changes --address-changes)
 kindred_serial_seed(failed_log_write 1174)
 kindred_serial_seed(pipeline_order_after_unknown_outcome 6356)
 kindred_serial_seed(set_across_partition_split 6906)

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/peer/control/peer_messages.h"
+#include "server/io/random_number.h"
 
 namespace kindred::node {
 namespace {

@@ -297,19 +297,21 @@ TEST_F(TcpTest, AnAddressInUseIsAnError) {
   EXPECT_NE(error.find("Address already in use"), std::string::npos) << error;
 }
 
-TEST(Loop, EndOfIterationHookRunsAfterTimers) {
+// Since libuv 1.45, timers run last in an iteration, so the hook may follow in the next one.
+TEST(Loop, IterationHookRunsBetweenATimerAndTheNextWait) {
+  constexpr uint64_t kNextEventMs = 10'000;
   Loop loop;
-  std::string order;
-  IterationHook end(loop, [&] { order += 'e'; });
-  Timer timer(loop, [&] {
-    order += 't';
-    loop.stop();
+  bool has_fired = false;
+  IterationHook hook(loop, [&] {
+    if (has_fired) {
+      loop.stop();
+    }
   });
-  timer.start(1);
+  Timer timer(loop, [&] { has_fired = true; });
+  const uint64_t began_us = Loop::mono_us();
+  timer.start(1, kNextEventMs);
   loop.run();
-  const size_t at = order.find('t');
-  ASSERT_NE(at, std::string::npos);
-  EXPECT_NE(order.find('e', at), std::string::npos) << order;
+  EXPECT_LT((Loop::mono_us() - began_us) / 1000, kNextEventMs / 2);
 }
 
 TEST(Loop, WakesComeFromOtherThreads) {
