@@ -113,7 +113,9 @@ class RocksdbEngine : public Engine {
     const rocksdb::Status status =
         db_ == nullptr ? rocksdb::Status::Incomplete()
                        : db_->Get(cached_only_, db_->DefaultColumnFamily(), to_slice(key), &slice);
-    if (status.ok()) {
+    // If the key's table file is not open, RocksDB 7.8 reports success with an empty value instead
+    // of "incomplete". Only a blocking read can distinguish that from a value that is really empty.
+    if (status.ok() && !slice.empty()) {
       value->set_view(to_view(slice));
       return TryGet::kFound;
     }

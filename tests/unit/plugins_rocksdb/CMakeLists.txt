@@ -1,0 +1,1 @@
+kindred_test(plugins_rocksdb_test DEPENDS kindred_rocksdb)

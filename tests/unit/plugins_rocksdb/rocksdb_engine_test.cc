@@ -1,0 +1,43 @@
+#include "plugins/rocksdb/rocksdb_engine.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <string>
+
+namespace kindred::plugins::rocks {
+namespace {
+
+class RocksdbEngineTest : public testing::Test {
+ protected:
+  void SetUp() override { ASSERT_NE(::mkdtemp(options_.dir.data()), nullptr); }
+  void TearDown() override { std::filesystem::remove_all(options_.dir); }
+
+  OpenOptions options_{.dir = testing::TempDir() + "/kindred-rocksdb-XXXXXX",
+                       .settings = {{"write-buffer-bytes", "262144"}, {"compression", "none"}}};
+};
+
+// RocksDB opens only 16 table files at startup. Ascending keys produce many more, because files
+// that do not overlap are not merged.
+TEST_F(RocksdbEngineTest, NonBlockingReadOfAnUnopenedTableFileReturnsNoWrongValue) {
+  const std::string value(100'000, 'v');
+  OpenedEngine opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  for (int key = 100; key < 300; ++key) {
+    ASSERT_TRUE(opened.engine->put(std::to_string(key), value, Durability::kGroup).ok());
+  }
+  ASSERT_TRUE(opened.engine->close().ok());
+
+  opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  for (int key = 100; key < 300; ++key) {
+    PinnedValue pinned;
+    if (opened.engine->try_get(std::to_string(key), &pinned) != TryGet::kWouldBlock) {
+      ASSERT_EQ(pinned.view().size(), value.size()) << "key " << key;
+    }
+  }
+}
+
+}  // namespace
+}  // namespace kindred::plugins::rocks
