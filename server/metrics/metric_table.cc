@@ -48,7 +48,7 @@ constexpr MetricSpec kMetrics[] = {
     {"kindred_memory_budget_bytes", kGauge, "memory_budget", "Memory from which caches and buffers are sized.",
      [](Metrics f) { return number(f.node.memory_plan.budget); }},
     {"kindred_replica_writes_shed_total", kCounter, "replica_writes_shed",
-     "Writes from other nodes that were left to hinted handoff because the storage queue was full.",
+     "Writes from other nodes that were postponed because the storage queue was full.",
      [](Metrics f) { return number(f.node.shed_writes); }},
     {"kindred_clients_evicted_total", kCounter, "evicted_clients", "Clients disconnected to enforce maxmemory-clients.",
      of_sessions<&SessionStats::evicted_clients>},

@@ -380,7 +380,8 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   if (ReplySlot& slot = slots().at(sequence); slot.ready) {
     note_latency(*this, slot, args);
   } else {
-    slot.reserved_bytes = static_cast<uint32_t>(window_share_.next_bytes);
+    // A blocking command may wait forever, so it gives up its reservation.
+    slot.reserved_bytes = may_block ? 0 : static_cast<uint32_t>(window_share_.next_bytes);
     window_share_.running_bytes += slot.reserved_bytes;
     if (hub_.settings().slow_log_us >= 0) {
       pack_slow_args(spec, args, &slot.shown);

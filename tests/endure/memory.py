@@ -3,6 +3,7 @@ restart. Fails on any error, wrong value or peak resident memory above the budge
 
 import argparse
 import asyncio
+import os
 import pathlib
 import random
 import sys
@@ -25,8 +26,8 @@ async def expect(reader, expected):
     while at < len(expected):
         got = await asyncio.wait_for(reader.read(len(expected) - at), 300)
         if not got or not expected.startswith(got, at):
-            reader.feed_eof()
-            raise AssertionError(f"a node answered {(got + await reader.read())[:400] or 'by disconnecting'}")
+            same = len(os.path.commonprefix([got, expected[at:]]))
+            raise AssertionError(f"a node answered {got[max(same - 1, 0):][:200] or 'by disconnecting'}")
         at += len(got)
 
 

@@ -130,12 +130,9 @@ TEST_F(FormationScenarios, ClustersThatListEachOtherAsSeedsDoNotMerge) {
   world_.restart(0);
   world_.restart(2);
   world_.run_ms(10'000);
-  for (const std::size_t node : {0, 2}) {
-    EXPECT_THAT(fatal_of(node), HasSubstr(id_text(first))) << "the error names both clusters";
-    EXPECT_THAT(fatal_of(node), HasSubstr(id_text(second)));
-  }
-  for (const std::size_t node : {1, 3}) {
-    EXPECT_FALSE(world_.driver(node).fatal) << "these nodes have no foreign seeds";
+  // A seed's address may have been reassigned, so a foreign seed must not stop a member.
+  for (const std::size_t node : {0, 1, 2, 3}) {
+    EXPECT_FALSE(world_.driver(node).fatal);
     EXPECT_TRUE(world_.has_logged(node, "Refused a message from a member of another cluster"));
     EXPECT_GT(world_.machine(node).metrics().foreign_messages, 0u);
   }

@@ -775,8 +775,10 @@ void Writes::on_wait(Op& op, Now now) {
 }
 
 void Writes::send_to_refused(Op& op, std::string_view record) {
-  const Replicate message = hints_.message(op, record);
+  Replicate message = hints_.message(op, record);
   for (const NodeId node : op.write.refused) {
+    const auto* assignment = op.write.hint_assignment(node);
+    message.key.hint_for = assignment != nullptr ? assignment->target : 0;
     op.write.waiting.push_back(node);
     core_.ports.send(node, message);
   }

@@ -7,6 +7,17 @@
 
 namespace kindred::session {
 
+namespace {
+
+/// Returns whether the client has sent one complete command and has taken all earlier replies. Such
+/// a client is unlikely to hold a reservation for long.
+bool awaits_single_reply(Session& session) {
+  return !session.reader().is_batch_done() && session.reader().batch().size() == 1 &&
+         session.replies().slots().empty() && session.replies().held_bytes() == 0;
+}
+
+}  // namespace
+
 bool RequestWindow::reserve(Session& session, size_t bytes) {
   WindowShare& share = session.window_share();
   if (share.waits_for_room) {
@@ -105,14 +116,25 @@ void RequestWindow::resume() {
       held_bytes_ = 0;
     }
   }
-  for (; !waiting_.empty() && held_bytes_ < hub_.settings().request_bytes_max;
-       waiting_.pop_front()) {
-    Session* const session = hub_.sessions().find(waiting_.front());
+  const size_t limit = hub_.settings().request_bytes_max;
+  // If the window is full because of slow clients, single commands may exceed it and pass the
+  // queue.
+  const size_t single_limit =
+      held_bytes_ >= limit && running_bytes_ <= limit / 2 ? 2 * limit : limit;
+  for (auto next = waiting_.begin(); next != waiting_.end() && held_bytes_ < single_limit;) {
+    Session* const session = hub_.sessions().find(*next);
     if (session != nullptr && session->window_share().waits_for_room) {
-      last_turn_ms_ = now_ms;
+      if (held_bytes_ >= limit && !awaits_single_reply(*session)) {
+        ++next;
+        continue;
+      }
+      if (next == waiting_.begin()) {
+        last_turn_ms_ = now_ms;
+      }
       grant(session->window_share(), session->window_share().next_bytes);
       hub_.scheduler().note_stall_ended(*session);
     }
+    next = waiting_.erase(next);
   }
 }
 

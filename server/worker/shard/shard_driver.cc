@@ -60,7 +60,7 @@ void ShardDriver::receive_frame(NodeId from, const peer::Frame& frame) {
   const bool is_large = frame.payload.size() > peer::kPartBytes;
   messages_.start(frame);
   while (const Message* message = messages_.next()) {
-    if (shed_if_behind(*message)) {
+    if (shed_if_behind(from, *message)) {
       continue;
     }
     if (is_large) [[unlikely]] {
@@ -91,21 +91,24 @@ void ShardDriver::receive_prefetched(NodeId from, Now now) {
   prefetch_batch_.clear();
 }
 
-/// Returns true if the message is a write that must be dropped because the storage queue is full. A
-/// quorum does not wait for its slowest replica, so nothing else limits that replica's queue. The
-/// sender handles the write like any lost message.
-bool ShardDriver::shed_if_behind(const Message& message) {
+/// Refuses a write and returns true if the storage queue is full. A quorum does not wait for its
+/// slowest replica, so nothing else limits that replica's queue. On kBehind, the sender repeats the
+/// write while its quorum needs it, and otherwise stores a hint.
+bool ShardDriver::shed_if_behind(NodeId from, const Message& message) {
   const auto* write = std::get_if<Replicate>(&message);
   if (write == nullptr ||
       !(write->key.hint_for == 0 ? store_.replica_queue() : store_.queue()).is_full()) [[likely]] {
     return false;
+  }
+  if (write->id != 0) {
+    send(from, ReplicateAck{.id = write->id, .status = AckStatus::kBehind});
   }
   worker_.shared.shed_writes.fetch_add(1, std::memory_order_relaxed);
   return true;
 }
 
 void ShardDriver::receive(NodeId from, const Message& message) {
-  if (shed_if_behind(message)) {
+  if (shed_if_behind(from, message)) {
     return;
   }
   note_large(from, message);

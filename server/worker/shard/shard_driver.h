@@ -153,7 +153,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
     peer::FrameBuilder builder;
   };
 
-  bool shed_if_behind(const Message& message);
+  bool shed_if_behind(NodeId from, const Message& message);
   void receive_prefetched(NodeId from, Now now);
   peer::FrameBuilder& builder_for(NodeId to);
   void end_large_work(NodeId to, const Message& answer);

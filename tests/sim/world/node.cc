@@ -696,6 +696,9 @@ void SimNode::install_in_shard(uint8_t shard,
     config.request_timeout_ms = plan.request_timeout_ms;
     config.siblings_max = 40;
     config.tree_bytes_max = plan.tree_bytes_max;
+    if (plan.seed % 11 == 6) {
+      config.loading_bytes_max = 0;  // Replicas refuse writes, as they do when short of memory.
+    }
     shards_[shard] = std::make_unique<ShardHost>(*this, config);
   }
   shards_[shard]->set_cluster(cluster_config, fresh);

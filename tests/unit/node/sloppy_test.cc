@@ -53,6 +53,18 @@ TEST_F(Sloppy, APrimaryThatIsDownGetsAHintThatCounts) {
   EXPECT_EQ(node_.shard().operations_in_flight(), 0U);
 }
 
+TEST_F(Sloppy, AnOverloadedFallbackIsSentTheHintAgain) {
+  node_.shard().set_alive(3, false, node_.now);
+  const ClientToken token = node_.submit(Node::set("v"));
+  node_.ack(hint_to(node_.ports.take<Replicate>(), 4), AckStatus::kBehind);
+  node_.pass_ms(20);
+  const auto again = node_.ports.take<Replicate>();
+  ASSERT_EQ(again.size(), 1U);
+  EXPECT_EQ(target_of(again[0]), 3U);
+  node_.ack(again[0]);
+  EXPECT_EQ(node_.outcome(token).code, OutcomeCode::kOk);
+}
+
 TEST(Strict, AHintIsKeptAndCountsForNothing) {
   Node node(kOwners);
   node.shard().set_alive(3, false, node.now);

@@ -293,6 +293,10 @@ TEST_F(LimitsTest, LargeArgumentsWaitForTheRequestWindow) {
     EXPECT_EQ(senders.back()->wants_read(), i < 3);
   }
   EXPECT_EQ(say(session_, "SET small v"), "+OK\r\n");
+  receive(session_, request({"GET", "missing"}));
+  let_run();
+  EXPECT_EQ(sent(session_), "$-1\r\n") << "a single command passes the stalled clients";
+  session_.count_memory();
 
   EXPECT_EQ(talk(*senders[0], set.substr(50)), "+OK\r\n");
   senders[0]->count_memory();
