@@ -283,6 +283,8 @@ class Quorums(unittest.TestCase):
             script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', ARGV[1])"
             self.assertEqual(client.eval(script, 1, "entries", "ledger:1"), 1)
             cluster.nodes[2].kill()
+            for node in cluster.nodes[:2]:  # Until a leader notices the failure, it attempts the write.
+                cluster.wait_for_members(node, 2)
             with self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS"):
                 client.eval(script, 1, "entries", "ledger:1")
             self.assertEqual(client.eval(script, 1, "entries", "draft:1"), 1)

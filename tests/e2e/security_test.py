@@ -194,8 +194,7 @@ class AttackTest(unittest.TestCase):
                 client.set(f"large:{number}", bytes([number]) * size)
             before = [resident_bytes(node.pid) for node in cluster.nodes]
             with socket.create_connection(("127.0.0.1", cluster.ports[0])) as reader:
-                for number in range(requests):
-                    reader.sendall(f"GET large:{number % count}\r\n".encode())
+                reader.sendall(b"".join(b"GET large:%d\r\n" % (number % count) for number in range(requests)))
                 wait_until(lambda: unsent_of(client) > size, 20, "replies wait")
                 wait_until(lambda: reader_is_stalled(client), 20,
                            "no more is asked for")
