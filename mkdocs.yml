@@ -28,11 +28,15 @@ nav:
       - Configuring keyspaces: keyspaces.md
       - Sizing a cluster: sizing.md
       - Running and monitoring a service: service.md
+      - Finding hot and large keys: hot-keys.md
       - Running in containers: containers.md
       - Securing a cluster: security.md
       - Using a proxy: proxies.md
       - Finding nodes through DNS: discovery.md
+      - The web console: console.md
+      - Using kindred-ctl: kindred-ctl.md
       - Operating a cluster: operations.md
+      - The cluster report: report.md
       - Backup and restore: backup.md
       - Disaster runbooks: runbooks.md
       - Recovering from disk failures: disks.md
@@ -93,6 +97,10 @@ nav:
       - Changing addresses: design/addresses.md
       - Hinted handoff: design/hints.md
       - Health and draining: design/health.md
+      - Hot and large keys: design/hot-keys.md
+      - The cluster report: design/report.md
+      - Web console: design/console.md
+      - kindred-ctl: design/kindred-ctl.md
       - Anti-entropy: design/anti-entropy.md
       - Tombstone reaping: design/reaping.md
       - Threads and event loops: design/runtime.md

@@ -30,7 +30,7 @@ COPY --chmod=755 conf/container/bin/ /usr/local/bin/
 USER 10001:10001
 WORKDIR /var/lib/kindred
 VOLUME /var/lib/kindred
-# The ports are for clients, for other nodes, and for probes and metrics.
+# The ports are for clients, for other nodes, and for the web console, probes and metrics.
 EXPOSE 6379 16379 9701
 HEALTHCHECK --interval=5s --timeout=3s --start-period=10m CMD ["kindred-ready"]
 ENTRYPOINT ["kindred-entrypoint"]

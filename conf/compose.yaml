@@ -5,6 +5,7 @@
 #   chmod 644 secrets/*
 #   docker compose build
 #   docker compose up --wait
+# The web console is then at http://127.0.0.1:9701/.
 name: kindred
 
 x-node: &node
@@ -33,7 +34,7 @@ services:
     command: >-
       --node-name node-1 --seed kindred:16379 --bootstrap-expect 3
       --backup-dir /var/backups/kindred --backup-interval 86400
-    ports: ["127.0.0.1:7001:6379"]
+    ports: ["127.0.0.1:7001:6379", "127.0.0.1:9701:9701"]
     volumes: ["data-1:/var/lib/kindred", "backups:/var/backups/kindred"]
 
   node-2:
@@ -41,7 +42,7 @@ services:
     command: >-
       --node-name node-2 --seed kindred:16379 --bootstrap-expect 3
       --backup-dir /var/backups/kindred --backup-interval 86400
-    ports: ["127.0.0.1:7002:6379"]
+    ports: ["127.0.0.1:7002:6379", "127.0.0.1:9702:9701"]
     volumes: ["data-2:/var/lib/kindred", "backups:/var/backups/kindred"]
 
   node-3:
@@ -49,7 +50,7 @@ services:
     command: >-
       --node-name node-3 --seed kindred:16379 --bootstrap-expect 3
       --backup-dir /var/backups/kindred --backup-interval 86400
-    ports: ["127.0.0.1:7003:6379"]
+    ports: ["127.0.0.1:7003:6379", "127.0.0.1:9703:9701"]
     volumes: ["data-3:/var/lib/kindred", "backups:/var/backups/kindred"]
 
 volumes:

@@ -10,12 +10,18 @@ string(REPLACE "/usr/local/bin/" "/usr/bin/" unit "${unit}")
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/package/kindred.service CONTENT "${unit}" @ONLY)
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/package/conffiles CONTENT "/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
 
-install(TARGETS kindred-server kindred-transfer RUNTIME DESTINATION usr/bin COMPONENT server)
+install(TARGETS kindred-server kindred-ctl RUNTIME DESTINATION usr/bin COMPONENT server)
 install(FILES conf/kindred.conf DESTINATION etc/kindred COMPONENT server)
 install(FILES conf/debian/logrotate DESTINATION etc/logrotate.d RENAME kindred COMPONENT server)
 install(FILES ${PROJECT_BINARY_DIR}/package/kindred.service DESTINATION lib/systemd/system COMPONENT server)
+install(FILES conf/grafana-dashboard.json conf/prometheus-admin.yml conf/prometheus-alerts.yml
+        DESTINATION usr/share/kindred COMPONENT server)
 install(FILES README.md CHANGELOG.md DESTINATION usr/share/doc/kindred COMPONENT server)
 install(FILES LICENSE DESTINATION usr/share/doc/kindred RENAME copyright COMPONENT server)
+foreach(library libjs-bootstrap5 libjs-chart.js libjs-vue)  # The server contains copies of these libraries.
+  install(FILES /usr/share/doc/${library}/copyright DESTINATION usr/share/doc/kindred RENAME copyright.${library}
+          COMPONENT server)
+endforeach()
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME kindred)

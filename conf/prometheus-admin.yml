@@ -4,6 +4,10 @@
 #   basic_auth: {username: NAME, password_file: PATH}
 global:
   scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - prometheus-alerts.yml
 
 scrape_configs:
   - job_name: kindred-admin

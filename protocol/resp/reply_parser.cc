@@ -1,5 +1,6 @@
 #include "protocol/resp/reply_parser.h"
 
+#include <cmath>
 #include <optional>
 #include <utility>
 
@@ -107,7 +108,8 @@ ReplyStatus ReplyParser::read_element(Reply& reply, size_t& children) {
       break;
     }
     case ',': {
-      const std::optional<double> value = parse_double(line);
+      const std::optional<double> value =
+          line == "nan" || line == "-nan" ? std::nan("") : parse_double(line);
       reply.type = ReplyType::kDouble;
       reply.number = value.value_or(0);
       status = value ? ReplyStatus::kReply : ReplyStatus::kError;

@@ -50,6 +50,9 @@ class ReplyParser {
   // Moves the next complete reply into `reply`. kError means invalid RESP and is permanent.
   [[nodiscard]] ReplyStatus next(Reply& reply);
 
+  // Returns whether any input has not been returned as a reply yet.
+  bool has_unfinished_input() const { return pos_ < buffer_.size() || !open_.empty(); }
+
  private:
   struct Open {
     Reply reply;

@@ -266,6 +266,11 @@ size_t Leadership::count_transferable() const {
   }));
 }
 
+bool Leadership::leads(uint16_t partition) const {
+  LogReplica* replica = find(partition);
+  return replica != nullptr && replica->executor() != nullptr;
+}
+
 bool Leadership::restore(const KeyRef& key, const State& state) {
   std::optional<LogRecord> record = decode_log_record(state);
   const auto layer = static_cast<uint32_t>(key.hash >> 32);

@@ -41,6 +41,8 @@ class Leadership final : public core::PartitionLogs {
   void on_yield();
   /// Implements Shard::transferable_leaderships().
   size_t count_transferable() const;
+  /// Implements Shard::leads().
+  bool leads(uint16_t partition) const;
   /// Restores a log record that was found in storage at startup. Returns false if the record is
   /// invalid.
   bool restore(const KeyRef& key, const State& state);

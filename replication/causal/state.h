@@ -191,4 +191,21 @@ inline size_t value_bytes(const State& state) {
   return bytes;
 }
 
+/// The amount of data in a key, without its name and version metadata.
+struct KeySize {
+  uint64_t bytes = 0;
+  uint32_t elements = 0;       // Concurrent versions count separately.
+  uint8_t type = kTypeString;  // The type of the newest version.
+};
+
+inline KeySize key_size(const State& state) {
+  KeySize size;
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type != kTypeExpiryMarker) {
+      size = {size.bytes + sibling.value.size(), size.elements + 1, sibling.type};
+    }
+  }
+  return size;
+}
+
 }  // namespace kindred

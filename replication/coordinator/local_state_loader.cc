@@ -85,7 +85,7 @@ ActorId LocalStateLoader::actor(const CoordinatedOp& op) const {
 ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
   ActorId own = actor(op);
   if (own == 0) {
-    own = core_.ports.random();
+    own = core_.replicas.new_actor();
     core_.hints.set_actor(ref(op), own);
   }
   return own;

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 
+#include "replication/causal/actor.h"
 #include "replication/causal/clock.h"
 #include "replication/ports/messages.h"
 
@@ -12,7 +13,7 @@ namespace kindred::core {
 /// differ from the id used for SETs. A version vector implies that all earlier writes of an actor
 /// are known, so with a shared id, a SET would make unapplied log entries look already overwritten.
 inline ActorId log_actor_of(ActorId replica_actor) {
-  return ~replica_actor;
+  return replica_actor ^ ~kActorNodeBits;
 }
 
 /// The interface through which quorum reads, plain writes and repairs consult the partitions'

@@ -19,6 +19,8 @@ class TreeBuild {
   /// Call this when requesting the next batch of records. The batch may or may not reflect writes
   /// made after this call, so those are tracked separately.
   void begin_page();
+  /// Returns whether a key of the current batch has been written since begin_page().
+  bool is_replaced(KeyPosition key) const { return written_.contains(key); }
   /// Adds an entry of the batch of records, unless a write has replaced it since begin_page().
   void add(KeyPosition key, Digest digest);
   /// Ends a batch of records that covered all entries up to `last`. Keys with the same slot and

@@ -45,10 +45,13 @@ Availability::Availability(const membership::ClusterConfig& cluster,
                            const core::QuorumDefaults& defaults, const Reports& reports)
     : cluster_(cluster), defaults_(defaults), reports_(reports) {}
 
-std::vector<PartitionIndex> Availability::unavailable_partitions() const {
+std::vector<PartitionIndex> Availability::unavailable_partitions(NodeId holder) const {
   const auto layers = quorums_by_layer(cluster_, defaults_);
   std::vector<PartitionIndex> unavailable;
   for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
+    if (holder != 0 && !cluster_.holds(partition, holder)) {
+      continue;
+    }
     const auto is_met = [&](const auto& quorum) { return has_quorums(partition, quorum); };
     if (!std::ranges::all_of(layers[partition / cluster_.ring.slot_partitions()], is_met)) {
       unavailable.push_back(partition);

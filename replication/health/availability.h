@@ -21,8 +21,9 @@ class Availability {
                const Reports& reports);
 
   /// Returns, in ascending order, the partitions in which the primaries cannot serve a read, a
-  /// write or an atomic command with the configured quorums.
-  std::vector<PartitionIndex> unavailable_partitions() const;
+  /// write or an atomic command with the configured quorums. If `holder` is not 0, only that node's
+  /// partitions are examined.
+  std::vector<PartitionIndex> unavailable_partitions(NodeId holder = 0) const;
   /// Returns true if some key with the default settings can be read or written, possibly with the
   /// help of fallback nodes.
   bool serves_any_key() const;

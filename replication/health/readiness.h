@@ -18,6 +18,8 @@ class Readiness {
   /// Returns an empty string if the node is ready. Otherwise it returns a fixed text, which is safe
   /// to show without authentication.
   std::string_view why_not_ready() const;
+  /// Returns true while this node receives its first share of the partitions.
+  bool is_joining() const { return is_joining_; }
 
  private:
   enum class Phase : uint8_t { kUnableToServe, kMeetingPeers, kCatchingUp, kCaughtUp };

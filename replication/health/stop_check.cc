@@ -104,8 +104,7 @@ std::string why_cannot_stop(const membership::ClusterConfig& cluster,
   std::erase_if(remaining, [&](const auto& member) {
     return member.first == node.id || !why_absent(cluster, reports, member.first, node.id).empty();
   });
-  auto lost = Availability(cluster, defaults, remaining).unavailable_partitions();
-  std::erase_if(lost, [&](PartitionIndex partition) { return !cluster.holds(partition, node.id); });
+  const auto lost = Availability(cluster, defaults, remaining).unavailable_partitions(node.id);
   if (lost.empty()) {
     return "";
   }

@@ -118,6 +118,8 @@ class Membership {
   /// reported its clocks. The node falls back to its saved offset after kTimeAwaitedUs, or
   /// immediately if there are fewer than three members.
   bool knows_time() const { return clock_sync_.knows_time(); }
+  /// Returns which members can vote. This node must be a member.
+  const VoterCensus& voters() const { return census_; }
   /// Returns the recently seen nodes that are waiting to join.
   std::vector<Member> waiting_nodes() const { return admissions_.waiting_nodes(); }
   /// Returns each member's latest report on the progress of its partition moves.

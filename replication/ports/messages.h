@@ -138,6 +138,8 @@ struct RangeEntry {
   /// If `record` is only a summary of a large collection, the digest of the full collection.
   /// Otherwise 0. It is never transmitted.
   Digest full_digest = 0;
+  /// The size of the key if `record` is a summary or lacks its values. It is never transmitted.
+  KeySize full_size = {};
 
   bool is_omitted() const { return record == kRecordOmitted; }
 };

@@ -291,6 +291,7 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
     ++bootstrap->progress.keys;
     const uint64_t bytes = entry.key.key.size() + entry.record.size();
     bootstrap->progress.bytes += bytes;
+    received_bytes_ += bytes;
     core_.budget.spend(entropy::BackgroundWork::kTransfers,
                        entropy::BackgroundBudget::kBytesPerKey + bytes);
     merge_entry(reply.partition, *bootstrap, entry, now);
@@ -336,6 +337,7 @@ void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key
                       return;
                     }
                     waited->progress.bytes += result.bytes;
+                    received_bytes_ += result.bytes;
                     waited->failed = waited->failed || !result.ok;
                     waited->is_source_bootstrapped =
                         waited->is_source_bootstrapped && result.counts;

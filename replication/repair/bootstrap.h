@@ -29,6 +29,8 @@ class ReplicaBootstrap {
     uint64_t bytes = 0;
   };
   const Progress* progress(uint16_t partition) const;
+  /// Returns the total for all bootstraps, including those that have ended.
+  uint64_t received_bytes() const { return received_bytes_; }
 
   /// Starts new bootstraps and resumes waiting ones. Call on every tick.
   void tick(Now now);
@@ -113,6 +115,7 @@ class ReplicaBootstrap {
   /// The request id counter, which starts at a different value after each restart.
   uint64_t counter_;
   uint64_t bootstraps_started_ = 0;
+  uint64_t received_bytes_ = 0;
   bool pending_scan_ = true;
 };
 

@@ -12,6 +12,7 @@ constexpr uint32_t kBuildPageBytesMax = 1U << 20;
 /// After each batch of records, the verification of a Merkle tree pauses for this multiple of the
 /// time that the batch took, so it runs about 5 % of the time.
 constexpr uint64_t kCheckPauseFactor = 19;
+constexpr uint64_t kRefillIntervalUs = 60'000'000;
 
 }  // namespace
 
@@ -38,6 +39,18 @@ void TreeKeeper::tick(Now now) {
   if (partition_ != kNone && request_ == 0 && (!is_check_ || now.mono_us >= paused_until_us_)) {
     read(now);
   }
+}
+
+void TreeKeeper::refill_size_ranking(Now now) {
+  if (active() || now.mono_us < next_refill_us_) {
+    return;
+  }
+  next_refill_us_ = now.mono_us + kRefillIntervalUs;
+  core_.replicas.size_ranking().expect_scan();
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    core_.replicas.at(static_cast<uint16_t>(p)).tree.request_check();
+  }
+  has_unchecked_ = true;
 }
 
 void TreeKeeper::begin(uint32_t partition) {
@@ -124,7 +137,12 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       return;
     }
     core_.topology.drop_flushed(entry.key, state);
-    tree.building()->add({entry.key.slot, entry.key.hash}, core::key_stats(entry, state).digest);
+    const core::KeyStats stats = core::key_stats(entry, state);
+    const entropy::KeyPosition position{entry.key.slot, entry.key.hash};
+    if (!tree.building()->is_replaced(position)) {
+      core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
+    }
+    tree.building()->add(position, stats.digest);
   }
   if (done) {
     tree.building()->end_last_page();

@@ -23,6 +23,9 @@ class TreeKeeper {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
+  /// Verifies all trees, which also passes every stored key to the SizeRanking. Does nothing during
+  /// another scan, or within a minute of the previous call that took effect.
+  void refill_size_ranking(Now now);
   bool active() const {
     return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_;
   }
@@ -47,6 +50,7 @@ class TreeKeeper {
   bool is_check_ = false;      // Whether the current scan is a verification instead of a rebuild.
   uint64_t requested_us_ = 0;  // The time at which the current batch of records was requested.
   uint64_t paused_until_us_ = 0;
+  uint64_t next_refill_us_ = 0;
 };
 
 }  // namespace kindred::repair

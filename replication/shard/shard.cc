@@ -82,6 +82,8 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
     const DatabaseSet databases = core_.topology.dead().changed_since(dead_before);
     sweep_.start(databases);
     expiry_.on_flush(databases, now);
+    core_.replicas.size_ranking().drop_databases(databases);
+    core_.replicas.size_ranking().expect_scan();  // All trees are about to be rebuilt.
     flush_large_keys(now);
   }
   if (any_changed && !is_first) {
@@ -423,7 +425,7 @@ core::LocalReplica& Shard::note_found(uint16_t partition) {
   if (replica.state == core::ReplicaState::kNone) {
     // The process stopped before the handoff finished, so resume it.
     replica.state = core::ReplicaState::kHandingOff;
-    replica.actor = core_.ports.random();
+    replica.actor = core_.replicas.new_actor();
     ownership_handoff_.schedule_scan();
   }
   return replica;
@@ -454,7 +456,17 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
   const core::KeyStats mark = core::key_stats(current);
   replica.count.of(database_of(key.key)).change(core::KeyStats{}, mark, now.cluster_ms);
   replica.tree.change({key.slot, key.hash}, 0, mark.digest);
+  core_.replicas.size_ranking().note(key, mark, now.cluster_ms);
   return true;
+}
+
+const core::SizeRanking& Shard::largest_keys(size_t count, Now now) {
+  core::SizeRanking& ranking = core_.replicas.size_ranking();
+  ranking.drop_expired(now.cluster_ms);
+  if (ranking.may_lack_keys(count)) {
+    tree_keeper_.refill_size_ranking(now);
+  }
+  return ranking;
 }
 
 std::vector<Transfer> Shard::transfers() const {
@@ -651,6 +663,7 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
       known != nullptr) {
     first.record = kept.emplace_back(core_.store.encode_owned(key, known->state)).bytes();
     first.full_digest = std::max<Digest>(known->digest, 1);
+    first.full_size = known->size;
     return range_read(token, /*ok=*/true, page, done, now);
   }
   loads_.load(
@@ -668,6 +681,7 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
             core_.store.encode_owned(entry.key, large != nullptr ? large->summary() : state));
         entry.record = kept.back().bytes();
         entry.full_digest = large != nullptr ? core::key_stats(*large).digest : 0;
+        entry.full_size = large != nullptr ? large->key_size() : KeySize();
         range_read(token, /*ok=*/true, page, done, later);
       });
 }

@@ -115,6 +115,8 @@ class Shard {
   }
   /// Counts the partitions that this shard leads and that have another live replica to succeed it.
   size_t transferable_leaderships() const { return leadership_.count_transferable(); }
+  /// Returns true if this shard considers itself the leader of the partition.
+  bool leads(uint16_t partition) const { return leadership_.leads(partition); }
   /// Sets the members that are about to stop. Requests are forwarded to them only as a last resort.
   void set_departing(std::vector<NodeId> members) {
     core_.topology.set_departing(std::move(members));
@@ -234,6 +236,8 @@ class Shard {
   const membership::ClusterConfig& cluster() const { return core_.topology.cluster(); }
   /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
+  /// Returns the number of bytes that bootstraps have received since the shard was created.
+  uint64_t bootstrapped_bytes() const { return bootstrap_.received_bytes(); }
   /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
   /// to hand off. ShardPorts::replicas_changed() is called when the result changes.
   bool is_ready_to_leave() const;
@@ -241,6 +245,9 @@ class Shard {
   const entropy::BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
   core::LocalReplicas& replicas() { return core_.replicas; }
   const core::HintTracker& hints() const { return core_.hints; }
+  /// Returns the largest keys. If some of the top `count` may be missing, it also starts a
+  /// background scan that finds them.
+  const core::SizeRanking& largest_keys(size_t count, Now now);
   /// Returns the client or node that submitted the request with this message id or storage token,
   /// or null if the request has ended. ShardPorts methods may call this. The pointer is valid until
   /// the shard handles its next event.

@@ -59,6 +59,9 @@ class Selector {
   bool allows_everything() const { return all_commands_ && all_keys_ && all_channels_; }
 
   bool allows_all_keys() const { return all_keys_; }
+  bool may_read_key(std::string_view key) const {
+    return all_keys_ || allows_key(key, {commands::KeyFlag::kAccess});
+  }
 
   /// Returns the rules that recreate this selector, such as "~* &* +@all".
   std::string rules_text() const;

@@ -45,6 +45,11 @@ class User {
     return std::ranges::any_of(selectors_,
                                [](const Selector& selector) { return selector.allows_all_keys(); });
   }
+  /// Returns whether some selector allows reading the key, whatever the command.
+  bool may_read_key(std::string_view key) const {
+    return std::ranges::any_of(
+        selectors_, [key](const Selector& selector) { return selector.may_read_key(key); });
+  }
   bool may_subscribe(std::string_view channel, bool is_pattern) const;
   const RateLimits& limits() const { return limits_; }
   /// Returns this node's rate meter for the user. The meter survives rule changes.

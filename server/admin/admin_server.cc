@@ -4,25 +4,48 @@
 #include <span>
 #include <utility>
 
+#include "server/tls/tls_connection.h"
+
 namespace kindred::admin {
 
 namespace {
+
 constexpr size_t kBufferBytes = 4096;
+/// Clients that buffer less than this are never disconnected to free memory.
+constexpr size_t kLargeBufferBytes = AdminServer::kBufferedBytesMax / AdminServer::kConnectionsMax;
+
+HttpResponse bad_request_response(HttpRequestParser::Progress progress) {
+  switch (progress) {
+    case HttpRequestParser::Progress::kTooLarge:
+      return plain_response(431, "The request header exceeds 8192 bytes");
+    case HttpRequestParser::Progress::kLengthRequired:
+      return plain_response(411, "Send Content-Length instead of Transfer-Encoding");
+    default:
+      return plain_response(400, "Malformed HTTP/1.1 request");
+  }
 }
+
+}  // namespace
 
 /// One HTTP connection. It handles one request at a time.
 class AdminServer::Client final : public io::TcpHandler {
  public:
   Client(AdminServer& owner, uint64_t id)
-      : owner_(owner), id_(id), deadline_(owner.loop_, [this] { timer_fired(); }) {}
+      : owner_(owner), id_(id), deadline_(owner.loop_, [this] { closed("timed out"); }) {}
 
-  bool begin(int socket) {
-    connection_ = io::TcpConnection::adopt(owner_.loop_, socket, *this);
+  bool begin(int socket, const tls::TlsContext* tls) {
+    uses_tls_ = tls != nullptr;
+    address_ = io::peer_of(socket);
+    connection_ = uses_tls_ ? tls::TlsConnection::adopt(owner_.loop_, socket, *this, *tls)
+                            : io::TcpConnection::adopt(owner_.loop_, socket, *this);
     expect_request();
     return connection_ != nullptr;
   }
 
-  bool is_idle() const { return state_ == State::kReading; }
+  /// A client that waits for its handler is spared, unless it has pipelined more requests, with
+  /// which it could stay in that state forever.
+  bool is_evictable() const { return state_ != State::kRendering || parser_.unread_bytes() > 0; }
+  size_t buffered_bytes() const { return parser_.unread_bytes() + output_.size(); }
   uint64_t since_us() const { return since_us_; }
 
   void respond(HttpResponse&& response) {
@@ -30,13 +53,23 @@ class AdminServer::Client final : public io::TcpHandler {
       return;
     }
     output_ = response_bytes(response, is_head_, keeps_alive_);
-    state_ = response.delayed ? State::kDelayed : State::kSending;
-    deadline_.start(response.delayed ? kWrongPasswordDelayMs : kIdleMs);
+    state_ = State::kSending;
+    since_us_ = io::Loop::mono_us();
+    deadline_.start(kIdleMs);
+    check_memory();
     pump();
   }
 
  private:
-  enum class State : uint8_t { kReading, kRendering, kDelayed, kSending, kClosing };
+  enum class State : uint8_t { kReading, kReadingBody, kRendering, kSending, kClosing };
+
+  bool is_answering() const { return state_ == State::kRendering || state_ == State::kSending; }
+
+  void check_memory() {
+    if (buffered_bytes() >= kLargeBufferBytes) {
+      owner_.memory_check_.start(0);
+    }
+  }
 
   std::span<char> read_buffer() override { return buffer_; }
 
@@ -50,10 +83,10 @@ class AdminServer::Client final : public io::TcpHandler {
       deadline_.start(kHeadMs);
     }
     parser_.feed({buffer_.data(), bytes});
+    check_memory();
     pump();
-    if (state_ != State::kReading && parser_.unread_bytes() > HttpRequestParser::kHeadBytesMax) {
-      // Too much pipelined input is buffered. Reading resumes when the current request has been
-      // answered.
+    if (is_answering() && parser_.unread_bytes() > HttpRequestParser::kHeadBytesMax) {
+      // Too much pipelined input is buffered. Reading resumes when the parser needs more.
       connection_->stop_reading();
     }
   }
@@ -61,7 +94,7 @@ class AdminServer::Client final : public io::TcpHandler {
   void drained() override { pump(); }
   /// Keeps the connection open if a request still has to be answered.
   bool input_ended() override {
-    has_input_ended_ = state_ != State::kReading && state_ != State::kClosing;
+    has_input_ended_ = is_answering();
     return has_input_ended_;
   }
   void closed(std::string_view) override {
@@ -81,37 +114,50 @@ class AdminServer::Client final : public io::TcpHandler {
     if (std::exchange(is_pumping_, true)) {
       return;
     }
-    while ((state_ == State::kReading && read_request()) ||
+    while ((state_ == State::kReading && read_head()) ||
+           (state_ == State::kReadingBody && read_body()) ||
            (state_ == State::kSending && send_rest())) {
     }
     is_pumping_ = false;
   }
 
-  /// Parses and dispatches one request. Returns false if more input is needed.
-  bool read_request() {
-    HttpRequest request;
-    const HttpRequestParser::Progress progress = parser_.next(&request);
+  /// Parses and routes a request header. Returns false if more input is needed.
+  bool read_head() {
+    const HttpRequestParser::Progress progress = parser_.next(&request_);
     if (progress == HttpRequestParser::Progress::kMore) {
-      close_if_input_ended();
+      wait_for_input();
+      return false;
+    }
+    request_.client = address_;
+    request_.local = connection_->local_address();
+    request_.uses_tls = uses_tls_;
+    is_head_ = request_.method == "HEAD";
+    Route route = progress == HttpRequestParser::Progress::kRequest
+                      ? owner_.router_(request_)
+                      : bad_request_response(progress);
+    HttpResponse* refusal = std::get_if<HttpResponse>(&route);
+    // Close the connection after a rejected request, because the following bytes may be its body.
+    keeps_alive_ = request_.keeps_alive && refusal == nullptr;
+    if (refusal != nullptr) {
+      state_ = State::kRendering;
+      respond(std::move(*refusal));
+    } else {
+      handler_ = std::get<Handler>(std::move(route));
+      state_ = State::kReadingBody;
+      deadline_.start(kIdleMs);
+    }
+    return true;
+  }
+
+  /// Passes the request to its handler. Returns false if more input is needed.
+  bool read_body() {
+    if (!parser_.take_body(&request_)) {
+      wait_for_input();
       return false;
     }
     state_ = State::kRendering;
     deadline_.stop();
-    if (progress != HttpRequestParser::Progress::kRequest) {
-      is_head_ = keeps_alive_ = false;
-      respond(bad_request_response(progress));
-      return true;
-    }
-    is_head_ = request.method == "HEAD";
-    AdminRoute route = route_request(request, owner_.setup_.access());
-    HttpResponse* refusal = std::get_if<HttpResponse>(&route);
-    // Close the connection after a rejected request, because the following bytes may be its body.
-    keeps_alive_ = request.keeps_alive && refusal == nullptr;
-    if (refusal != nullptr) {
-      respond(std::move(*refusal));
-    } else {
-      owner_.render(id_, std::get<AdminPage>(route));
-    }
+    handler_(std::exchange(request_, {}), owner_.responder(id_));
     return true;
   }
 
@@ -128,10 +174,10 @@ class AdminServer::Client final : public io::TcpHandler {
       return false;
     }
     output_.clear();
+    output_.shrink_to_fit();
     sent_ = 0;
     if (keeps_alive_) {
       expect_request();
-      connection_->start_reading();
     } else {
       begin_closing();
     }
@@ -142,26 +188,17 @@ class AdminServer::Client final : public io::TcpHandler {
   // connection, which could discard the response.
   void begin_closing() {
     state_ = State::kClosing;
-    connection_->start_reading();
     connection_->finish_sending();
-    close_if_input_ended();
+    wait_for_input();
   }
 
-  /// Closes the connection if the client has stopped sending. Closing destroys this object, which
-  /// the caller may still be using, so it is deferred with a timer.
-  void close_if_input_ended() {
+  /// Resumes reading, or closes the connection if the client has stopped sending. Closing destroys
+  /// this object, which the caller may still be using, so it is deferred with a timer.
+  void wait_for_input() {
     if (has_input_ended_) {
       deadline_.start(0);
-    }
-  }
-
-  void timer_fired() {
-    if (state_ == State::kDelayed) {
-      state_ = State::kSending;
-      deadline_.start(kIdleMs);
-      pump();
     } else {
-      owner_.clients_.erase(uint64_t{id_});  // This destroys the client, including `id_`.
+      connection_->start_reading();
     }
   }
 
@@ -170,8 +207,12 @@ class AdminServer::Client final : public io::TcpHandler {
   State state_ = State::kReading;
   uint64_t since_us_ = 0;
   io::Timer deadline_;
-  std::unique_ptr<io::TcpConnection> connection_;
+  std::unique_ptr<io::Connection> connection_;
+  io::SocketAddress address_;
+  bool uses_tls_ = false;
   HttpRequestParser parser_;
+  HttpRequest request_;
+  Handler handler_;
   bool has_begun_ = false;  // True once part of the next request has arrived.
   bool has_input_ended_ = false;
   bool is_pumping_ = false;
@@ -182,46 +223,33 @@ class AdminServer::Client final : public io::TcpHandler {
   std::array<char, kBufferBytes> buffer_{};
 };
 
-AdminServer::AdminServer(io::Loop& loop, Setup setup) : loop_(loop), setup_(std::move(setup)) {}
+AdminServer::AdminServer(io::Loop& loop, Router router) : loop_(loop), router_(std::move(router)) {}
 AdminServer::~AdminServer() = default;
 
-std::unique_ptr<AdminServer> AdminServer::open(io::Loop& loop, Setup setup, std::string* error) {
-  std::unique_ptr<AdminServer> server(new AdminServer(loop, std::move(setup)));
-  for (const std::string& host : server->setup_.hosts) {
-    server->listeners_.push_back(io::TcpListener::open(
-        loop, {host, server->setup_.port},
-        [owner = server.get()](int socket) { owner->accept(socket); }, error));
-    if (!error->empty()) {
-      return nullptr;
-    }
-  }
-  return server;
+std::string AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls) {
+  std::string error;
+  listeners_.push_back(io::TcpListener::open(
+      loop_, address, [this, tls](int socket) { accept(socket, tls ? tls() : nullptr); }, &error));
+  return error;
 }
 
-void AdminServer::accept(int socket) {
-  if (setup_.is_untrusted(socket)) {
-    io::refuse_socket(
-        socket,
-        response_bytes(plain_response(403, "Protected mode: only local connections are accepted"),
-                       false, false));
-    return;
-  }
-  if (clients_.size() >= kConnectionsMax && !evict_idle_client()) {
+void AdminServer::accept(int socket, const tls::TlsContext* tls) {
+  if (clients_.size() >= kConnectionsMax && !evict_slowest(0)) {
     io::refuse_socket(socket,
                       response_bytes(plain_response(503, "Too many connections"), false, false));
     return;
   }
   const uint64_t id = ++last_client_;
   const auto added = clients_.emplace(id, std::make_unique<Client>(*this, id)).first;
-  if (!added->second->begin(socket)) {
+  if (!added->second->begin(socket, tls)) {
     clients_.erase(added);
   }
 }
 
-bool AdminServer::evict_idle_client() {
+bool AdminServer::evict_slowest(size_t bytes_min) {
   auto longest = clients_.end();
   for (auto it = clients_.begin(); it != clients_.end(); ++it) {
-    if (it->second->is_idle() &&
+    if (it->second->is_evictable() && it->second->buffered_bytes() >= bytes_min &&
         (longest == clients_.end() || it->second->since_us() < longest->second->since_us())) {
       longest = it;
     }
@@ -233,8 +261,21 @@ bool AdminServer::evict_idle_client() {
   return true;
 }
 
-void AdminServer::render(uint64_t client, AdminPage page) {
-  setup_.render(page, [self = std::weak_ptr(self_), client](HttpResponse response) {
+size_t AdminServer::buffered_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [id, client] : clients_) {
+    bytes += client->buffered_bytes();
+  }
+  return bytes;
+}
+
+void AdminServer::limit_memory() {
+  while (buffered_bytes() > kBufferedBytesMax && evict_slowest(kLargeBufferBytes)) {
+  }
+}
+
+Respond AdminServer::responder(uint64_t client) {
+  return [self = std::weak_ptr(self_), client](HttpResponse response) {
     const auto server = self.lock();
     if (server == nullptr) {
       return;
@@ -243,7 +284,7 @@ void AdminServer::render(uint64_t client, AdminPage page) {
     if (found != (*server)->clients_.end()) {
       found->second->respond(std::move(response));
     }
-  });
+  };
 }
 
 }  // namespace kindred::admin

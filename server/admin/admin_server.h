@@ -5,58 +5,69 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <variant>
 #include <vector>
 
-#include "server/admin/pages.h"
+#include "server/admin/http_request.h"
+#include "server/admin/http_response.h"
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
+#include "server/tls/tls_context.h"
 
 namespace kindred::admin {
 
-/// The HTTP/1.1 server for the admin pages. It limits connections and header sizes, rejects request
-/// bodies and disconnects slow clients. It runs on worker 0's thread.
+/// Answers a request whose body has arrived. It may call `respond` later, but `request` is valid
+/// only during the call.
+using Handler = std::function<void(const HttpRequest& request, const Respond& respond)>;
+/// Either the handler for a request, or the response that refuses it and closes the connection.
+using Route = std::variant<Handler, HttpResponse>;
+
+/// The HTTP/1.1 server of the admin ports. When it runs out of connections or memory, it
+/// disconnects the client for which it has waited longest, so slow clients cannot keep others out.
+/// It runs on worker 0's thread.
 class AdminServer {
  public:
-  static constexpr size_t kConnectionsMax = 64;
+  static constexpr size_t kConnectionsMax = 128;
+  /// The limit on the incomplete requests and unsent responses of all connections.
+  static constexpr size_t kBufferedBytesMax = size_t{32} << 20;
   /// The time allowed from the first to the last byte of a request header.
   static constexpr uint64_t kHeadMs = 5'000;
-  /// The time allowed for a client to read a response, and between two requests.
+  /// The time allowed for a client to send a body, to read a response, and between two requests.
   static constexpr uint64_t kIdleMs = 20'000;
-  static constexpr uint64_t kWrongPasswordDelayMs = 500;
 
-  /// Sends the response for a requested page. Only the first call has an effect, and only if the
-  /// connection is still open.
-  using Respond = std::function<void(HttpResponse response)>;
-  struct Setup {
-    std::vector<std::string> hosts;  // The numeric addresses to listen on.
-    uint16_t port = 0;
-    std::function<AdminAccess()> access;
-    /// Returns true if protected mode must reject the connection.
-    std::function<bool(int socket)> is_untrusted;
-    /// Renders a page. It may call `respond` later, and the call is ignored if the server is gone.
-    std::function<void(AdminPage page, const Respond& respond)> render;
-  };
+  /// Routes a request by its header. It must refuse bodies that are too long to keep in memory.
+  using Router = std::function<Route(const HttpRequest& request)>;
+  /// Returns the TLS context for a new connection.
+  using CurrentTls = std::function<const tls::TlsContext*()>;
 
-  /// Starts listening. Returns null and sets `error` on failure. `loop` must outlive the server.
-  static std::unique_ptr<AdminServer> open(io::Loop& loop, Setup setup, std::string* error);
+  /// `loop` must outlive the server.
+  AdminServer(io::Loop& loop, Router router);
   ~AdminServer();
 
+  /// Adds a listening address, which uses TLS unless `tls` is null. Returns an error message, or an
+  /// empty string on success.
+  [[nodiscard]] std::string listen(const io::SocketAddress& address,
+                                   const CurrentTls& tls = nullptr);
+  /// Returns the port of the first listening address.
   uint16_t port() const { return listeners_.front()->port(); }
 
  private:
   class Client;
 
-  AdminServer(io::Loop& loop, Setup setup);
-  void accept(int socket);
-  /// Disconnects the client that has been idle longest. Returns false if no client is idle.
-  bool evict_idle_client();
-  void render(uint64_t client, AdminPage page);
+  void accept(int socket, const tls::TlsContext* tls);
+  /// Disconnects the slowest client that buffers at least `bytes_min`. Returns false if all such
+  /// clients are waiting for a handler.
+  bool evict_slowest(size_t bytes_min);
+  size_t buffered_bytes() const;
+  void limit_memory();
+  Respond responder(uint64_t client);
 
   io::Loop& loop_;
-  const Setup setup_;
+  const Router router_;
   std::vector<std::unique_ptr<io::TcpListener>> listeners_;
   std::map<uint64_t, std::unique_ptr<Client>> clients_;
   uint64_t last_client_ = 0;
+  io::Timer memory_check_{loop_, [this] { limit_memory(); }};
   /// Pending responses hold weak references to this pointer to detect that the server was
   /// destroyed.
   std::shared_ptr<AdminServer*> self_ = std::make_shared<AdminServer*>(this);

@@ -1,11 +1,11 @@
 #include "server/admin/http_request.h"
 
-#include <openssl/evp.h>
-
 #include <boost/beast/core/string.hpp>
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
+
+#include "server/admin/base64.h"
 
 namespace kindred::admin {
 
@@ -17,8 +17,7 @@ struct HttpRequestParser::Head {
 
   Head() {
     parser.header_limit(kHeadBytesMax);
-    // The parser needs no body limit, because route_request() rejects every request that has a
-    // body.
+    // Each route checks the announced length before the body is read.
     parser.body_limit(UINT64_MAX);
   }
 };
@@ -46,14 +45,39 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
     return head_->bytes + unread_.size() > kHeadBytesMax ? Progress::kTooLarge : Progress::kMore;
   }
   const auto& message = parser.get();
+  if (message.count(http::field::transfer_encoding) != 0) {
+    return Progress::kLengthRequired;
+  }
+  if (message.count(http::field::host) > 1 || message.count(http::field::origin) > 1) {
+    return Progress::kMalformed;
+  }
   const std::string target = std::string(message.target());
   request->method = std::string(message.method_string());
   request->path = target.substr(0, target.find('?'));
   request->authorization = std::string(message[http::field::authorization]);
   request->keeps_alive = message.keep_alive();
-  request->has_body = parser.chunked() || parser.content_length().value_or(0) > 0;
+  request->host = std::string(message[http::field::host]);
+  request->origin = std::string(message[http::field::origin]);
+  request->fetch_site = std::string(message["Sec-Fetch-Site"]);
+  request->content_type = std::string(message[http::field::content_type]);
+  request->token = std::string(message["X-Kindred-Token"]);
+  request->content_length = parser.content_length().value_or(0);
+  request->is_from_browser = !request->origin.empty() ||
+                             message.count(http::field::accept_language) != 0 ||
+                             message[http::field::user_agent].starts_with("Mozilla/");
   head_ = std::make_unique<Head>();
   return Progress::kRequest;
+}
+
+bool HttpRequestParser::take_body(HttpRequest* request) {
+  if (unread_.size() < request->content_length) {
+    return false;
+  }
+  request->body = unread_.substr(0, request->content_length);
+  if (!request->body.empty()) {
+    unread_.erase(0, request->body.size()).shrink_to_fit();
+  }
+  return true;
 }
 
 std::optional<BasicCredentials> basic_credentials(std::string_view authorization) {
@@ -63,20 +87,7 @@ std::optional<BasicCredentials> basic_credentials(std::string_view authorization
                              {kScheme.data(), kScheme.size()})) {
     return std::nullopt;
   }
-  std::string_view encoded = authorization.substr(kScheme.size());
-  if (encoded.empty() || encoded.size() % 4 != 0 ||
-      encoded.size() > HttpRequestParser::kHeadBytesMax) {
-    return std::nullopt;
-  }
-  const size_t padding = encoded.size() - (encoded.find_last_not_of('=') + 1);
-  std::string decoded(encoded.size() / 4 * 3, '\0');
-  const int size = ::EVP_DecodeBlock(reinterpret_cast<unsigned char*>(decoded.data()),
-                                     reinterpret_cast<const unsigned char*>(encoded.data()),
-                                     static_cast<int>(encoded.size()));
-  if (size < 0 || padding > 2) {
-    return std::nullopt;
-  }
-  decoded.resize(static_cast<size_t>(size) - padding);
+  const std::string decoded = decode_base64(authorization.substr(kScheme.size())).value_or("");
   const size_t colon = decoded.find(':');
   if (colon == std::string::npos) {
     return std::nullopt;

@@ -7,15 +7,30 @@
 #include <string>
 #include <string_view>
 
+#include "server/io/tcp.h"
+
 namespace kindred::admin {
 
-/// The parts of an HTTP request header that the admin pages use.
+/// The parts of an HTTP request that the admin port uses. An absent header is an empty string.
 struct HttpRequest {
   std::string method;
-  std::string path;           // Excludes the query string.
-  std::string authorization;  // The value of the Authorization header.
+  std::string path;  // Excludes the query string.
+  std::string authorization;
+  std::string host;
+  std::string origin;
+  std::string fetch_site;  // The Sec-Fetch-Site header.
+  std::string content_type;
+  std::string token;  // The X-Kindred-Token header.
+  uint64_t content_length = 0;
+  /// Whether the request has headers that browsers add, but metrics collectors do not.
+  bool is_from_browser = false;
   bool keeps_alive = false;
-  bool has_body = false;
+
+  // The server sets the remaining fields.
+  std::string body;
+  io::SocketAddress client;
+  io::SocketAddress local;
+  bool uses_tls = false;
 };
 
 /// The user name and password from an HTTP Basic Authorization header (RFC 7617).
@@ -32,10 +47,11 @@ class HttpRequestParser {
 
   enum class Progress : uint8_t {
     kMore,     // More input is needed.
-    kRequest,  // `*request` is complete. Call next() again for the following request.
-    /// The header exceeds kHeadBytesMax. Parsing cannot continue after kTooLarge or kMalformed.
+    kRequest,  // The header is complete. Call take_body(), and then next() again.
+    /// The header exceeds kHeadBytesMax. Parsing cannot continue after this or a later value.
     kTooLarge,
     kMalformed,
+    kLengthRequired,  // The request has a Transfer-Encoding.
   };
 
   HttpRequestParser();
@@ -44,6 +60,8 @@ class HttpRequestParser {
   /// Appends input. Bytes beyond the current request are kept for the next one.
   void feed(std::string_view bytes) { unread_.append(bytes); }
   [[nodiscard]] Progress next(HttpRequest* request);
+  /// Fills in the body of the request that next() returned. Returns false if more input is needed.
+  [[nodiscard]] bool take_body(HttpRequest* request);
   size_t unread_bytes() const { return unread_.size(); }
 
  private:

@@ -1,10 +1,29 @@
 #include "server/admin/http_response.h"
 
-#include <ostream>  // that the next one takes for granted
+#include <ostream>  // Beast uses this header without including it.
 
 #include <boost/beast/http/status.hpp>
 
 namespace kindred::admin {
+
+namespace {
+
+// Vue compiles the console's templates in the browser, which requires 'unsafe-eval'.
+constexpr std::string_view kSecurityHeaders =
+    "Cache-Control: no-store\r\n"
+    "Content-Security-Policy: default-src 'none'; script-src 'self' 'unsafe-eval'; "
+    "style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; "
+    "form-action 'none'; frame-ancestors 'none'\r\n"
+    "Cross-Origin-Resource-Policy: same-origin\r\n"
+    "Referrer-Policy: same-origin\r\n"
+    "X-Content-Type-Options: nosniff\r\n"
+    "X-Frame-Options: DENY\r\n";
+
+}  // namespace
+
+HttpResponse json_response(std::string json) {
+  return {.content_type = "application/json", .body = std::move(json) + "\n", .extra = ""};
+}
 
 HttpResponse plain_response(uint16_t status, std::string_view text) {
   HttpResponse response;
@@ -20,7 +39,7 @@ std::string response_bytes(const HttpResponse& response, bool head_only, bool ke
   out.append(reason.data(), reason.size()).append("\r\n");
   out.append("Content-Type: ").append(response.content_type).append("\r\n");
   out.append("Content-Length: ").append(std::to_string(response.body.size())).append("\r\n");
-  out.append("Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n");
+  out.append(kSecurityHeaders);
   out.append(response.extra);
   out.append(keeps_alive ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n");
   if (!head_only) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -11,9 +12,13 @@ struct HttpResponse {
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
   std::string extra;  // Additional header lines, each ending in CR LF.
-  /// Set after a wrong password, to delay the response by `kWrongPasswordDelayMs`.
-  bool delayed = false;
 };
+
+/// Sends the response to a request. Call it once, on the server's thread. It does nothing if the
+/// connection or the server is gone.
+using Respond = std::function<void(HttpResponse response)>;
+
+HttpResponse json_response(std::string json);
 
 /// Returns a plain-text response whose body is the single line `text`.
 HttpResponse plain_response(uint16_t status, std::string_view text);

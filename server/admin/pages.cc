@@ -5,28 +5,27 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/reply_parser.h"
+#include "server/admin/browser_checks.h"
+#include "server/admin/reply_json.h"
 #include "server/metrics/prometheus.h"
 
 namespace kindred::admin {
 
 namespace {
 
-constexpr AdminPageSpec kPages[] = {
-    {AdminPage::kIndex, "/", "This list.", ""},
-    {AdminPage::kMetrics, "/metrics", "The INFO metrics in Prometheus format.", "info"},
-    {AdminPage::kHealth, "/healthz", "Returns 200 while the process is running.", ""},
-    {AdminPage::kReadiness, "/readyz",
-     "Returns 200 if the node is ready for clients, otherwise 503 with the reason.", ""},
-    {AdminPage::kRing, "/ring", "RING STATUS as JSON.", "ring|status"},
+struct AdminPageSpec {
+  AdminPage page;
+  std::string_view path;
+  /// The command that a user must be allowed to run to see the page, or empty for a public page.
+  std::string_view command;
 };
 
-/// Returns the authenticated user, or null if the credentials are missing or wrong.
-std::shared_ptr<const access::User> user_of(const HttpRequest& request,
-                                            const access::Users& users) {
-  const std::optional<BasicCredentials> given = basic_credentials(request.authorization);
-  const std::shared_ptr<const access::User> user = given ? users.find(given->user) : nullptr;
-  return user != nullptr && user->accepts_password(given->password) ? user : nullptr;
-}
+constexpr AdminPageSpec kPages[] = {
+    {AdminPage::kMetrics, "/metrics", "info"},
+    {AdminPage::kHealth, "/healthz", ""},
+    {AdminPage::kReadiness, "/readyz", ""},
+    {AdminPage::kRing, "/ring", "ring|status"},
+};
 
 bool may_run(const access::User& user, std::string_view command) {
   const std::vector<std::string_view> words = access::words_of(command, "|");
@@ -34,101 +33,59 @@ bool may_run(const access::User& user, std::string_view command) {
   return spec != nullptr && user.check(*spec, words).denial == access::Denial::kNone;
 }
 
-HttpResponse ask_for_login(const HttpRequest& request) {
-  HttpResponse response = plain_response(401, "This page requires a user name and password");
-  response.extra = "WWW-Authenticate: Basic realm=\"Kindred\", charset=\"UTF-8\"\r\n";
-  response.delayed = !request.authorization.empty();
-  return response;
+std::optional<HttpResponse> check_login(const HttpRequest& request, std::string_view command,
+                                        const AdminAccess& access) {
+  const std::optional<BasicCredentials> given = basic_credentials(request.authorization);
+  PasswordChecker::Result result =
+      given ? access.passwords.check(request, *given, access.users, access.now_ms)
+            : plain_response(401, "This page requires a user name and password");
+  if (auto* refusal = std::get_if<HttpResponse>(&result)) {
+    refusal->extra += "WWW-Authenticate: Basic realm=\"Kindred\", charset=\"UTF-8\"\r\n";
+    return *refusal;
+  }
+  if (!may_run(*std::get<0>(result), command)) {
+    return plain_response(403, "This user lacks permission for the command behind this page");
+  }
+  return std::nullopt;
 }
 
-nlohmann::ordered_json json_of(const resp::Reply& reply) {
-  using Json = nlohmann::ordered_json;
-  switch (reply.type) {
-    case resp::ReplyType::kInteger:
-      return reply.integer;
-    case resp::ReplyType::kDouble:
-      return reply.number;
-    case resp::ReplyType::kBoolean:
-      return reply.integer != 0;
-    case resp::ReplyType::kNull:
-    case resp::ReplyType::kNullArray:
-      return nullptr;
-    case resp::ReplyType::kMap: {
-      Json object = Json::object();
-      for (size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
-        object[reply.elements[i].text] = json_of(reply.elements[i + 1]);
-      }
-      return object;
+std::optional<HttpResponse> check_access(const HttpRequest& request, const AdminPageSpec& page,
+                                         const AdminAccess& access) {
+  // Prometheus may know the node by any name.
+  if (page.page != AdminPage::kMetrics || request.is_from_browser) {
+    if (auto refusal = check_host(request, access.config)) {
+      return refusal;
     }
-    case resp::ReplyType::kArray:
-    case resp::ReplyType::kSet:
-    case resp::ReplyType::kPush: {
-      Json array = Json::array();
-      for (const resp::Reply& element : reply.elements) {
-        array.push_back(json_of(element));
-      }
-      return array;
-    }
-    case resp::ReplyType::kSimpleString:
-    case resp::ReplyType::kError:
-    case resp::ReplyType::kBulk:
-    case resp::ReplyType::kVerbatim:
-    case resp::ReplyType::kBigNumber:
-      break;
   }
-  return reply.text;
+  const bool needs_login =
+      access.users.login_needed() && !std::ranges::all_of(access.config.bind, io::is_loopback);
+  return needs_login ? check_login(request, page.command, access) : std::nullopt;
 }
 
 }  // namespace
 
-std::span<const AdminPageSpec> admin_pages() {
-  return kPages;
-}
-
-AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) {
+std::optional<HttpResponse> check_read_only(const HttpRequest& request) {
   if (request.method != "GET" && request.method != "HEAD") {
-    HttpResponse response = plain_response(405, "Only GET and HEAD are supported");
+    HttpResponse response = plain_response(405, "This page supports only GET and HEAD");
     response.extra = "Allow: GET, HEAD\r\n";
     return response;
   }
-  if (request.has_body) {
-    return plain_response(413, "Request bodies are not supported");
+  if (request.content_length != 0) {
+    return plain_response(413, "This page takes no request body");
   }
-  const auto* const page =
-      std::find_if(std::begin(kPages), std::end(kPages),
-                   [&](const AdminPageSpec& spec) { return spec.path == request.path; });
+  return std::nullopt;
+}
+
+AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) {
+  const auto* const page = std::ranges::find(kPages, request.path, &AdminPageSpec::path);
   if (page == std::end(kPages)) {
-    return plain_response(404, "Page not found; see / for the list of pages");
+    return plain_response(404, "Page not found; try /, /metrics, /healthz, /readyz or /ring");
   }
-  if (access.needs_login && !page->command.empty()) {
-    const std::shared_ptr<const access::User> user = user_of(request, *access.users);
-    if (user == nullptr) {
-      return ask_for_login(request);
-    }
-    if (!may_run(*user, page->command)) {
-      return plain_response(403, "This user lacks permission for the command behind this page");
-    }
+  std::optional<HttpResponse> refusal = check_read_only(request);
+  if (!refusal && !page->command.empty()) {
+    refusal = check_access(request, *page, access);
   }
-  return page->page;
-}
-
-HttpResponse bad_request_response(HttpRequestParser::Progress progress) {
-  return progress == HttpRequestParser::Progress::kTooLarge
-             ? plain_response(431, "The request header exceeds 8192 bytes")
-             : plain_response(400, "Malformed HTTP/1.1 request");
-}
-
-HttpResponse index_page() {
-  HttpResponse response;
-  response.content_type = "text/html; charset=utf-8";
-  response.body =
-      "<!DOCTYPE html>\n<html lang=\"en\"><title>Kindred</title>\n<h1>Kindred</h1>\n<ul>\n";
-  for (const AdminPageSpec& page : kPages) {
-    response.body.append("<li><a href=\"").append(page.path).append("\">").append(page.path);
-    response.body.append("</a> ").append(page.what).append("</li>\n");
-  }
-  response.body += "</ul>\n</html>\n";
-  return response;
+  return refusal ? AdminRoute(*refusal) : page->page;
 }
 
 HttpResponse health_page() {
@@ -153,13 +110,9 @@ HttpResponse ring_page(std::string_view reply) {
   if (parser.next(status) != resp::ReplyStatus::kReply || status.elements.size() != 1) {
     return plain_response(503, "This node is not in a cluster yet");
   }
-  HttpResponse response;
-  response.content_type = "application/json";
-  // Names may contain arbitrary bytes, but JSON requires UTF-8, so replace invalid sequences.
-  response.body = json_of(status.elements.front())
-                      .dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) +
-                  "\n";
-  return response;
+  std::string json;
+  append_json(status.elements.front(), &json);
+  return json_response(nlohmann::ordered_json::parse(json).dump(2));
 }
 
 }  // namespace kindred::admin

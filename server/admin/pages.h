@@ -1,7 +1,7 @@
 #pragma once
 
 #include <cstdint>
-#include <span>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -9,36 +9,29 @@
 #include "server/access/users.h"
 #include "server/admin/http_request.h"
 #include "server/admin/http_response.h"
+#include "server/admin/password_checker.h"
+#include "server/config/config.h"
 #include "server/metrics/metrics.h"
 
 namespace kindred::admin {
 
-enum class AdminPage : uint8_t { kIndex, kMetrics, kHealth, kReadiness, kRing };
+enum class AdminPage : uint8_t { kMetrics, kHealth, kReadiness, kRing };
 
-struct AdminPageSpec {
-  AdminPage page;
-  std::string_view path;
-  std::string_view what;
-  /// The command that a user must be allowed to run to see the page, or empty for a public page.
-  std::string_view command;
-};
-std::span<const AdminPageSpec> admin_pages();
-
-/// The access control settings for the admin pages.
+/// The current state that decides who may use the admin port.
 struct AdminAccess {
-  const access::Users* users = nullptr;
-  bool needs_login = false;  // Whether pages that are not public require authentication.
+  const config::Config& config;
+  const access::Users& users;
+  PasswordChecker& passwords;
+  uint64_t now_ms;  // The monotonic time.
 };
+
+/// Returns the response with which to refuse a request unless it is a GET or HEAD without a body.
+[[nodiscard]] std::optional<HttpResponse> check_read_only(const HttpRequest& request);
 
 /// The result of routing a request: either the page to serve or an error response.
 using AdminRoute = std::variant<AdminPage, HttpResponse>;
 [[nodiscard]] AdminRoute route_request(const HttpRequest& request, const AdminAccess& access);
 
-/// Returns the error response for a malformed or oversized request.
-[[nodiscard]] HttpResponse bad_request_response(HttpRequestParser::Progress progress);
-
-/// The functions below render the admin pages.
-[[nodiscard]] HttpResponse index_page();
 [[nodiscard]] HttpResponse health_page();
 /// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
 [[nodiscard]] HttpResponse readiness_page(std::string_view why_not);

@@ -4,13 +4,23 @@
 #include "server/backup/reader.h"
 
 namespace kindred::backup {
-namespace {
 
-bool report_one(const std::string& path, std::ostream& out) {
+std::vector<std::string> backups_to_verify(const std::string& path) {
+  std::vector<Path> backups;
+  if (has_manifests(path) || !list_directory(path, &backups).empty()) {
+    return {path};
+  }
+  std::erase_if(backups, [](const Path& entry) { return !has_manifests(entry); });
+  if (backups.empty()) {
+    return {path};
+  }
+  return {backups.begin(), backups.end()};
+}
+
+Verdict verify_and_describe(const std::string& path) {
   std::vector<Manifest> parts;
   if (const std::string error = verify_backup(path, &parts); !error.empty()) {
-    out << "FAILED " << path << ": " << error << std::endl;
-    return false;
+    return {false, error};
   }
   uint64_t bytes = 0;
   std::string nodes;
@@ -20,22 +30,16 @@ bool report_one(const std::string& path, std::ostream& out) {
       bytes += file.bytes;
     }
   }
-  out << "OK " << path << ": " << bytes << " bytes from " << nodes << " of cluster "
-      << parts.front().cluster << std::endl;
-  return true;
+  return {true,
+          std::to_string(bytes) + " bytes from " + nodes + " of cluster " + parts.front().cluster};
 }
 
-}  // namespace
-
 bool verify_and_report(const std::string& path, std::ostream& out) {
-  std::vector<Path> backups;
-  if (has_manifests(path) || !list_directory(path, &backups).empty()) {
-    return report_one(path, out);
-  }
-  std::erase_if(backups, [](const Path& entry) { return !has_manifests(entry); });
-  bool all_are_good = !backups.empty() || report_one(path, out);
-  for (const Path& one : backups) {
-    all_are_good = report_one(one, out) && all_are_good;
+  bool all_are_good = true;
+  for (const std::string& one : backups_to_verify(path)) {
+    const Verdict verdict = verify_and_describe(one);
+    out << (verdict.is_good ? "OK " : "FAILED ") << one << ": " << verdict.description << std::endl;
+    all_are_good &= verdict.is_good;
   }
   return all_are_good;
 }

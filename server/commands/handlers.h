@@ -48,6 +48,9 @@ void run_function_stats(Call& call);
 
 // RING subcommands.
 void run_ring_backup(Call& call);
+void run_ring_bigkeys(Call& call);
+void run_ring_hotkeys(Call& call);
+void run_ring_hotpartitions(Call& call);
 void run_ring_clear(Call& call);
 void run_ring_commit(Call& call);
 void run_ring_recover(Call& call);
@@ -59,6 +62,9 @@ void run_ring_leave(Call& call);
 void run_ring_plan(Call& call);
 void run_ring_remove(Call& call);
 void run_ring_replace(Call& call);
+void run_ring_report(Call& call);
+void run_ring_history(Call& call);
+void run_ring_slowlog(Call& call);
 
 // SCRIPT subcommands.
 void run_script_kill(Call& call);

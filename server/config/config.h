@@ -64,7 +64,10 @@ struct Config {
   uint16_t port = 6379;
   uint16_t peer_port = 0;  // 0 means the client port + 10000.
   std::string announce_host;
-  uint16_t admin_port = 0;  // 0 disables the admin pages.
+  uint16_t admin_port = 0;  // 0 disables the port.
+  uint16_t admin_tls_port = 0;
+  std::vector<std::string> admin_hosts;  // In lower case.
+  bool admin_console = true;
   uint16_t announce_port = 0;
   uint16_t announce_peer_port = 0;
   std::string dir = ".";
@@ -121,6 +124,7 @@ struct Config {
   uint64_t tracking_table_max_keys = 1'000'000;  // 0 means no limit.
   int64_t slowlog_log_slower_than_us = 10'000;   // A negative value disables the slow log.
   uint64_t slowlog_max_len = 128;
+  bool hotkeys_tracking = true;
   uint64_t acllog_max_len = 128;
   uint32_t busy_reply_threshold_ms = 5000;
   Secret requirepass;
@@ -147,7 +151,8 @@ struct Config {
   }
   /// Returns the client port that is announced unless announce-port overrides it.
   uint16_t client_port() const { return port != 0 ? port : tls_port; }
-  bool uses_tls() const { return tls_port != 0 || tls_peers; }
+  bool has_tls_clients() const { return tls_port != 0 || admin_tls_port != 0; }
+  bool uses_tls() const { return has_tls_clients() || tls_peers; }
 };
 
 }  // namespace kindred::config

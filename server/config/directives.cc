@@ -40,6 +40,17 @@ std::string set_bind(Config& config, Words words) {
   return "";
 }
 
+std::string set_admin_hosts(Config& config, Words words) {
+  const std::string text =
+      resp::lower_case(boost::algorithm::join(std::vector(words.begin(), words.end()), " "));
+  if (text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._- ") != std::string::npos) {
+    return must_be("names such as db.example.com or .example.com, without a port", words);
+  }
+  const std::vector<std::string_view> names = access::words_of(text, " ");
+  config.admin_hosts.assign(names.begin(), names.end());
+  return "";
+}
+
 template <auto List>
 std::string print_words(const Config& config) {
   return boost::algorithm::join(config.*List, " ");
@@ -239,8 +250,18 @@ constexpr Directive kDirectives[] = {
      "Peer port advertised to other nodes. Use 0 to advertise peer-port.",
      kNumber<&Config::announce_peer_port, 0, 65535>},
     {"admin-port", "PORT", "0", kStart, kOnce,
-     "Plain HTTP port for /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
+     "Plain HTTP port for the web console, /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
      kNumber<&Config::admin_port, 0, 65535>},
+    {"admin-tls-port", "PORT", "0", kStart, kOnce,
+     "HTTPS port for the same pages as admin-port. It uses the same certificate as tls-port, and follows "
+     "tls-auth-clients. Use 0 to disable it.", kNumber<&Config::admin_tls_port, 0, 65535>},
+    {"admin-hosts", "NAME...", "", kRuntime, kOnce,
+     "DNS names under which browsers may open the admin ports, besides IP addresses, localhost and announce-host. "
+     "A name that starts with a dot matches all names in that domain.",
+     {set_admin_hosts, print_words<&Config::admin_hosts>}},
+    {"admin-console", "yes|no", "yes", kRuntime, kOnce,
+     "Whether the admin ports serve the web console, through which ACL users can run commands.",
+     kChoice<&Config::admin_console, kYesOrNo>},
     {"dir", "DIRECTORY", ".", kStart, kOnce,
      "Data directory. Each node needs its own.", kText<&Config::dir>},
     {"backup-dir", "DIRECTORY", "", kStart, kOnce,
@@ -448,6 +469,9 @@ constexpr Directive kDirectives[] = {
      {set_slowlog_threshold, print_number<&Config::slowlog_log_slower_than_us>}},
     {"slowlog-max-len", "NUMBER", "128", kRuntime, kOnce,
      "Maximum number of entries in the slow log.", kNumber<&Config::slowlog_max_len, 0, 1'000'000>},
+    {"hotkeys-tracking", "yes|no", "yes", kRuntime, kOnce,
+     "Whether this node counts requests for RING HOTKEYS and RING HOTPARTITIONS.",
+     kChoice<&Config::hotkeys_tracking, kYesOrNo>},
     {"acllog-max-len", "NUMBER", "128", kRuntime, kOnce,
      "Maximum number of entries in ACL LOG.", kNumber<&Config::acllog_max_len, 0, 1'000'000>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,

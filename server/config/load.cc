@@ -115,6 +115,12 @@ std::string check_across_directives(Config* config) {
                      admin == config->effective_peer_port())) {
     return "directive 'admin-port' must differ from port, tls-port and peer-port";
   }
+  for (const uint16_t other :
+       {config->port, config->tls_port, config->effective_peer_port(), admin}) {
+    if (other != 0 && other == config->admin_tls_port) {
+      return "directive 'admin-tls-port' must differ from port, tls-port, peer-port and admin-port";
+    }
+  }
   if (!config->users.empty() && !config->aclfile.empty()) {
     return "directives 'user' and 'aclfile' can't be given together";
   }

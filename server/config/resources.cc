@@ -73,8 +73,10 @@ uint64_t engine_files(const Config& config, uint64_t files_limit) {
 uint64_t own_descriptors(const Config& config, uint64_t files_limit) {
   constexpr uint64_t kListenersAndLogs = 32;
   constexpr uint64_t kPerWorker = 8;
-  constexpr uint64_t kPeerLinksMax = 2048;  // The largest cluster has two links to each member.
-  return kListenersAndLogs +
+  constexpr uint64_t kPeerLinksMax = 2048;    // The largest cluster has two links to each member.
+  constexpr uint64_t kAdminSocketsMax = 256;  // HTTP connections and the console's sessions.
+  const bool has_admin = config.admin_port != 0 || config.admin_tls_port != 0;
+  return kListenersAndLogs + (has_admin ? std::min(files_limit / 16, kAdminSocketsMax) : 0) +
          kPerWorker * worker_count(config, usable_cores(), /*has_storage_threads=*/false) +
          engine_files(config, files_limit) + std::min(files_limit / 8, kPeerLinksMax);
 }

@@ -63,6 +63,8 @@ class Connection {
   /// later event loop iteration.
   [[nodiscard]] virtual size_t send(std::string_view bytes) = 0;
   virtual bool draining() const = 0;
+  /// Shuts down the sending side. Do not call this while draining(), and do not send afterwards.
+  virtual void finish_sending() = 0;
   /// Returns the number of bytes that send() accepted but the peer has not acknowledged yet.
   virtual size_t undelivered_bytes() const = 0;
 
@@ -96,11 +98,10 @@ class TcpConnection final : public Connection {
   void stop_reading() override;
   [[nodiscard]] size_t send(std::string_view bytes) override;
   bool draining() const override;
+  void finish_sending() override;
   size_t undelivered_bytes() const override;
   SocketAddress local_address() const override;
   SocketAddress remote_address() const override;
-  /// Shuts down the sending side. Do not call this while draining(), and do not send afterwards.
-  void finish_sending();
 
  private:
   struct Handle;

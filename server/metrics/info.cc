@@ -192,6 +192,8 @@ void persistence_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "storage_engine", metrics.engine);
   line(out, "storage_durability", metrics.durability);
   line(out, "storage_disk_bytes", metrics.sum.engine.disk_bytes);
+  line(out, "disk_free_bytes", metrics.disk_free_bytes);
+  line(out, "disk_total_bytes", metrics.disk_total_bytes);
   line(out, "storage_failed_writes", metrics.sum.failed_writes);
   line(out, "storage_status", storage_word(metrics.storage_fault));
   line(out, "storage_error", metrics.storage_error);

@@ -156,6 +156,8 @@ struct NodeMetrics {
   bool loading = false;
   StorageFault storage_fault = StorageFault::kNone;
   std::string storage_error;  // The storage engine's error message.
+  uint64_t disk_free_bytes = 0;
+  uint64_t disk_total_bytes = 0;
   SaveMetrics saves;
   BackupMetrics backups;
   uint64_t save_elapsed_s = 0;  // The elapsed time of the running save.

@@ -26,7 +26,7 @@ tls::Accepted accepted_peers(const config::Config& config) {
     return tls::Accepted::kAny;
   }
   const bool has_client_certificates =
-      config.tls_port != 0 && config.tls_auth_clients != config::TlsClients::kNo;
+      config.has_tls_clients() && config.tls_auth_clients != config::TlsClients::kNo;
   return has_client_certificates ? tls::Accepted::kOwnSubject : tls::Accepted::kServers;
 }
 
@@ -63,7 +63,7 @@ std::string Listeners::load_tls(const config::Config& config) {
       config.tls_peers || config.tls_auth_clients != config::TlsClients::kNo;
   if (asks_for_certificates && files.authorities.empty() && files.authorities_folder.empty()) {
     return "tls-ca-cert-file or tls-ca-cert-dir must be given with tls-peers, and with tls-port "
-           "unless tls-auth-clients is 'no'";
+           "or admin-tls-port unless tls-auth-clients is 'no'";
   }
   std::string error;
   std::shared_ptr<const tls::TlsContext> for_peers;
@@ -73,7 +73,7 @@ std::string Listeners::load_tls(const config::Config& config) {
     for_peers = tls::TlsContext::load(peer_files, &error);
   }
   std::shared_ptr<const tls::TlsContext> for_clients;
-  if (error.empty() && config.tls_port != 0) {
+  if (error.empty() && config.has_tls_clients()) {
     files.asks_for_certificate = config.tls_auth_clients != config::TlsClients::kNo;
     files.requires_certificate = config.tls_auth_clients == config::TlsClients::kYes;
     for_clients = tls::TlsContext::load(files, &error);
@@ -95,9 +95,9 @@ void Listeners::reload_tls() {
   }
 }
 
-bool Listeners::is_untrusted(int socket) const {
+bool Listeners::is_untrusted(const io::SocketAddress& client) const {
   return context_.config->protected_mode && users_.current()->default_user().needs_no_password() &&
-         !io::is_loopback(io::peer_of(socket).host);
+         !io::is_loopback(client.host);
 }
 
 void Listeners::accept(int socket, bool with_tls) {
@@ -106,7 +106,7 @@ void Listeners::accept(int socket, bool with_tls) {
     io::refuse_socket(socket, kTooManyClients);
     return;
   }
-  if (is_untrusted(socket)) {
+  if (is_untrusted(io::peer_of(socket))) {
     ++rejected_connections_;
     io::refuse_socket(socket, kProtected);
     return;

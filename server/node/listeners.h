@@ -25,7 +25,9 @@ class Listeners {
   /// Loads the current TLS files again and logs the result.
   void reload_tls();
   /// Returns true if protected mode rejects the client: it is remote and no password is required.
-  bool is_untrusted(int socket) const;
+  bool is_untrusted(const io::SocketAddress& client) const;
+  /// Returns the context for new clients, or null if neither tls-port nor admin-tls-port is set.
+  const tls::TlsContext* client_tls() const { return client_tls_.get(); }
   uint64_t rejected_connections() const { return rejected_connections_; }
 
  private:
@@ -35,7 +37,7 @@ class Listeners {
   PeerChannel& channel_;
   const UserDirectory& users_;
   std::vector<std::unique_ptr<io::TcpListener>> listeners_;
-  std::shared_ptr<const tls::TlsContext> client_tls_;  // Null unless tls-port is set.
+  std::shared_ptr<const tls::TlsContext> client_tls_;
   uint64_t rejected_connections_ = 0;
   size_t next_worker_ = 0;
 };

@@ -121,12 +121,16 @@ void Node::make_components() {
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
   queries_.emplace(context_, channel_, views_, *backups_);
+  local_reporter_.emplace(
+      context_, *queries_,
+      LocalReporter::Sources{version_, started_us_, membership_.state(), health_, *backups_});
+  cluster_reporter_.emplace(context_, *queries_, membership_.state(), health_.state());
   dispatcher_.emplace(context_, channel_,
                       PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
                                                 notifications_, *catalog_});
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
-                                      *checkpoints_, *backups_, listeners_, users_, *catalog_,
+                                      *checkpoints_, *backups_, listeners_, *catalog_,
                                       [this] { return why_not_ready(); }});
 }
 
@@ -135,8 +139,8 @@ void Node::make_workers() {
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
-      membership_, health_,         *queries_, keyspaces_, notifications_,    *checkpoints_,
-      users_,      runtime_config_, *status_,  *catalog_,  [this] { stop(); }};
+      membership_,   health_, *queries_,       *cluster_reporter_, keyspaces_, notifications_,
+      *checkpoints_, users_,  runtime_config_, *status_,           *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
     log_.write(static_cast<config::LogVerbosity>(level), text);
   };
@@ -154,13 +158,15 @@ void Node::make_workers() {
 std::string Node::listen() {
   channel_.open(*dispatcher_);
   const std::string error = listeners_.listen();
-  return error.empty() ? status_->open_admin() : error;
+  admin_.emplace(context_, listeners_, users_, *status_);
+  return error.empty() ? admin_->open() : error;
 }
 
 void Node::start() {
   background_.emplace();
   checkpoints_->start_thread();
   backups_->start();
+  local_reporter_->start();
   for (const int number : {SIGTERM, SIGINT}) {
     signals_.emplace_back(workers_.main_loop(), number, [this] { stop(); });
   }
@@ -404,6 +410,9 @@ void Node::compare_catalogs() {
 }
 
 void Node::publish_users(std::shared_ptr<const access::Users> users, bool disconnect_changed) {
+  if (admin_) {
+    admin_->users_changed();
+  }
   workers_.post_to_all([users, disconnect_changed](worker::Worker& worker) {
     worker.hub().set_users(users, disconnect_changed);
   });

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/node/admin_port.h"
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/data_frame_router.h"
@@ -26,6 +27,8 @@
 #include "server/node/node_context.h"
 #include "server/node/node_status.h"
 #include "server/node/notification_service.h"
+#include "server/node/report/cluster_reporter.h"
+#include "server/node/report/local_reporter.h"
 #include "server/node/runtime_config.h"
 #include "server/node/task_runner.h"
 #include "server/node/user_directory.h"
@@ -146,8 +149,11 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::optional<Checkpoints> checkpoints_;
   std::optional<Backups> backups_;
   std::optional<ClusterQueries> queries_;
+  std::optional<LocalReporter> local_reporter_;
+  std::optional<ClusterReporter> cluster_reporter_;
   std::optional<PeerDispatcher> dispatcher_;
   std::optional<NodeStatus> status_;
+  std::optional<AdminPort> admin_;
 
   std::deque<io::SignalWatcher> signals_;
   io::Timer ready_timer_{workers_.main_loop(), [this] { announce_when_ready(); }};

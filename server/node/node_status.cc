@@ -1,6 +1,7 @@
 #include "server/node/node_status.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "server/session/diagnostics/ring_view.h"
@@ -8,26 +9,6 @@
 #include "server/worker/settings.h"
 
 namespace kindred::node {
-
-std::string NodeStatus::open_admin() {
-  const config::Config& config = *context_.config;
-  if (config.admin_port == 0) {
-    return "";
-  }
-  admin::AdminServer::Setup setup;
-  setup.hosts = config.bind;
-  setup.port = config.admin_port;
-  const bool beyond_loopback = !std::ranges::all_of(config.bind, io::is_loopback);
-  setup.access = [this, beyond_loopback] {
-    return admin::AdminAccess{sources_.users.current().get(),
-                              beyond_loopback && sources_.users.current()->login_needed()};
-  };
-  setup.is_untrusted = [this](int socket) { return sources_.listeners.is_untrusted(socket); };
-  setup.render = std::bind_front(&NodeStatus::answer_admin, this);
-  std::string error;
-  admin_ = admin::AdminServer::open(context_.workers.main_loop(), std::move(setup), &error);
-  return error;
-}
 
 void NodeStatus::report_info(worker::Requester requester, std::vector<std::string> sections) {
   worker::sum_worker_metrics(context_.workers,
@@ -37,10 +18,8 @@ void NodeStatus::report_info(worker::Requester requester, std::vector<std::strin
                              });
 }
 
-void NodeStatus::answer_admin(admin::AdminPage page, const admin::AdminServer::Respond& respond) {
+void NodeStatus::render_page(admin::AdminPage page, const admin::Respond& respond) {
   switch (page) {
-    case admin::AdminPage::kIndex:
-      return respond(admin::index_page());
     case admin::AdminPage::kHealth:
       return respond(admin::health_page());
     case admin::AdminPage::kReadiness:
@@ -79,6 +58,11 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   const auto cluster = channel_.cluster_config();
   const membership::Membership& membership = sources_.membership.state();
   metrics::NodeMetrics metrics;
+  std::error_code unknown;
+  if (const auto disk = std::filesystem::space(context_.config->dir, unknown); !unknown) {
+    metrics.disk_free_bytes = disk.available;
+    metrics.disk_total_bytes = disk.capacity;
+  }
   metrics.sum = sum;
   metrics.links = channel_.links().metrics();
   metrics.gossip = sources_.membership.gossip();

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "replication/health/cluster_health.h"
-#include "server/admin/admin_server.h"
+#include "server/admin/pages.h"
 #include "server/metrics/process_metrics.h"
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/membership_host.h"
@@ -16,7 +16,6 @@
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/listeners.h"
 #include "server/node/node_context.h"
-#include "server/node/user_directory.h"
 
 namespace kindred::node {
 
@@ -32,7 +31,6 @@ class NodeStatus {
     const Checkpoints& checkpoints;
     const Backups& backups;
     const Listeners& listeners;
-    const UserDirectory& users;
     CatalogService& catalog;
     std::function<std::string()> why_not_ready;  // Returns an empty string if the node is ready.
   };
@@ -40,21 +38,18 @@ class NodeStatus {
   NodeStatus(const NodeContext& context, PeerChannel& channel, const Sources& sources)
       : context_(context), channel_(channel), sources_(sources) {}
 
-  /// Opens admin-port if it is set. Returns an error message, or an empty string on success.
-  std::string open_admin();
+  void render_page(admin::AdminPage page, const admin::Respond& respond);
   void report_info(worker::Requester requester, std::vector<std::string> sections);
   void record_startup_memory() { startup_bytes_ = metrics::process_metrics().used_bytes; }
   void add_damaged_records(uint64_t count) { inventory_damaged_ += count; }
 
  private:
-  void answer_admin(admin::AdminPage page, const admin::AdminServer::Respond& respond);
   std::string ring_status(const session::RingMetrics& sum) const;
   metrics::NodeMetrics snapshot(const metrics::WorkerMetrics& sum) const;
 
   const NodeContext& context_;
   PeerChannel& channel_;
   const Sources sources_;
-  std::unique_ptr<admin::AdminServer> admin_;  // Null unless admin-port is set.
   uint64_t startup_bytes_ = 0;
   uint64_t inventory_damaged_ = 0;  // The number of damaged records found at startup.
 };

@@ -21,6 +21,14 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
   });
 }
 
+void WorkerService::survey(ClientToken token, peer::SurveyTopic topic, std::string request) {
+  on_main([=, this] {
+    node_.queries.survey(topic, request, [this, token](session::SurveyResult result) {
+      workers_.reply(requester(token), &session::ServiceClient::survey_done, std::move(result));
+    });
+  });
+}
+
 void WorkerService::save(ClientToken token, bool in_background) {
   on_main([=, this] {
     node_.checkpoints.save(in_background, [this, token](const std::string& error) {

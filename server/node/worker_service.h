@@ -17,6 +17,7 @@
 #include "server/node/disk/checkpoints.h"
 #include "server/node/node_status.h"
 #include "server/node/notification_service.h"
+#include "server/node/report/cluster_reporter.h"
 #include "server/node/runtime_config.h"
 #include "server/node/user_directory.h"
 #include "server/worker/reports.h"
@@ -32,6 +33,7 @@ class WorkerService final : public session::NodeService {
     MembershipHost& membership;
     HealthHost& health;
     ClusterQueries& queries;
+    ClusterReporter& reporter;
     KeyspaceChanges& keyspaces;
     NotificationService& notifications;
     Checkpoints& checkpoints;
@@ -58,8 +60,9 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { node_.queries.count_keys(requester(token), database); });
   }
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void name_actors(ClientToken token, std::vector<ActorId> actors) override {
-    on_main([=, this] { node_.queries.name_actors(requester(token), actors); });
+  void survey(ClientToken token, peer::SurveyTopic topic, std::string request) override;
+  void report_cluster(ClientToken token, resp::RespVersion version, bool with_partitions) override {
+    on_main([=, this] { node_.reporter.answer({requester(token), version, with_partitions}); });
   }
   void flush(ClientToken token, DatabaseSet databases) override {
     on_main([=, this] { node_.membership.flush(requester(token), databases); });
@@ -142,6 +145,7 @@ class WorkerService final : public session::NodeService {
   }
   uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
   uint64_t mono_us() override { return worker_.state().now.mono_us; }
+  uint64_t precise_us() override { return io::Loop::mono_us(); }
   void end_pause_after(uint64_t ms) override { worker_.end_pause_after(ms); }
   void prefetch(std::span<const KeyRef> keys) override { worker_.prefetch(keys); }
 

@@ -2,7 +2,9 @@
 
 #include <utility>
 
+#include <algorithm>
 #include "protocol/command/errors.h"
+#include "server/session/command_traits.h"
 #include "server/session/diagnostics/client_list.h"
 #include "server/session/hub.h"
 
@@ -42,6 +44,31 @@ bool is_acl_change(const commands::CommandSpec* spec) {
   return spec != nullptr && (spec->id == commands::CommandId::kAclDeluser ||
                              spec->id == commands::CommandId::kAclLoad ||
                              spec->id == commands::CommandId::kAclSetuser);
+}
+
+/// Returns whether the reply may name keys regardless of the user's key permissions. The console's
+/// scans are filtered, but not those in scripts and transactions, which may run on another node.
+bool may_reveal_key_names(const Session& session, const commands::CommandSpec& spec) {
+  constexpr std::string_view kNames[] = {"acl|log", "cluster|getkeysinslot", "keyspace|list",
+                                         "slowlog|get"};
+  return std::ranges::count(kNames, spec.name) != 0 || is_script_call(spec) ||
+         (session.transaction().queueing() && reads_whole_store(spec));
+}
+
+/// Returns an error reply if the user may not run the request, and otherwise an empty string.
+std::string check_permissions(Session& session, const commands::CommandSpec& spec,
+                              std::span<const std::string_view> args) {
+  if (const access::Refusal refusal = session.user().check(spec, args);
+      refusal.denial != access::Denial::kNone) {
+    log_denial(session, refusal, spec, args);
+    return denied_text(refusal.denial, spec);
+  }
+  if (session.info().is_console && !session.user().may_use_all_keys() &&
+      may_reveal_key_names(session, spec)) {
+    return "NOPERM the console runs '" + std::string(spec.name) +
+           "' only for users who may access all keys; use a Redis client";
+  }
+  return {};
 }
 
 /// Charges the request to the user's rate limits. Returns an error reply if one is exceeded, and
@@ -109,10 +136,8 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
     return std::string(commands::error_text::kNotInMulti);
   }
   if (!session.auth().may_do_everything()) {
-    if (const access::Refusal refusal = session.user().check(*spec, args);
-        refusal.denial != access::Denial::kNone) {
-      log_denial(session, refusal, *spec, args);
-      return denied_text(refusal.denial, *spec);
+    if (std::string error = check_permissions(session, *spec, args); !error.empty()) {
+      return error;
     }
   }
   if (session.auth().is_limited()) {

@@ -34,6 +34,9 @@ void Call::error(std::string_view text) {
     SessionStats& stats = hub().stats();
     stats.count_error(text);
     ++stats.of(spec().id).failed;
+    if (is_client_traffic(spec())) {
+      hub().metrics().traffic().count_error(text);
+    }
   }
   reply().error(text);
 }

@@ -17,7 +17,8 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       blocked_(std::bind_front(&SessionHub::notify_waiter, this)),
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
-      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)) {
+      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)),
+      hot_keys_(prng_seed) {
   share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});
 }
 
@@ -71,6 +72,7 @@ void SessionHub::start_stop() {
 
 void SessionHub::refresh() {
   gateway_.refresh([this] { tracking_.invalidate_all(); });
+  hot_keys_.advance(gateway_.now_ms());
   if (gateway_.now_ms() >= rates_due_ms_) {
     metrics_.sample_rates(service_->mono_ms());
     rates_due_ms_ = gateway_.now_ms() + 1000;
@@ -170,6 +172,10 @@ void SessionHub::status_done(ClientToken token, std::string&& error) {
 
 void SessionHub::ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) {
   dispatch_to_task(token, &Task::ring_metrics_done, metrics_snapshot);
+}
+
+void SessionHub::survey_done(ClientToken token, SurveyResult&& result) {
+  dispatch_to_task(token, &Task::survey_done, result);
 }
 
 // --- cluster-wide queries and key changes ---

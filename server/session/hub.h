@@ -9,6 +9,7 @@
 
 #include "server/access/access_log.h"
 #include "server/access/users.h"
+#include "server/load/hot_keys.h"
 #include "server/session/clients/blocked_clients.h"
 #include "server/session/clients/client_pause.h"
 #include "server/session/clients/request_window.h"
@@ -106,6 +107,7 @@ class SessionHub final : public ServiceClient {
   void text_done(ClientToken token, std::string&& text) override;
   void status_done(ClientToken token, std::string&& error) override;
   void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) override;
+  void survey_done(ClientToken token, SurveyResult&& result) override;
   void wake(ClientToken token) override;
 
   // --- Interface for sessions ---
@@ -135,6 +137,7 @@ class SessionHub final : public ServiceClient {
   WorkerScripts& scripts() { return *scripts_; }
   CommandMetrics& metrics() { return metrics_; }
   SlowLog& slow_log() { return slow_log_; }
+  load::HotKeys& hot_keys() { return hot_keys_; }
   PubSub& pubsub() { return pubsub_; }
   /// Returns scratch space for the keys to prefetch. All sessions share it, so that it stays in the
   /// CPU cache.
@@ -175,6 +178,7 @@ class SessionHub final : public ServiceClient {
 
   CommandMetrics metrics_;
   SlowLog slow_log_;
+  load::HotKeys hot_keys_;
   uint64_t rates_due_ms_ = 0;  // The cluster time at which the rates are sampled next.
 };
 

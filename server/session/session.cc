@@ -8,6 +8,7 @@
 #include "server/session/admission.h"
 #include "server/session/call.h"
 #include "server/session/command_routing.h"
+#include "server/session/diagnostics/key_traffic.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/script_session.h"
@@ -288,6 +289,10 @@ void Session::reject(const commands::CommandSpec* spec, std::string_view text) {
   }
   const uint32_t sequence = push_slot(spec);
   hub_.stats().count_error(text);
+  if (spec == nullptr || is_client_traffic(*spec)) {
+    ++hub_.metrics().traffic().requests;
+    hub_.metrics().traffic().count_error(text);
+  }
   if (spec != nullptr) {
     ++hub_.stats().of(spec->id).rejected;
   }
@@ -344,7 +349,7 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   const bool was_monitored =
       hub_.pubsub().is_monitored() && !spec.has(commands::CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
-  slots().at(sequence).started_us = hub_.service().mono_us();
+  slots().at(sequence).started_us = latency_clock_us(hub_, spec);
   slots().at(sequence).returns_data = returns_data;
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
@@ -377,7 +382,14 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   }
   info_.last_command = &spec;
   hub_.metrics().count_call(spec.id);
-  if (ReplySlot& slot = slots().at(sequence); slot.ready) {
+  ReplySlot& slot = slots().at(sequence);
+  // A queued command whose reply is stored was counted where it ran.
+  if (hub_.settings().tracks_hot_keys && is_on_keys(spec) && handler != ReplayTask::run_queued) {
+    if (const uint32_t times = hub_.hot_keys().sample()) {
+      count_key_request(*this, slot, args, key, times);
+    }
+  }
+  if (slot.ready) {
     note_latency(*this, slot, args);
   } else {
     // A blocking command may wait forever, so it gives up its reservation.
@@ -568,6 +580,10 @@ void Session::close_reply(uint32_t sequence) {
   }
   limiter_.note_reply(bytes);
   ReplySlot& slot = slots().at(sequence);
+  slot.reply_bytes = bytes;
+  if (!slot.counted_keys.empty()) {
+    count_late_reply(hub_.hot_keys(), slot);
+  }
   window_share_.running_bytes -= std::exchange(slot.reserved_bytes, 0);
   if (slot.returns_data) {
     window_share_.reply_bytes = std::max(bytes, window_share_.reply_bytes / 4 * 3);

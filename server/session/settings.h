@@ -52,6 +52,7 @@ struct SessionSettings {
   bool strict_pipeline_order = false;
   int64_t slow_log_us = 10'000;  // The SLOWLOG threshold. A negative value disables the log.
   size_t slow_log_length_max = 128;
+  bool tracks_hot_keys = true;
   uint32_t request_timeout_ms = 1000;
   uint32_t busy_script_ms = 5000;  // How long a script must run before SCRIPT KILL can stop it.
   /// The limit on operations in flight across all sessions. It is high enough to fill a storage

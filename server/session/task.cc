@@ -31,5 +31,8 @@ void Task::status_done(Call&, std::string&) {
 void Task::ring_metrics_done(Call&, RingMetrics&) {
   fail_unexpected_response();
 }
+void Task::survey_done(Call&, SurveyResult&) {
+  fail_unexpected_response();
+}
 
 }  // namespace kindred::session

@@ -11,6 +11,7 @@ namespace kindred::session {
 
 class Call;
 struct RingMetrics;
+struct SurveyResult;
 
 /// The state of a command that needs several operations or another kind of service request. A task
 /// lives in its reply slot until the reply is written. Responses may arrive synchronously, so a
@@ -35,6 +36,7 @@ class Task {
   virtual void text_done(Call& call, std::string& text);
   virtual void status_done(Call& call, std::string& error);
   virtual void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot);
+  virtual void survey_done(Call& call, SurveyResult& result);
 };
 
 /// Prevents a request loop from re-entering itself when responses arrive synchronously.

@@ -22,11 +22,12 @@ constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
 // Strips the values from a record, for readers that need only keys and metadata. A corrupt record
 // is returned unchanged, so that the reader detects the corruption.
-std::string without_values(const KeyRef& key, std::string_view record) {
+std::string without_values(const KeyRef& key, std::string_view record, KeySize* full_size) {
   State state;
   if (!record::decode_record(key, record, &state)) {
     return std::string(record);
   }
+  *full_size = key_size(state);
   for (Sibling& sibling : state.siblings) {
     sibling.value = Value();
   }
@@ -46,6 +47,7 @@ void RangeContent::entries(const KeyPartitions& partitions, record::LargeRecords
   std::string_view rest = bytes;
   for (const Piece& piece : pieces) {
     RangeEntry entry;
+    entry.full_size = piece.full_size;
     const bool follows = piece.record == nullptr;
     entry.record = {follows ? rest.data() + piece.key_size : piece.record, piece.record_size};
     if (record::decode_stored_key(rest.substr(0, piece.key_size), partitions, &entry.key)) {
@@ -127,11 +129,13 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
     if (is_full) {
       return false;
     }
+    KeySize full_size;
     if (!range.values_wanted && is_readable) {
-      bare = without_values(key, record);
+      bare = without_values(key, record, &full_size);
       record = bare;
     }
     add(stored_key, record, partitions);
+    content_.pieces.back().full_size = full_size;
     return true;
   };
   auto* const split = range.accepts_summaries ? dynamic_cast<SplitRecords*>(&engine) : nullptr;

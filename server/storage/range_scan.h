@@ -28,6 +28,7 @@ struct RangeContent {
     size_t record_size;
     /// Points to a large record. Null if the record follows its key in `bytes`.
     const char* record = nullptr;
+    KeySize full_size = {};  // Set if the values were stripped from the record.
   };
   std::vector<Piece> pieces;
   std::vector<record::CheckedRecord>

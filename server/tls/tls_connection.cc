@@ -76,9 +76,7 @@ TlsConnection::~TlsConnection() {
     *destroyed_ = true;
   }
   if (established_ && handler_ != nullptr && tcp_ != nullptr) {
-    ERR_clear_error();
-    SSL_shutdown(state_.get());  // Send close_notify on a best-effort basis.
-    flush();
+    finish_sending();
   }
 }
 
@@ -119,6 +117,12 @@ size_t TlsConnection::send(std::string_view bytes) {
 
 bool TlsConnection::draining() const {
   return has_bytes(SSL_get_wbio(state_.get())) || tcp_->draining();
+}
+
+void TlsConnection::finish_sending() {
+  ERR_clear_error();
+  SSL_shutdown(state_.get());  // Send close_notify on a best-effort basis.
+  flush();
 }
 
 size_t TlsConnection::undelivered_bytes() const {

@@ -29,6 +29,7 @@ class TlsConnection final : public io::Connection, private io::TcpHandler {
   void stop_reading() override;
   [[nodiscard]] size_t send(std::string_view bytes) override;
   bool draining() const override;
+  void finish_sending() override;
   size_t undelivered_bytes() const override;
   io::SocketAddress local_address() const override { return tcp_->local_address(); }
   io::SocketAddress remote_address() const override { return tcp_->remote_address(); }

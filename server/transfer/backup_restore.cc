@@ -15,24 +15,21 @@ namespace kindred::transfer {
 namespace {
 
 void report_step(const std::string& line) {
-  std::fprintf(stderr, "%s\n", line.c_str());
+  std::fprintf(stderr, "%s\n", terminal::printable(line).c_str());
 }
 
 /// Sends commands over one connection for each database. The keys of all databases are interleaved
 /// in a backup, and a SELECT would empty the pipeline.
 class DatabaseSenders {
  public:
-  DatabaseSenders(const Endpoint& target, Progress& progress)
+  DatabaseSenders(const client::Endpoint& target, Progress& progress)
       : target_(target), progress_(progress) {}
 
   /// Returns false if a connection has failed.
   bool send(uint64_t database, Command command) {
     Channel& channel = channels_[database];
     if (channel.connection == nullptr) {
-      channel.connection = Connection::open(target_, &error_);
-      if (channel.connection == nullptr) {
-        return false;
-      }
+      channel.connection = std::make_unique<client::Connection>(target_);
       channel.sender.emplace(*channel.connection, progress_, CommandSender::Retries::kYes);
     }
     return check(channel, channel.sender->send({"SELECT", std::to_string(database)}) &&
@@ -49,7 +46,7 @@ class DatabaseSenders {
 
  private:
   struct Channel {
-    std::unique_ptr<Connection> connection;
+    std::unique_ptr<client::Connection> connection;
     std::optional<CommandSender> sender;
   };
 
@@ -60,7 +57,7 @@ class DatabaseSenders {
     return is_connected;
   }
 
-  const Endpoint& target_;
+  const client::Endpoint& target_;
   Progress& progress_;
   std::map<uint64_t, Channel> channels_;
   std::string error_;
@@ -70,7 +67,7 @@ class DatabaseSenders {
 /// not share a connection, because the target may close one that is idle.
 class BackupRestore {
  public:
-  BackupRestore(const RestoreOptions& options, const Endpoint& endpoint)
+  BackupRestore(const RestoreOptions& options, const client::Endpoint& endpoint)
       : options_(options), endpoint_(endpoint) {}
 
   /// Checks the target and the backup without writing to either.
@@ -87,16 +84,13 @@ class BackupRestore {
     return error;
   }
 
-  std::string write() {
+  std::string write(Progress& progress) {
     std::string error = write_settings();
-    error = error.empty() ? write_keys() : error;
+    error = error.empty() ? write_keys(progress) : error;
     return error.empty() ? finish() : error;
   }
 
  private:
-  bool is_partial() const {
-    return options_.keys.database || options_.keys.to_database || options_.keys.pattern != "*";
-  }
   bool keeps_existing() const { return options_.existing == ExistingKeys::kKeep; }
 
   std::string backup_identity() const {
@@ -127,7 +121,7 @@ class BackupRestore {
     if (options_.existing == ExistingKeys::kRefuse) {
       target.mark_unfinished(backup_identity());
     }
-    if (!is_partial()) {
+    if (!options_.keys.is_partial()) {
       report_step("restoring keyspaces, scripts and functions");
       target.add_keyspaces(backup_->config(), keeps_existing());
       target.add_catalog(backup_->merged_catalog(), keeps_existing());
@@ -136,11 +130,11 @@ class BackupRestore {
     return target.error();
   }
 
-  std::string write_keys() {
+  std::string write_keys(Progress& progress) {
     report_step("restoring keys");
     const membership::ClusterConfig& config = backup_->config();
     const Selection& wanted = options_.keys;
-    Progress progress(0);
+    progress.start(0);
     DatabaseSenders senders(endpoint_, progress);
     uint64_t sent = 0;
     restore::MergedKeys keys(backup_->checkpoints(), config);
@@ -169,10 +163,10 @@ class BackupRestore {
   std::string finish() {
     RestoreTarget target(endpoint_);
     // The cluster that was backed up may have deleted a user on purpose since then.
-    const bool adds_users = !is_partial() && !is_source_;
+    const bool adds_users = !options_.keys.is_partial() && !is_source_;
     for (const membership::CommittedUser& user : backup_->config().users) {
       if (adds_users && !user.rules.empty() && !target.add_user(user) && target.error().empty()) {
-        report_step("warning: the user '" + printable_key(user.name) +
+        report_step("warning: the user '" + user.name +
                     "' exists in the target, so its passwords and permissions were not restored: "
                     "check them with ACL GETUSER");
       }
@@ -182,7 +176,7 @@ class BackupRestore {
   }
 
   const RestoreOptions& options_;
-  const Endpoint& endpoint_;
+  const client::Endpoint& endpoint_;
   std::vector<restore::Part> parts_;
   std::unique_ptr<restore::BackupSet> backup_;
   bool is_source_ = false;
@@ -192,12 +186,12 @@ class BackupRestore {
 }  // namespace
 
 std::string restore_backup(const RestoreOptions& options, const plugins::Registry& engines,
-                           const Endpoint& target) {
+                           const client::Endpoint& target, Progress& progress) {
   BackupRestore steps(options, target);
   if (const std::string error = steps.prepare(engines); !error.empty()) {
     return error + "\nnothing was restored";
   }
-  const std::string error = steps.write();
+  const std::string error = steps.write(progress);
   return error.empty()
              ? ""
              : error +

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "plugins/api/registry.h"
-#include "server/transfer/connection.h"
+#include "server/client/connection.h"
 #include "server/transfer/key_stream.h"
 
 namespace kindred::transfer {
@@ -29,6 +29,7 @@ struct RestoreOptions {
 /// Nothing is written until the whole backup has been verified. The call blocks and prints its
 /// progress to stderr. It returns an error message, or an empty string on success.
 [[nodiscard]] std::string restore_backup(const RestoreOptions& options,
-                                         const plugins::Registry& engines, const Endpoint& target);
+                                         const plugins::Registry& engines,
+                                         const client::Endpoint& target, Progress& progress);
 
 }  // namespace kindred::transfer

@@ -21,12 +21,12 @@ constexpr std::chrono::milliseconds kFirstPause(100);
 constexpr std::chrono::milliseconds kLongestPause(10'000);
 
 /// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
-uint64_t max_bulk_length(Connection& target) {
+uint64_t max_bulk_length(client::Connection& target) {
   constexpr uint64_t kRedisDefault = 512ULL << 20;
-  const Reply reply = target.call({"CONFIG", "GET", "proto-max-bulk-len"});
+  const client::Reply reply = target.call({"CONFIG", "GET", "proto-max-bulk-len"});
   const bool is_known =
-      reply != nullptr && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
-  const uint64_t limit = is_known ? std::strtoull(reply->element[1]->str, nullptr, 10) : 0;
+      reply != nullptr && reply->type == resp::ReplyType::kArray && reply->elements.size() == 2;
+  const uint64_t limit = is_known ? std::strtoull(reply->elements[1].text.c_str(), nullptr, 10) : 0;
   return limit != 0 ? limit : kRedisDefault;
 }
 
@@ -45,7 +45,7 @@ bool is_transient_error(std::string_view error) {
                              [error](std::string_view known) { return error.starts_with(known); });
 }
 
-CommandSender::CommandSender(Connection& target, Progress& progress, Retries retries,
+CommandSender::CommandSender(client::Connection& target, Progress& progress, Retries retries,
                              Bookmark::ResumePoint resume_point)
     : target_(target),
       progress_(progress),
@@ -65,9 +65,9 @@ bool CommandSender::select(const std::string& database) {
   if (std::exchange(database_, database) == database) {
     return true;
   }
-  const Reply reply = finish() ? target_.call({"SELECT", database}) : nullptr;
-  const bool is_refused = reply != nullptr && reply->type == REDIS_REPLY_ERROR;
-  database_error_ = is_refused ? "database " + database + ": " + std::string(text_of(*reply)) : "";
+  const client::Reply reply = finish() ? target_.call({"SELECT", database}) : nullptr;
+  const bool is_refused = reply != nullptr && reply->is_error();
+  database_error_ = is_refused ? "database " + database + ": " + reply->text : "";
   return reply != nullptr;
 }
 
@@ -127,23 +127,23 @@ void CommandSender::send(Command command) {
 
 bool CommandSender::drain(size_t commands_left, size_t bytes_left) {
   while (in_flight_.size() > commands_left || bytes_ > bytes_left) {
-    const Reply reply = target_.read();
+    const client::Reply reply = target_.read();
     if (reply == nullptr) {
       return false;
     }
     Command command = std::move(in_flight_.front());
     in_flight_.pop_front();
     bytes_ -= command.bytes;
-    if (reply->type != REDIS_REPLY_ERROR) {
+    if (!reply->is_error()) {
       progress_.moved(command.bytes);
-    } else if (retries_ == Retries::kYes && text_of(*reply).starts_with("BUSYKEY")) {
+    } else if (retries_ == Retries::kYes && reply->text.starts_with("BUSYKEY")) {
       progress_.kept();
     } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
-               is_transient_error(text_of(*reply))) {
+               is_transient_error(reply->text)) {
       retry_bytes_ += command.bytes;
       retry_queue_.push_back(std::move(command));
     } else {
-      fail(command, text_of(*reply));
+      fail(command, reply->text);
     }
   }
   return true;

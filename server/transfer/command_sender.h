@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/client/connection.h"
 #include "server/transfer/bookmark.h"
-#include "server/transfer/connection.h"
 #include "server/transfer/progress.h"
 
 namespace kindred::transfer {
@@ -28,7 +28,7 @@ class CommandSender {
   enum class Retries : uint8_t { kNo, kYes };
 
   /// `resume_point` is the saved progress if an import is being resumed.
-  CommandSender(Connection& target, Progress& progress, Retries retries,
+  CommandSender(client::Connection& target, Progress& progress, Retries retries,
                 Bookmark::ResumePoint resume_point = {});
 
   /// Queues a command that came from file offset `position`. If the target rejected the last
@@ -56,7 +56,7 @@ class CommandSender {
   bool drain_if_full();
   bool drain(size_t commands_left, size_t bytes_left);
 
-  Connection& target_;
+  client::Connection& target_;
   Progress& progress_;
   Retries retries_;
   /// The unsent commands for strings (index 0) and other types (index 1).

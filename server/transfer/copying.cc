@@ -1,6 +1,5 @@
 #include "server/transfer/copying.h"
 
-#include <memory>
 #include <utility>
 #include <vector>
 
@@ -12,29 +11,20 @@ namespace {
 
 constexpr size_t kReadBytes = 1 << 16;
 
-/// Sends each complete command in the reader's buffer. Returns false on invalid input or a
+/// Sends each complete command that the parser holds. Returns false on invalid input or a
 /// connection failure.
-bool send_commands(redisReader& reader, CommandSender& sender, Progress& progress) {
-  // Do not call hiredis once the buffer is empty. It would begin parsing a new command, and
-  // import_keys() would then wrongly report the input as truncated.
-  while (reader.pos < reader.len) {
-    void* object = nullptr;
-    if (redisReaderGetReply(&reader, &object) != REDIS_OK) {
-      progress.failed(std::string("the input is not a RESP command stream: ") + reader.errstr);
-      return false;
-    }
-    if (object == nullptr) {
-      return true;
-    }
-    const Reply command(static_cast<redisReply*>(object));
-    Command words;
-    words.reserve(command->elements);
-    for (size_t i = 0; i < command->elements; ++i) {
-      words.emplace_back(text_of(*command->element[i]));
-    }
-    if (command->type != REDIS_REPLY_ARRAY || words.empty()) {
+bool send_commands(resp::ReplyParser& parser, CommandSender& sender, Progress& progress) {
+  resp::Reply command;
+  resp::ReplyStatus status{};
+  while ((status = parser.next(command)) != resp::ReplyStatus::kNeedMore) {
+    if (status == resp::ReplyStatus::kError || command.type != resp::ReplyType::kArray ||
+        command.elements.empty()) {
       progress.failed("the input is not a RESP command stream");
       return false;
+    }
+    Command words;
+    for (resp::Reply& word : command.elements) {
+      words.push_back(std::move(word.text));
     }
     if (!sender.send(std::move(words))) {
       return false;
@@ -45,16 +35,17 @@ bool send_commands(redisReader& reader, CommandSender& sender, Progress& progres
 
 }  // namespace
 
-bool export_keys(Connection& source, const Selection& selection, std::FILE* out) {
+bool export_keys(client::Connection& source, const Selection& selection, std::FILE* out,
+                 Progress& progress) {
   const SourceDatabases contents = list_source_databases(source, selection);
-  Progress progress(contents.keys);
+  progress.start(contents.keys);
   std::string bytes;
   bool is_written = true;
   const bool is_read = read_keys(
       source, selection, contents, progress,
       [&](const Command& command) {
         const size_t before = bytes.size();
-        append_command(command, &bytes);
+        client::append_command({command.begin(), command.end()}, &bytes);
         if (command.front() != "SELECT") {
           progress.moved(bytes.size() - before);
         }
@@ -74,24 +65,23 @@ bool export_keys(Connection& source, const Selection& selection, std::FILE* out)
   return is_read && progress.failures() == 0;
 }
 
-bool import_keys(std::FILE* in, Connection& target) {
-  Progress progress(0);
+bool import_keys(std::FILE* in, client::Connection& target, Progress& progress) {
+  progress.start(0);
   CommandSender sender(target, progress, CommandSender::Retries::kNo);
-  const std::unique_ptr<redisReader, decltype(&redisReaderFree)> reader(redisReaderCreate(),
-                                                                        redisReaderFree);
+  resp::ReplyParser parser;
   std::vector<char> bytes(kReadBytes);
-  bool keep_going = reader != nullptr;
+  bool keep_going = true;
   while (keep_going) {
     const size_t size = std::fread(bytes.data(), 1, bytes.size(), in);
     if (size == 0) {
       break;
     }
-    keep_going = redisReaderFeed(reader.get(), bytes.data(), size) == REDIS_OK &&
-                 send_commands(*reader, sender, progress);
+    parser.feed({bytes.data(), size});
+    keep_going = send_commands(parser, sender, progress);
   }
   if (std::ferror(in) != 0) {
     progress.failed("could not read the input");
-  } else if (keep_going && (reader->pos < reader->len || reader->ridx >= 0)) {
+  } else if (keep_going && parser.has_unfinished_input()) {
     progress.failed("the input ends in the middle of a command");
   }
   if (!sender.finish() || target.has_failed()) {
@@ -101,9 +91,10 @@ bool import_keys(std::FILE* in, Connection& target) {
   return keep_going && progress.failures() == 0;
 }
 
-bool copy_keys(Connection& source, const Selection& selection, Connection& target) {
+bool copy_keys(client::Connection& source, const Selection& selection, client::Connection& target,
+               Progress& progress) {
   const SourceDatabases contents = list_source_databases(source, selection);
-  Progress progress(contents.keys);
+  progress.start(contents.keys);
   CommandSender sender(target, progress, CommandSender::Retries::kYes);
   bool is_target_connected = true;
   const bool is_read = read_keys(

@@ -17,63 +17,64 @@ constexpr std::string_view kExpireTimeCommand = "PEXPIRETIME";
 constexpr std::string_view kTtlCommand = "PTTL";
 
 /// Dumps keys [first, end) of a SCAN page in one pipeline. Returns false if the connection fails.
-bool read_some(Connection& source, const redisReply& keys, size_t first, size_t end,
+bool read_some(client::Connection& source, const resp::Reply& keys, size_t first, size_t end,
                std::string_view expiry_command, Progress& progress,
                const std::function<void(Command)>& take) {
   for (size_t i = first; i < end; ++i) {
-    const std::string_view key = text_of(*keys.element[i]);
+    const std::string_view key = keys.elements[i].text;
     source.append({"DUMP", key});
     source.append({expiry_command, key});
   }
   for (size_t i = first; i < end; ++i) {
-    const Reply payload = source.read();
-    const Reply expiry = source.read();
+    const client::Reply payload = source.read();
+    const client::Reply expiry = source.read();
     if (payload == nullptr || expiry == nullptr) {
       return false;
     }
-    const std::string_view key = text_of(*keys.element[i]);
+    const std::string_view key = keys.elements[i].text;
     constexpr int64_t kNoKey = -2;
-    const bool is_gone = payload->type == REDIS_REPLY_NIL ||
-                         (expiry->type == REDIS_REPLY_INTEGER && expiry->integer == kNoKey);
+    const bool is_gone = payload->is_null() ||
+                         (expiry->type == resp::ReplyType::kInteger && expiry->integer == kNoKey);
     if (is_gone) {
       continue;  // The key was deleted or expired after the SCAN.
     }
-    if (payload->type != REDIS_REPLY_STRING || expiry->type != REDIS_REPLY_INTEGER) {
-      progress.failed(key, text_of(payload->type != REDIS_REPLY_STRING ? *payload : *expiry));
+    if (payload->type != resp::ReplyType::kBulk || expiry->type != resp::ReplyType::kInteger) {
+      progress.failed(key, (payload->type != resp::ReplyType::kBulk ? payload : expiry)->text);
       continue;
     }
     const uint64_t now_ms = expiry_command == kExpireTimeCommand ? 0 : unix_ms();
     const uint64_t expire_at_ms =
         expiry->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(expiry->integer);
-    take(restore_command(std::string(key), std::string(text_of(*payload)), expire_at_ms));
+    take(restore_command(std::string(key), std::move(payload->text), expire_at_ms));
   }
   return true;
 }
 
-bool read_database(Connection& source, const std::string& pattern, Progress& progress,
+bool read_database(client::Connection& source, const std::string& pattern, Progress& progress,
                    const std::function<void(Command)>& take,
                    const std::function<bool()>& on_batch_done) {
-  const Reply time = source.call({kExpireTimeCommand, ""});
+  const client::Reply time = source.call({kExpireTimeCommand, ""});
   if (time == nullptr) {
     return false;
   }
   const std::string_view expiry_command =
-      time->type == REDIS_REPLY_INTEGER ? kExpireTimeCommand : kTtlCommand;
+      time->type == resp::ReplyType::kInteger ? kExpireTimeCommand : kTtlCommand;
   std::string cursor = "0";
   do {
-    const Reply page = source.call({"SCAN", cursor, "MATCH", pattern, "COUNT", kKeysPerPage});
+    const client::Reply page =
+        source.call({"SCAN", cursor, "MATCH", pattern, "COUNT", kKeysPerPage});
     if (page == nullptr) {
       return false;
     }
-    if (page->type != REDIS_REPLY_ARRAY || page->elements != 2 ||
-        page->element[1]->type != REDIS_REPLY_ARRAY) {
-      progress.failed("SCAN", text_of(*page));
+    if (page->type != resp::ReplyType::kArray || page->elements.size() != 2 ||
+        page->elements[1].type != resp::ReplyType::kArray) {
+      progress.failed("SCAN", page->text);
       return false;
     }
-    cursor = text_of(*page->element[0]);
-    const redisReply& keys = *page->element[1];
-    for (size_t first = 0; first < keys.elements; first += kKeysAtOnce) {
-      const size_t end = std::min(keys.elements, first + kKeysAtOnce);
+    cursor = page->elements[0].text;
+    const resp::Reply& keys = page->elements[1];
+    for (size_t first = 0; first < keys.elements.size(); first += kKeysAtOnce) {
+      const size_t end = std::min(keys.elements.size(), first + kKeysAtOnce);
       if (!read_some(source, keys, first, end, expiry_command, progress, take) ||
           !on_batch_done()) {
         return false;
@@ -84,11 +85,11 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
 }
 
 /// Selects `database` on the source. Returns an error message, or an empty string on success.
-std::string select_database(Connection& source, uint64_t database, uint64_t* chosen) {
+std::string select_database(client::Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
-    const Reply reply = source.call({"SELECT", std::to_string(database)});
-    if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
-      return reply == nullptr ? "the connection broke" : std::string(text_of(*reply));
+    const client::Reply reply = source.call({"SELECT", std::to_string(database)});
+    if (reply == nullptr || reply->is_error()) {
+      return reply == nullptr ? "the connection broke" : reply->text;
     }
     *chosen = database;
   }
@@ -112,7 +113,7 @@ Command restore_command(std::string key, std::string payload, uint64_t expire_at
   return command;
 }
 
-SourceDatabases list_source_databases(Connection& source, const Selection& selection) {
+SourceDatabases list_source_databases(client::Connection& source, const Selection& selection) {
   constexpr uint64_t kLastDatabase = 65'535;
   SourceDatabases contents;
   uint64_t chosen = 0;
@@ -127,8 +128,8 @@ SourceDatabases list_source_databases(Connection& source, const Selection& selec
       }
       break;
     }
-    const Reply size = source.call({"DBSIZE"});
-    const bool is_known = size != nullptr && size->type == REDIS_REPLY_INTEGER;
+    const client::Reply size = source.call({"DBSIZE"});
+    const bool is_known = size != nullptr && size->type == resp::ReplyType::kInteger;
     // Include the database even if DBSIZE is 0, because a Kindred node reports too few keys while
     // it is rebuilding its key counts.
     contents.databases.push_back(database);
@@ -142,8 +143,9 @@ SourceDatabases list_source_databases(Connection& source, const Selection& selec
   return contents;
 }
 
-bool read_keys(Connection& source, const Selection& selection, const SourceDatabases& contents,
-               Progress& progress, const std::function<void(Command)>& take,
+bool read_keys(client::Connection& source, const Selection& selection,
+               const SourceDatabases& contents, Progress& progress,
+               const std::function<void(Command)>& take,
                const std::function<bool()>& on_batch_done) {
   uint64_t chosen = 0;
   for (const uint64_t database : contents.databases) {
@@ -163,13 +165,6 @@ bool read_keys(Connection& source, const Selection& selection, const SourceDatab
     }
   }
   return true;
-}
-
-void append_command(const Command& command, std::string* out) {
-  *out += "*" + std::to_string(command.size()) + "\r\n";
-  for (const std::string& word : command) {
-    *out += "$" + std::to_string(word.size()) + "\r\n" + word + "\r\n";
-  }
 }
 
 }  // namespace kindred::transfer

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/transfer/connection.h"
+#include "server/client/connection.h"
 #include "server/transfer/progress.h"
 
 namespace kindred::transfer {
@@ -21,6 +21,8 @@ struct Selection {
   /// The target database, or nullopt to keep each key's database number.
   std::optional<uint64_t> to_database;
 
+  bool is_partial() const { return database || to_database || pattern != "*"; }
+
   /// Returns the SELECT command to send before the keys of database `source`.
   Command select_for(uint64_t source) const {
     return {"SELECT", std::to_string(to_database.value_or(source))};
@@ -32,7 +34,8 @@ struct SourceDatabases {
   std::vector<uint64_t> databases;
   uint64_t keys = 0;  // The total DBSIZE, used to estimate progress.
 };
-[[nodiscard]] SourceDatabases list_source_databases(Connection& source, const Selection& selection);
+[[nodiscard]] SourceDatabases list_source_databases(client::Connection& source,
+                                                    const Selection& selection);
 
 /// Builds a RESTORE ... REPLACE command from a DUMP payload. `expire_at_ms` is in Unix
 /// milliseconds, or 0 for no expiry.
@@ -41,13 +44,10 @@ struct SourceDatabases {
 /// Reads the selected keys with SCAN and DUMP, and passes SELECT and RESTORE commands to `take`. A
 /// key may appear more than once, and concurrent writes may be missed. `on_batch_done` is called
 /// after each batch and returns false to stop. Returns false if the read failed or was stopped.
-[[nodiscard]] bool read_keys(Connection& source, const Selection& selection,
+[[nodiscard]] bool read_keys(client::Connection& source, const Selection& selection,
                              const SourceDatabases& contents, Progress& progress,
                              const std::function<void(Command)>& take,
                              const std::function<bool()>& on_batch_done);
-
-/// Appends the RESP encoding of `command` to `out`.
-void append_command(const Command& command, std::string* out);
 
 [[nodiscard]] uint64_t unix_ms();
 

@@ -1,8 +1,8 @@
 #include "server/transfer/progress.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <array>
-#include <cinttypes>
 #include <cstdio>
 
 namespace kindred::transfer {
@@ -13,78 +13,69 @@ namespace {
 constexpr size_t kReasonsMax = 1000;
 constexpr size_t kNameBytesMax = 200;
 
-std::string formatted(const char* format, uint64_t first, uint64_t second) {
-  std::array<char, 32> text{};
-  std::snprintf(text.data(), text.size(), format, first, second);
-  return text.data();
-}
-
 }  // namespace
 
+void Progress::start(uint64_t expected) {
+  expected_ = expected;
+  started_ = std::chrono::steady_clock::now();
+}
+
 void Progress::moved(uint64_t bytes) {
-  ++keys_;
-  bytes_ += bytes;
-  if (Clock::now() > shown_ + std::chrono::seconds(1)) {
-    show(false);
-  }
+  ++totals_.keys;
+  totals_.bytes += bytes;
+  show();
+}
+
+void Progress::kept() {
+  ++totals_.kept;
+  show();
 }
 
 void Progress::failed(std::string_view key, std::string_view why) {
-  ++failures_;
-  if (reasons_.size() < kReasonsMax) {
-    reasons_.push_back((key.empty() ? "" : printable_key(key) + ": ") + std::string(why));
+  if (++totals_.failed <= kReasonsMax) {
+    const std::string name(key.substr(0, kNameBytesMax));
+    totals_.first_failures.push_back({name == key ? name : name + "...", std::string(why)});
   }
+  show();
 }
 
 void Progress::finish() {
-  show(true);
-  if (kept_ > 0) {
-    std::fprintf(stderr, "kept: %" PRIu64 " keys that the target already had\n", kept_);
+  bar_.erase();
+  std::string text = fmt::format("done: {} keys, {}, {:.0f} keys/s, {} failed\n", totals_.keys,
+                                 terminal::format_bytes(totals_.bytes),
+                                 static_cast<double>(totals_.keys) / elapsed_s(), totals_.failed);
+  if (totals_.kept > 0) {
+    text += fmt::format("kept: {} keys that the target already had\n", totals_.kept);
   }
-  for (const std::string& reason : reasons_) {
-    std::fprintf(stderr, "failed: %s\n", reason.c_str());
+  for (const auto& [key, reason] : totals_.first_failures) {
+    text += fmt::format("failed: {}{}{}\n", terminal::printable(key), key.empty() ? "" : ": ",
+                        terminal::printable(reason));
   }
-  if (failures_ > reasons_.size()) {
-    std::fprintf(stderr, "failed: %" PRIu64 " more\n", failures_ - reasons_.size());
+  if (totals_.failed > kReasonsMax) {
+    text += fmt::format("failed: {} more\n", totals_.failed - kReasonsMax);
   }
+  std::fputs(text.c_str(), stderr);
 }
 
-void Progress::show(bool is_last) {
-  shown_ = Clock::now();
-  const double seconds = std::max(std::chrono::duration<double>(shown_ - started_).count(), 0.001);
-  const double keys_per_second = static_cast<double>(keys_) / seconds;
-  std::fprintf(stderr, "%s%" PRIu64 " keys", is_last ? "done: " : "", keys_);
-  if (!is_last && expected_ > 0) {
-    std::fprintf(stderr, " of about %" PRIu64, expected_);
-  }
-  std::fprintf(stderr, ", %" PRIu64 " bytes, %.0f keys/s, %" PRIu64 " failed", bytes_,
-               keys_per_second, failures_);
-  if (!is_last && expected_ > keys_) {
-    const double left = static_cast<double>(expected_ - keys_) / keys_per_second;
-    std::fprintf(stderr, ", %s left", format_duration(static_cast<uint64_t>(left)).c_str());
-  }
-  std::fputc('\n', stderr);
+double Progress::elapsed_s() const {
+  return std::max(
+      std::chrono::duration<double>(std::chrono::steady_clock::now() - started_).count(), 0.001);
 }
 
-std::string printable_key(std::string_view name) {
-  std::string shown;
-  for (const char byte : name.substr(0, kNameBytesMax)) {
-    const bool is_plain = byte >= ' ' && byte <= '~' && byte != '\\';
-    shown +=
-        is_plain ? std::string(1, byte) : formatted("\\x%02" PRIx64, static_cast<uint8_t>(byte), 0);
+void Progress::show() {
+  constexpr double kFirstEstimateS = 0.2;
+  if (!bar_.is_due() || elapsed_s() < kFirstEstimateS) {
+    return;
   }
-  return name.size() > kNameBytesMax ? shown + "..." : shown;
-}
-
-std::string format_duration(uint64_t seconds) {
-  constexpr uint64_t kMinute = 60;
-  constexpr uint64_t kHour = 60 * kMinute;
-  if (seconds >= kHour) {
-    return formatted("%" PRIu64 "h%02" PRIu64 "m", seconds / kHour, seconds % kHour / kMinute);
+  const uint64_t done = totals_.keys + totals_.kept + totals_.failed;
+  std::string text = fmt::format("{} keys, {}, {} failed", totals_.keys,
+                                 terminal::format_bytes(totals_.bytes), totals_.failed);
+  if (expected_ > done) {
+    const double left_s =
+        elapsed_s() * static_cast<double>(expected_ - done) / static_cast<double>(done);
+    text += fmt::format(", {} left", terminal::format_duration(static_cast<uint64_t>(left_s)));
   }
-  return seconds >= kMinute
-             ? formatted("%" PRIu64 "m%02" PRIu64 "s", seconds / kMinute, seconds % kMinute)
-             : std::to_string(seconds) + "s";
+  bar_.show(done, expected_, text);
 }
 
 }  // namespace kindred::transfer

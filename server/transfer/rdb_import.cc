@@ -1,5 +1,7 @@
 #include "server/transfer/rdb_import.h"
 
+#include <sys/stat.h>
+
 #include <chrono>
 #include <cinttypes>
 #include <optional>
@@ -56,16 +58,17 @@ class Import {
 
   /// Validates the entire file and counts the keys to import.
   Survey survey(const Bookmark::ResumePoint& from) {
+    struct stat status {};
+    const auto file_bytes =
+        static_cast<uint64_t>(::fstat(::fileno(file_), &status) == 0 ? status.st_size : 0);
     rdb::FileReader reader = reader_of(file_, 0);
     Survey survey;
     rdb::FileKey key;
     Next next = Next::kKey;
-    Clock::time_point shown = Clock::now();
+    terminal::ProgressBar bar;
     while ((next = reader.next(&key)) == Next::kKey) {
       survey.keys += is_wanted(key) && is_remaining(key, from) ? 1 : 0;
-      if (is_over_a_second(&shown)) {
-        std::fprintf(stderr, "checked: %" PRIu64 " MB\n", reader.position() >> 20);
-      }
+      bar.show(reader.position(), file_bytes, "checking the file");
     }
     survey.defect = next == Next::kDamaged ? defect_of(reader, file_) : "";
     std::rewind(file_);
@@ -73,7 +76,7 @@ class Import {
   }
 
   /// Imports the keys that remain after `from`, saving progress to `bookmark` unless it is null.
-  void run(const Bookmark::ResumePoint& from, const Bookmark* bookmark, Connection& target,
+  void run(const Bookmark::ResumePoint& from, const Bookmark* bookmark, client::Connection& target,
            Progress& progress) {
     rdb::FileReader reader = reader_of(file_, kPayloadBytesMax);
     CommandSender sender(target, progress, CommandSender::Retries::kYes, from);
@@ -151,9 +154,10 @@ class Import {
 };
 
 /// Identifies the target by its Kindred cluster_id or its Redis run_id.
-std::string cluster_of(Connection& target) {
-  const Reply reply = target.call({"INFO"});
-  const std::string_view info = reply != nullptr ? text_of(*reply) : std::string_view();
+std::string cluster_of(client::Connection& target) {
+  const client::Reply reply = target.call({"INFO"});
+  const std::string_view info =
+      reply != nullptr ? std::string_view(reply->text) : std::string_view();
   for (const std::string_view field : {"\ncluster_id:", "\nrun_id:"}) {
     const size_t at = info.find(field);
     if (at != std::string_view::npos) {
@@ -165,7 +169,7 @@ std::string cluster_of(Connection& target) {
 
 /// Computes a fingerprint of the import from the file's header, size and checksum, the options and
 /// the target.
-std::string identity_of(std::FILE* file, const ImportOptions& options, Connection& target) {
+std::string identity_of(std::FILE* file, const ImportOptions& options, client::Connection& target) {
   constexpr size_t kBeginning = 512;
   std::string beginning(kBeginning, '\0');
   beginning.resize(std::fread(beginning.data(), 1, beginning.size(), file));
@@ -185,7 +189,7 @@ std::string identity_of(std::FILE* file, const ImportOptions& options, Connectio
 }  // namespace
 
 bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& options,
-                Connection& target) {
+                client::Connection& target, Progress& progress) {
   Import import(file, options);
   std::optional<Bookmark> bookmark;
   Bookmark::ResumePoint from;
@@ -199,13 +203,13 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
     }
     survey = import.survey(from);
     if (!survey.defect.empty() && !options.is_unchecked) {
-      std::fprintf(stderr,
-                   "%s: %s\nnothing was imported; use --unchecked to import the readable keys\n",
-                   path.c_str(), survey.defect.c_str());
+      progress.failed(path + ": " + survey.defect);
+      progress.finish();
+      std::fputs("nothing was imported; use --unchecked to import the readable keys\n", stderr);
       return false;
     }
   }
-  Progress progress(survey.keys);
+  progress.start(survey.keys);
   import.run(from, bookmark ? &*bookmark : nullptr, target, progress);
   progress.finish();
   import.print_skipped();

@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <string>
 
-#include "server/transfer/connection.h"
+#include "server/client/connection.h"
 #include "server/transfer/key_stream.h"
 
 namespace kindred::transfer {
@@ -20,6 +20,6 @@ struct ImportOptions {
 /// validated in advance or resumed. Returns true if all keys were imported. Failures are printed to
 /// stderr.
 bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& options,
-                Connection& target);
+                client::Connection& target, Progress& progress);
 
 }  // namespace kindred::transfer

@@ -24,35 +24,31 @@ Command with_words(Command command, const std::string& text) {
 
 }  // namespace
 
-Reply RestoreTarget::call(const Command& command, std::string_view tolerated) {
+client::Reply RestoreTarget::call(const Command& command, std::string_view tolerated) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes(1);
   while (error_.empty()) {
-    Reply reply = connection_->call({command.begin(), command.end()});
+    client::Reply reply = connection_.call({command.begin(), command.end()});
     if (reply == nullptr) {
-      error_ = "could not send to the target: " + connection_->error();
-    } else if (reply->type != REDIS_REPLY_ERROR ||
-               (!tolerated.empty() && text_of(*reply).ends_with(tolerated))) {
+      error_ = "could not send to the target: " + connection_.error();
+    } else if (!reply->is_error() || (!tolerated.empty() && reply->text.ends_with(tolerated))) {
       return reply;
-    } else if (is_transient_error(text_of(*reply)) && std::chrono::steady_clock::now() < deadline) {
+    } else if (is_transient_error(reply->text) && std::chrono::steady_clock::now() < deadline) {
       std::this_thread::sleep_for(std::chrono::milliseconds(200));
-    } else if (text_of(*reply).starts_with("NOAUTH")) {
-      error_ = "the target requires a password: give it with --auth FILE or in KINDRED_AUTH";
     } else {
-      error_ = "the target refused " + command.front() + ": " + std::string(text_of(*reply));
+      error_ = "the target refused " + command.front() + ": " + reply->text;
     }
   }
   return nullptr;
 }
 
 bool RestoreTarget::returns_nil(const Command& command) {
-  const Reply reply = call(command);
-  return reply != nullptr && reply->type == REDIS_REPLY_NIL;
+  const client::Reply reply = call(command);
+  return reply != nullptr && reply->is_null();
 }
 
 bool RestoreTarget::is_cluster(const std::string& cluster_id) {
-  const Reply info = call({"INFO", "kindred"});
-  return info != nullptr &&
-         text_of(*info).find("\ncluster_id:" + cluster_id) != std::string_view::npos;
+  const client::Reply info = call({"INFO", "kindred"});
+  return info != nullptr && info->text.find("\ncluster_id:" + cluster_id) != std::string_view::npos;
 }
 
 // DBSIZE would be cheaper, but it reports too few keys while a node rebuilds its counts.
@@ -62,9 +58,9 @@ bool RestoreTarget::has_keys() {
     call({"SELECT", std::to_string(database)});
     std::string cursor = "0";
     do {
-      const Reply page = call({"SCAN", cursor, "COUNT", "1000"});
-      found = page == nullptr || page->elements != 2 || page->element[1]->elements != 0;
-      cursor = found ? "0" : text_of(*page->element[0]);
+      const client::Reply page = call({"SCAN", cursor, "COUNT", "1000"});
+      found = page == nullptr || page->elements.size() != 2 || !page->elements[1].elements.empty();
+      cursor = found ? "0" : page->elements[0].text;
     } while (cursor != "0");
   }
   call({"SELECT", "0"});
@@ -72,17 +68,17 @@ bool RestoreTarget::has_keys() {
 }
 
 uint64_t RestoreTarget::now_ms() {
-  const Reply time = call({"TIME"});
-  if (time == nullptr || time->elements != 2) {
+  const client::Reply time = call({"TIME"});
+  if (time == nullptr || time->elements.size() != 2) {
     return 0;
   }
-  return std::strtoull(time->element[0]->str, nullptr, 10) * 1000 +
-         std::strtoull(time->element[1]->str, nullptr, 10) / 1000;
+  return std::strtoull(time->elements[0].text.c_str(), nullptr, 10) * 1000 +
+         std::strtoull(time->elements[1].text.c_str(), nullptr, 10) / 1000;
 }
 
 std::string RestoreTarget::unfinished_restore() {
-  const Reply value = call({"GET", kUnfinishedRestoreKey});
-  return value != nullptr ? std::string(text_of(*value)) : "";
+  const client::Reply value = call({"GET", kUnfinishedRestoreKey});
+  return value != nullptr ? value->text : "";
 }
 
 void RestoreTarget::mark_unfinished(const std::string& backup) {

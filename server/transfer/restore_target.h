@@ -1,12 +1,11 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <string>
 
 #include "replication/catalog/catalog.h"
 #include "replication/membership/cluster.h"
-#include "server/transfer/connection.h"
+#include "server/client/connection.h"
 #include "server/transfer/key_stream.h"
 
 namespace kindred::transfer {
@@ -16,8 +15,7 @@ namespace kindred::transfer {
 /// result.
 class RestoreTarget {
  public:
-  explicit RestoreTarget(const Endpoint& endpoint)
-      : connection_(Connection::open(endpoint, &error_)) {}
+  explicit RestoreTarget(const client::Endpoint& endpoint) : connection_(endpoint) {}
 
   /// Returns the first failure, or an empty string.
   const std::string& error() const { return error_; }
@@ -42,11 +40,11 @@ class RestoreTarget {
  private:
   /// Runs a command, and repeats it after transient errors. Returns null if it fails, unless the
   /// error reply ends with `tolerated`.
-  Reply call(const Command& command, std::string_view tolerated = {});
+  client::Reply call(const Command& command, std::string_view tolerated = {});
   bool returns_nil(const Command& command);
 
   std::string error_;
-  std::unique_ptr<Connection> connection_;
+  client::Connection connection_;
 };
 
 }  // namespace kindred::transfer

@@ -125,7 +125,8 @@ ClientConnections::ClientConnections(io::Loop& loop, session::SessionHub& hub,
 
 ClientConnections::~ClientConnections() = default;
 
-void ClientConnections::serve(int socket, const tls::TlsContext* tls, uint32_t keepalive_s) {
+session::Session* ClientConnections::serve(int socket, const tls::TlsContext* tls,
+                                           uint32_t keepalive_s) {
   auto client = std::make_unique<Client>(*this);
   if (tls != nullptr) {
     client->connection = tls::TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
@@ -134,13 +135,13 @@ void ClientConnections::serve(int socket, const tls::TlsContext* tls, uint32_t k
   }
   if (client->connection == nullptr) {
     closed_("the connection failed during setup");
-    return;
+    return nullptr;
   }
   client->session = hub_.open(io::to_text(client->connection->remote_address()),
                               io::to_text(client->connection->local_address()), socket);
   if (client->session == nullptr) {
     closed_("too many connections for one worker");
-    return;
+    return nullptr;
   }
   const uint32_t index = client->session->id().index;
   if (clients_.size() <= index) {
@@ -148,6 +149,7 @@ void ClientConnections::serve(int socket, const tls::TlsContext* tls, uint32_t k
   }
   clients_[index] = std::move(client);
   ++open_count_;
+  return clients_[index]->session;
 }
 
 void ClientConnections::process_gathered() {

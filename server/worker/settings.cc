@@ -45,6 +45,7 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   settings.write_quorum = static_cast<uint8_t>(config.write_quorum);
   settings.slow_log_us = config.slowlog_log_slower_than_us;
   settings.slow_log_length_max = config.slowlog_max_len;
+  settings.tracks_hot_keys = config.hotkeys_tracking;
   settings.request_timeout_ms = config.request_timeout_ms;
   settings.sloppy_quorum = config.sloppy_quorum;
   settings.strict_pipeline_order = config.strict_pipeline_order;

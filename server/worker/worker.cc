@@ -106,8 +106,8 @@ storage::Inventory Worker::take_inventory(const std::optional<record::ShutdownMa
   return inventory;
 }
 
-void Worker::serve(const NewClient& client) {
-  clients_.serve(client.socket, client.tls.get(), state_.config->tcp_keepalive_s);
+session::Session* Worker::serve(const NewClient& client) {
+  return clients_.serve(client.socket, client.tls.get(), state_.config->tcp_keepalive_s);
 }
 
 void Worker::prefetch(std::span<const KeyRef> keys) {

@@ -58,7 +58,8 @@ class Worker {
   /// Merkle trees were saved at that shutdown are not scanned.
   storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                     const std::function<void(uint64_t)>& progress);
-  void serve(const NewClient& client);
+  /// See ClientConnections::serve().
+  session::Session* serve(const NewClient& client);
   /// Schedules the end of CLIENT PAUSE.
   void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
   /// Prefetches keys only if the node has a single worker. With several workers, most of the keys

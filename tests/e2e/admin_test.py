@@ -20,7 +20,7 @@ from harness.wait import wait_until
 
 TIMEOUT_S = 60
 SEED = 20260101
-CONNECTIONS_MAX = 64
+CONNECTIONS_MAX = 128
 PAGES = ("/", "/metrics", "/healthz", "/readyz", "/ring")
 
 
@@ -128,7 +128,6 @@ class PagesTest(unittest.TestCase):
             status, headers, body = ask(self.admin, "HEAD", path)
             self.assertEqual((status, body), (200, ""), path)
             self.assertGreater(int(headers["Content-Length"]), 0, path)
-        self.assertIn('href="/metrics"', get(self.admin, "/")[2])
         self.assertEqual(get(self.admin, "/healthz")[2], "ok\n")
 
     def test_keep_alive_and_pipelined_requests(self):
@@ -223,7 +222,7 @@ class AbuseTest(unittest.TestCase):
 
     def test_malformed_requests_do_not_affect_the_node(self):
         draw = random.Random(SEED)
-        head = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+        head = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
         pid = self.cluster.nodes[0].pid
         get(self.admin, "/metrics")
         before = resident_bytes(pid)

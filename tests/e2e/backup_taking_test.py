@@ -118,7 +118,7 @@ class BackupTakingTest(unittest.TestCase):
         target = self.start(1, {"storage-engine": "memory"}).nodes[0]
         for name, counts in acknowledged.items():
             client_of(target).flushall()
-            result = run(pathlib.Path(server_program()).with_name("kindred-transfer"), "restore", self.backups / name,
+            result = run(pathlib.Path(server_program()).with_name("kindred-ctl"), "restore", self.backups / name,
                          f"127.0.0.1:{target.port}")
             self.assertEqual(result.returncode, 0, result.stdout)
             self.assert_balanced(target, counts)

@@ -1,6 +1,5 @@
-"""Keys of a redis-server moved to a node and back: DUMP and RESTORE, MIGRATE, kindred-transfer."""
+"""Keys of a redis-server moved to a node and back: DUMP and RESTORE, MIGRATE, kindred-ctl."""
 
-import os
 import pathlib
 import random
 import re
@@ -11,11 +10,10 @@ import time
 import unittest
 
 import redis
-from harness.cluster import ROOT, Cluster
+from harness.cluster import Cluster, ctl_program
 from harness.process import Process, free_port
 from harness.wait import wait_for_time, wait_until
 
-PROGRAM = os.environ.get("KINDRED_TRANSFER") or str(ROOT / "build" / "release" / "kindred-transfer")
 ENCODINGS = ("hash-max-listpack-entries", "zset-max-listpack-entries", "set-max-intset-entries")
 MANY = (1 << 20) + 1
 BULK_BYTES_MAX = 32 << 20
@@ -109,7 +107,7 @@ class DataTransferTest(unittest.TestCase):
         self.assertEqual(expiry_times(other), expiry_times(self.redis))
 
     def transfer(self, *arguments, stdin=None):
-        done = subprocess.run([PROGRAM, *map(str, arguments)], input=stdin, capture_output=True, timeout=120,
+        done = subprocess.run([ctl_program(), *map(str, arguments)], input=stdin, capture_output=True, timeout=120,
                               check=False)
         return done.returncode, done.stdout, done.stderr.decode()
 
@@ -219,7 +217,7 @@ class DataTransferTest(unittest.TestCase):
         ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
         self.redis.set("k", "v")
         code, _, printed = self.transfer("import", ours, "--to-database", 5, stdin=self.transfer("export", theirs)[1])
-        self.assertEqual((code, self.node.exists("k")), (1, 0), printed)
+        self.assertEqual((code, self.node.exists("k")), (2, 0), printed)
         self.redis.execute_command("ACL", "SETUSER", "default", "-select")
         code, _, printed = self.transfer("copy", theirs, ours)
         self.assertEqual(code, 1)
@@ -232,7 +230,7 @@ class DataTransferTest(unittest.TestCase):
         self.assertEqual(code, 1)
         self.assertIn("ends in the middle of a command", printed)
         code, _, printed = self.transfer("copy", place, f"127.0.0.1:{free_port()}")
-        self.assertEqual(code, 1)
+        self.assertEqual(code, 3)
         self.assertIn("can't connect", printed)
 
     def saved_file(self):

@@ -13,6 +13,7 @@ from harness.wait import wait_until
 TIMEOUT_S = 30
 HOSTS = [f"127.0.0.{number}" for number in range(11, 15)]
 SMALL = {"storage-engine": "memory", "workers": 1, "ring-partitions": 16}
+ON_DISK = {"workers": 1, "request-timeout-ms": 10_000}
 SECRET = {"cluster-secret": "the secret of this test"}
 
 
@@ -81,7 +82,7 @@ class NamesTest(unittest.TestCase):
         node.wait_for_log("Resolved 'kindred'", TIMEOUT_S)
 
     def test_a_hanging_resolver_stalls_neither_startup_nor_the_disk_nor_shutdown(self):
-        with Cluster(1, {"workers": 1}, prefix=Names(self.folder / "hung", hangs=True).prefix) as cluster:
+        with Cluster(1, ON_DISK, prefix=Names(self.folder / "hung", hangs=True).prefix) as cluster:
             node = cluster.nodes[0]
             node.stop()
             node.start(["--announce-host", "own", *(word for n in range(8) for word in ("--seed", f"seed-{n}:1"))])
@@ -117,7 +118,7 @@ class NamesTest(unittest.TestCase):
 class LifecycleTest(unittest.TestCase):
     def test_starts_and_clean_stops_log_no_warning_but_a_crash_does(self):
         for directives in ({}, SECRET):
-            with self.subTest(directives), Cluster(3, {"workers": 1, **directives}) as cluster:
+            with self.subTest(directives), Cluster(3, {**ON_DISK, **directives}) as cluster:
                 for node in cluster.nodes:
                     self.assertEqual(redis_cli(node.port, "SET", "key", node.name), "OK")
                     node.stop()
@@ -129,6 +130,11 @@ class LifecycleTest(unittest.TestCase):
                 self.assertEqual(warnings(cluster.nodes), [])
                 cluster.nodes[0].kill()
                 wait_until(lambda: warnings(cluster.nodes), TIMEOUT_S, "the crash is reported")
+
+    def test_a_cluster_forms_when_its_configuration_is_sent_in_parts(self):
+        with Cluster(3, {**SMALL, "ring-partitions": 16384}) as cluster:
+            for node in cluster.nodes:
+                cluster.wait_for_members(node, 3)
 
     def check_stays_out_until_asked(self, cluster, node, member):
         self.assertEqual(node.wait_for_exit(), 0)

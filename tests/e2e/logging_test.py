@@ -18,7 +18,7 @@ def entries(node):
 
 class LoggingTest(unittest.TestCase):
     def launch(self, directives):
-        cluster = Cluster(1, {**directives, "log-format": "json"})
+        cluster = Cluster(1, {**directives, "log-format": "json", "request-timeout-ms": 10_000})
         self.addCleanup(cluster.destroy)
         cluster.nodes[0].start()
         return cluster.nodes[0]

@@ -107,7 +107,14 @@ class MultiKeyCommandsTest(unittest.TestCase):
         with repeating(lambda one: replies.append(one.eval(script, 1, *keys)), clients * 2):
             wait_until(lambda: len(replies) > 500 and any(map(advice, self.cluster.nodes)), 60, "the advice")
         [(database, command)] = max(map(advice, self.cluster.nodes), key=len)
+        for other in self.clients:
+            [entry] = other.execute_command("KEYSPACE", "ADVICE")
+            self.assertEqual((entry[:4], entry[-1]), ([b"db", 2, b"pattern", b"my account:*"], command.encode()))
+        client.execute_command("ACL", "SETUSER", "app", "on", ">pw", "+@all", "~app:*")
+        with redis.Redis(port=self.cluster.ports[0], username="app", password="pw") as restricted:
+            self.assertEqual(restricted.execute_command("KEYSPACE", "ADVICE"), [])
         redis_cli(self.cluster.ports[0], "-n", database, stdin=command + "\n")
+        self.assertEqual(client.execute_command("KEYSPACE", "ADVICE"), [])
 
         self.assertEqual(len({client.execute_command("DEXPLAIN", key)[5] for key in keys}), 1)
         self.assertEqual([int(value) for value in client.mget(keys)], [-len(replies), len(replies)])

@@ -41,6 +41,7 @@ class PackageTest(unittest.TestCase):
         node.wait_for_log(READY, READY_TIMEOUT_S)
         self.assertEqual(redis_cli(port, "SET", "k", "v"), "OK")
         self.assertEqual(redis_cli(port, "GET", "k"), "v")
+        self.assertIn("one version", output_of(self.root / "usr/bin/kindred-ctl", "-p", str(port), "explain", "k"))
 
     def test_declares_its_dependencies_and_configuration_files(self):
         needed = output_of("dpkg-deb", "--field", self.package, "Depends")

@@ -25,7 +25,7 @@ def connect(stack, cluster):
 
 def with_file_limit(soft, hard):
     unprivileged = ("setpriv", "--bounding-set=-sys_resource") if os.getuid() == 0 else ()
-    return Cluster(1, prefix=("prlimit", f"--nofile={soft}:{hard}", *unprivileged))
+    return Cluster(1, {"request-timeout-ms": 30000}, prefix=("prlimit", f"--nofile={soft}:{hard}", *unprivileged))
 
 
 class MemoryBudgetTest(unittest.TestCase):

@@ -1,4 +1,4 @@
-"""kindred-transfer restore, --restore at new addresses, and the runbooks that use them."""
+"""kindred-ctl restore, --restore at new addresses, and the runbooks that use them."""
 
 import pathlib
 import shutil
@@ -81,6 +81,7 @@ class RestoreCase(unittest.TestCase):
     def start_source(self, size=3, directives=None):
         self.source = self.unstarted(size, {"backup-dir": self.folder, **(directives or {})})
         self.source.start()
+        wait_for_transfers(self.source)
         self.client = connect(self.source.nodes[0])
         self.client.mset({f"key:{number}": number for number in range(20)})
         return self.source.nodes
@@ -181,7 +182,7 @@ class TransferTest(RestoreCase):
         self.assertIn("copy the whole backup-dir", restore(target, only_manifests, exit_code=1))
         self.assertIn("warning: the user 'default'", restore(target, self.backup))
         connect(target).config_set("requirepass", "password")
-        self.assertIn("--auth", restore(target, self.backup, exit_code=1))
+        self.assertIn("--password-file", restore(target, self.backup, exit_code=4))
 
     def test_the_endurance_run_at_a_small_size(self):
         done = subprocess.run([sys.executable, ROOT / "tests/endure/restore.py", "--keys", "1400", "--partitions", "16"],
@@ -279,7 +280,7 @@ class DisasterTest(RestoreCase):
         shutil.rmtree(nodes[2].data)
         nodes[2].start(extra=["--restore", str(self.backup)])
         self.assertEqual(nodes[2].wait_for_exit(), 1)
-        self.assertIn("kindred-transfer restore --same-cluster", nodes[2].log())
+        self.assertIn("kindred-ctl restore --same-cluster", nodes[2].log())
         shutil.rmtree(nodes[2].data)
         self.source.start()
 
@@ -298,24 +299,27 @@ class DisasterTest(RestoreCase):
         with Runbook("Everything lost", BACKUP=self.backup) as steps:
             steps.run()
         for title, size in (("Into a cluster of any size", 2), ("Node by node", 3)):
-            nodes = self.unstarted(size).nodes
+            cluster = self.unstarted(size)
+            nodes = cluster.nodes
             with Runbook(title, HOST="127.0.0.1", PORT=nodes[0].port, BACKUP=self.backup, NODES=size,
                          TMPDIR=nodes[0].folder) as steps:
                 steps.start(nodes)
                 steps.run(*({"PORT": node.port} for node in nodes[:1 if size == 2 else size]))
+            cluster.settle()
             self.assert_restored(nodes[-1])
             self.assertEqual(connect(nodes[-1]).incr("key:7"), 8)
 
     def test_a_backup_taken_while_a_member_was_down(self):
         nodes = self.start_source()
         nodes[2].kill()
-        self.source.wait_for_members(nodes[0], 2)
+        for node in nodes[:2]:
+            self.source.wait_for_members(node, 2)
         self.client.incr("key:1")
         self.back_up()
         node = self.unstarted(1, {"restore": self.backup}).nodes[0]
         node.start()
         self.assertEqual(node.wait_for_exit(), 1)
-        self.assertIn("use kindred-transfer restore", node.log())
+        self.assertIn("use kindred-ctl restore", node.log())
         target = self.new_node()
         restore(target, self.backup)
         self.assert_restored(target)

@@ -4,7 +4,7 @@ import shutil
 import unittest
 
 import redis
-from harness.clients import connect
+from harness.clients import connect, metric
 from harness.cluster import Cluster, redis_cli
 from harness.placement import Placement
 from harness.runbook import Runbook
@@ -35,7 +35,9 @@ class LostNodesTest(unittest.TestCase):
         for node in nodes:
             shutil.rmtree(node.data)
             node.data.mkdir()
-        self.cluster.wait_for_members(self.survivor, sum(node.alive() for node in self.cluster.nodes))
+        alive = [node for node in self.cluster.nodes if node.alive()]
+        for node in alive:
+            self.cluster.wait_for_members(node, len(alive))
 
     def lose_machines(self, nodes):
         """Returns the names of the lost members."""
@@ -52,6 +54,7 @@ class LostNodesTest(unittest.TestCase):
         return str(refusal.exception).rpartition(" run ")[2].split()
 
     def wait_for_transfers(self):
+        wait_until(lambda: metric(self.cluster.nodes, "members_down") == 0, 60, "every node knows of the removal")
         wait_until(lambda: not any(redis_cli(port, "RING", "TRANSFERS") for port in self.cluster.ports),
                    60, "all partitions have been copied")
 

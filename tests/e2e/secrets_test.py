@@ -81,12 +81,12 @@ class SecretsTest(unittest.TestCase):
             self.assertTrue(connect(node, password=NEW).ping())
             self.assertRaises(redis.RedisError, connect(node, password=OLD).ping)
 
-    def test_kindred_transfer_takes_its_password_from_the_environment(self):
+    def test_kindred_ctl_takes_its_password_from_the_environment(self):
         node = self.launch({"requirepass": MARK})
         node.wait_ready()
         connect(node, password=MARK).set("exported", 1)
-        program = pathlib.Path(server_program()).with_name("kindred-transfer")
-        done = subprocess.run(["env", f"KINDRED_AUTH={MARK}", program, "export", f"127.0.0.1:{node.port}"],
+        program = pathlib.Path(server_program()).with_name("kindred-ctl")
+        done = subprocess.run(["env", f"REDISCLI_AUTH={MARK}", program, "export", f"127.0.0.1:{node.port}"],
                               capture_output=True, check=True, timeout=60)
         self.assertIn(b"exported", done.stdout)
 

@@ -11,6 +11,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
+from harness.console_api import ConsoleApi
 from harness.process import free_port
 from harness.wait import wait_until
 
@@ -78,6 +79,30 @@ class TlsTest(unittest.TestCase):
 
     def shown_name(self, link):
         return dict(pair[0] for pair in link.getpeercert()["subject"])["commonName"]
+
+    def test_console_demands_what_the_client_port_demands(self):
+        plain, secure = free_port(), free_port()
+        cluster = Cluster(1, self.directives(port=0, tls_port=free_port(), admin_port=plain, admin_tls_port=secure))
+        self.addCleanup(cluster.destroy)
+        cluster.nodes[0].start()
+        cluster.nodes[0].wait_ready()
+        self.assertEqual(ConsoleApi(plain).send([["PING"]]).status, 403)
+        self.assertEqual(ConsoleApi(plain).get("/healthz").status, 200)
+
+        context = ssl.create_default_context(cafile=self.authority.certificate)
+        context.check_hostname = False
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        api = ConsoleApi(secure, tls=context)
+        with self.assertRaises(OSError):
+            api.run("PING")
+        context.load_cert_chain(*self.authority.sign("browser"))
+        self.assertEqual(api.run("ECHO", "x" * 1_000_000), "x" * 1_000_000)
+        self.assertEqual(api.get("/vendor/chart.js", {"Connection": "close"}).status, 200)
+        self.assertEqual(api.send([], {"Origin": f"https://127.0.0.1:{secure}"}).status, 200)
+        self.assertEqual(api.send([], {"Origin": f"http://127.0.0.1:{secure}"}).status, 403)
+
+        self.assertEqual(api.run("CONFIG", "SET", "tls-auth-clients", "no"), "OK")
+        self.assertEqual(ConsoleApi(plain).run("PING"), "PONG")
 
     def test_clients_with_a_certificate_are_served_and_others_are_not(self):
         node, port = self.node()

@@ -26,6 +26,7 @@ async def expect(reader, expected):
     while at < len(expected):
         got = await asyncio.wait_for(reader.read(len(expected) - at), 300)
         if not got or not expected.startswith(got, at):
+            got += await reader.readline() if got.startswith(b"-") and b"\n" not in got else b""
             same = len(os.path.commonprefix([got, expected[at:]]))
             raise AssertionError(f"a node answered {got[max(same - 1, 0):][:200] or 'by disconnecting'}")
         at += len(got)

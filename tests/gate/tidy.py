@@ -43,6 +43,8 @@ def checks():
         is_joined = path.is_relative_to(BUILD)
         if path.relative_to(BUILD if is_joined else ROOT).parts[0] in EXCLUDED:
             continue
+        if is_joined and path.parent.name != "Unity":
+            continue  # Generated sources exist only after a build.
         words = shlex.split(entry["command"])
         options = words[1:words.index("-o")]
         source = str(path.relative_to(ROOT))

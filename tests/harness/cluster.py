@@ -22,6 +22,10 @@ def server_program():
     return os.environ.get("KINDRED_SERVER") or str(ROOT / "build" / "release" / "kindred-server")
 
 
+def ctl_program():
+    return str(pathlib.Path(server_program()).with_name("kindred-ctl"))
+
+
 def redis_cli(port, *arguments, stdin=None, timeout_s=60):
     """The output of redis-cli, without its last line break."""
     done = subprocess.run(["redis-cli", "-p", str(port), *map(str, arguments)], input=stdin,

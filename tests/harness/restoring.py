@@ -1,20 +1,18 @@
 """Helpers for tests that restore backups."""
 
-import pathlib
 import subprocess
 
 import redis
-from harness.cluster import redis_cli, server_program
+from harness.cluster import ctl_program, redis_cli
 from harness.wait import wait_until
 
 
 def restore_command(node, *arguments):
-    program = pathlib.Path(server_program()).with_name("kindred-transfer")
-    return [program, "restore", *arguments, f"127.0.0.1:{node.port}", "--work-dir", node.folder]
+    return [ctl_program(), "restore", *arguments, "-p", str(node.port), "--work-dir", node.folder]
 
 
 def restore(node, *arguments, exit_code=0):
-    """Runs kindred-transfer restore against the node, and returns what it printed."""
+    """Runs kindred-ctl restore against the node, and returns what it printed."""
     done = subprocess.run(restore_command(node, *arguments), text=True, capture_output=True, timeout=300)
     assert done.returncode == exit_code, f"exit code {done.returncode}:\n{done.stderr}"
     return done.stderr

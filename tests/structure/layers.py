@@ -22,7 +22,6 @@ NOT_FOR_DECISIONS = {
 }
 PRODUCT = ("replication", "protocol", "plugins", "server")
 SERVER_LIBRARIES = ("boost/", "spdlog/", "fmt/", "nlohmann/", "openssl/", "xxhash.h")
-TRANSFER = "server/transfer/"
 ENGINE_LIBRARIES = {"buffer": ("xxhash.h",), "large": ("xxhash.h",), "memory": ("xxhash.h",),
                     "rocksdb": ("rocksdb/",), "redis": ("hiredis/",), "lmdb": ("lmdb.h",),
                     "resolvers": ("nlohmann/",)}
@@ -63,8 +62,8 @@ def allowed_library(path, included):
         return included.startswith(ENGINE_LIBRARIES.get(module[1], ("\0",)))
     if path.startswith("server/scripting/") and included.startswith(("lua", "sanitizer/")):
         return True
-    if path.startswith(TRANSFER) and included.startswith("hiredis/"):
-        return True  # a program of its own, which is a client
+    if path.startswith("server/ctl/") and included.startswith("CLI/"):
+        return True
     return included.startswith(SERVER_LIBRARIES)
 
 

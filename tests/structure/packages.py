@@ -7,7 +7,7 @@ from tree import CPP
 LIST = "conf/packages.txt"
 # CMake's or pkg-config's name -> Debian's package; None: comes with the compiler or CMake.
 PACKAGE_OF = {
-    "benchmark": "libbenchmark-dev", "Boost": "libboost-dev", "fmt": "libfmt-dev",
+    "benchmark": "libbenchmark-dev", "Boost": "libboost-dev", "CLI11": "libcli11-dev", "fmt": "libfmt-dev",
     "GTest": "libgtest-dev", "GTest::gmock": "libgmock-dev", "hiredis": "libhiredis-dev",
     "jemalloc": "libjemalloc-dev", "libuv": "libuv1-dev",
     "libxxhash": "libxxhash-dev", "lmdb": "liblmdb-dev", "nlohmann_json": "nlohmann-json3-dev",

@@ -13,37 +13,16 @@ namespace {
 
 constexpr size_t kHostBytesMax = 255;
 
-// The maximum number of writer IDs accepted in one message. Valid requests contain far fewer.
-constexpr size_t kActorsMax = 1024;
-
 enum class ControlKind : uint8_t {
   kCountKeys = 1,
   kCountKeysReply = 2,
-  kActorsRequest = 3,
-  kActorsReply = 4,
+  kSurveyRequest = 3,
+  kSurveyReply = 4,
   kHealth = 5,
   kBackup = 6,
   kProgressNotice = 8,
   kCatalog = 17,
 };
-
-void write_actors(record::ByteWriter& writer, ControlKind kind, uint64_t id,
-                  const std::vector<ActorId>& actors) {
-  writer.u8(static_cast<uint8_t>(kind));
-  writer.u64(id);
-  writer.varint(actors.size());
-  for (const ActorId actor : actors) {
-    writer.u64(actor);
-  }
-}
-
-std::vector<ActorId> read_actors(record::ByteReader& reader) {
-  std::vector<ActorId> actors(reader.count(sizeof(ActorId), kActorsMax));
-  for (ActorId& actor : actors) {
-    actor = reader.u64();
-  }
-  return actors;
-}
 
 void write_health(record::ByteWriter& writer, const health::HealthMessage& message) {
   const health::Report& report = message.report;
@@ -116,10 +95,15 @@ std::string encode_control(const ControlMessage& message) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
     writer.u64(reply->id);
     writer.u64(reply->keys);
-  } else if (const auto* asked = std::get_if<ActorsRequest>(&message)) {
-    write_actors(writer, ControlKind::kActorsRequest, asked->id, asked->actors);
-  } else if (const auto* known = std::get_if<ActorsReply>(&message)) {
-    write_actors(writer, ControlKind::kActorsReply, known->id, known->own);
+  } else if (const auto* asked = std::get_if<SurveyRequest>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kSurveyRequest));
+    writer.u64(asked->id);
+    writer.u8(static_cast<uint8_t>(asked->topic));
+    writer.sized(asked->bytes);
+  } else if (const auto* answer = std::get_if<SurveyReply>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kSurveyReply));
+    writer.u64(answer->id);
+    writer.sized(answer->bytes);
   } else if (const auto* backup = std::get_if<snapshot::BackupMessage>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kBackup));
     write_backup_message(writer, *backup);
@@ -160,11 +144,12 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     case ControlKind::kCountKeysReply:
       *message = CountKeysReply{reader.u64(), reader.u64()};
       return reader.complete();
-    case ControlKind::kActorsRequest:
-      *message = ActorsRequest{reader.u64(), read_actors(reader)};
+    case ControlKind::kSurveyRequest:
+      *message = SurveyRequest{reader.u64(), static_cast<SurveyTopic>(reader.u8()),
+                               std::string(reader.sized())};
       return reader.complete();
-    case ControlKind::kActorsReply:
-      *message = ActorsReply{reader.u64(), read_actors(reader)};
+    case ControlKind::kSurveyReply:
+      *message = SurveyReply{reader.u64(), std::string(reader.sized())};
       return reader.complete();
     case ControlKind::kHealth:
       return read_health(reader, &message->emplace<health::HealthMessage>());

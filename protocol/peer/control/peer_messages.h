@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "protocol/peer/framing/frame.h"
+#include "protocol/peer/survey_topic.h"
 #include "replication/catalog/messages.h"
 #include "replication/causal/dot.h"
 #include "replication/health/report.h"
@@ -38,17 +39,17 @@ struct CountKeysReply {
   friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
 };
 
-/// Asks a peer which of the writer IDs in `actors` its replicas use, so that DCONTEXT can show node
-/// names.
-struct ActorsRequest {
+/// Asks a peer for its part of a cluster-wide result. A peer ignores topics that it does not know.
+struct SurveyRequest {
   uint64_t id = 0;
-  std::vector<ActorId> actors;
-  friend bool operator==(const ActorsRequest&, const ActorsRequest&) = default;
+  SurveyTopic topic = SurveyTopic::kStatus;
+  std::string bytes;
+  friend bool operator==(const SurveyRequest&, const SurveyRequest&) = default;
 };
-struct ActorsReply {
+struct SurveyReply {
   uint64_t id = 0;
-  std::vector<ActorId> own;
-  friend bool operator==(const ActorsReply&, const ActorsReply&) = default;
+  std::string bytes;
+  friend bool operator==(const SurveyReply&, const SurveyReply&) = default;
 };
 
 /// Reports that the large request or key identified by `id` is still being processed. See
@@ -60,7 +61,7 @@ struct ProgressNotice {
 
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
-    std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, health::HealthMessage,
+    std::variant<CountKeys, CountKeysReply, SurveyRequest, SurveyReply, health::HealthMessage,
                  snapshot::BackupMessage, ProgressNotice, catalog::CatalogMessage>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders

@@ -127,6 +127,11 @@ uint64_t frame_checksum(std::string_view header_bytes) {
 }
 
 bool is_foreign(const FrameHeader& header, membership::ClusterId cluster_id) {
+  // The parts of a large membership frame have no cluster id. PartReader checks the header of the
+  // enclosed frame before it allocates memory.
+  if (header.kind == FrameKind::kPart && header.origin.cluster_id == 0) {
+    return false;
+  }
   const bool allows_any_cluster =
       header.kind == FrameKind::kHello || header.kind == FrameKind::kMembership ||
       header.kind == FrameKind::kChallenge || header.kind == FrameKind::kAnswer ||

@@ -50,9 +50,11 @@ KeyStats key_stats_of_written(const State& state) {
   KeyStats stats;
   if (state.siblings.size() == 1 && state.siblings.front().type == kTypeString) {
     stats.siblings = 1;
+    stats.size = {state.siblings.front().value.size(), 1, kTypeString};
     stats.expiry_time_ms = state.siblings.front().expire_at_ms;
   } else if (!state.siblings.empty()) {
     stats.siblings = versions_of(state);
+    stats.size = key_size(state);
     stats.expiry_time_ms = latest_expiry_ms(state);
   }
   stats.written = true;

@@ -28,6 +28,7 @@ struct KeyStats {
   /// The number of entries in the key's causal context.
   size_t clock = 0;
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
+  KeySize size = {};
 };
 [[nodiscard]] KeyStats key_stats_of_written(const State& state);
 [[nodiscard]] inline KeyStats key_stats(const State& state) {

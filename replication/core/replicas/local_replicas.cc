@@ -44,6 +44,7 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
   const DatabaseId database = database_of(key.key);
   const bool is_uncounted = is_first && has_database(replica.sweep->recounted_databases, database);
   replica.count.of(database).change(is_uncounted ? KeyStats() : before, after, now_ms);
+  size_ranking_.note(key, after, now_ms);
   if (before.digest != after.digest) {
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
   }
@@ -85,7 +86,7 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
     }
     const bool is_kept = was_held && !(arrives && is_new_epoch);
     if (!is_kept) {
-      replica.actor = ports_.random();
+      replica.actor = new_actor();
     }
   }
   note_round_known(replica, is_first, before);
@@ -136,7 +137,7 @@ void LocalReplicas::retire_actor(uint16_t partition) {
   for (uint32_t p = topology_.partitions().first_layer(partition); p < size();
        p += topology_.partitions().slot_partitions()) {
     LocalReplica& replica = at(static_cast<uint16_t>(p));
-    replica.actor = ports_.random();
+    replica.actor = new_actor();
     // After a failed write or a lost record, the Merkle tree may no longer match storage.
     replica.tree.invalidate();
   }

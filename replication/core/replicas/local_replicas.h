@@ -1,5 +1,6 @@
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -7,11 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "replication/causal/actor.h"
 #include "replication/causal/state.h"
 #include "replication/core/replicas/live_count.h"
 #include "replication/core/replicas/replica_tree.h"
 #include "replication/core/store/key_changes.h"
 #include "replication/core/store/large_keys.h"
+#include "replication/core/store/size_ranking.h"
 #include "replication/core/topology.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
@@ -112,7 +115,10 @@ struct alignas(64) LocalReplica {
 /// id is derived from the old one, so writes in progress can recognise it and continue. After a
 /// data loss, the new id is random and those writes fail. The result is 0 only if `actor` is 0.
 constexpr ActorId successor_of(ActorId actor) {
-  return actor * 0x9e3779b97f4a7c15ULL;
+  // The random bits are multiplied as one 48-bit number, which keeps the sequence from repeating.
+  constexpr int kToLowBits = std::countl_zero(kActorNodeBits);
+  const uint64_t next = std::rotl(actor, kToLowBits) * 0x9e3779b97f4a7c15ULL;
+  return make_actor(actor, std::rotr(next, kToLowBits));
 }
 
 /// Returns false if the replica may have lost writes that it stored under the writer id `actor`.
@@ -137,13 +143,15 @@ class LocalReplicas {
   LocalReplica& at(uint16_t partition) { return replicas_[partition]; }
   const LocalReplica& at(uint16_t partition) const { return replicas_[partition]; }
   uint32_t count(ReplicaState state) const;
+  SizeRanking& size_ranking() { return size_ranking_; }
   /// Prefetches the memory that note_change() will access.
   void expect_change(const KeyRef& key) const {
     const LocalReplica& replica = at(key.partition);
     __builtin_prefetch(&replica.count, 1);
     replica.tree.prefetch({key.slot, key.hash});
   }
-  /// Updates the replica's key counts and Merkle tree after a key has changed.
+  /// Updates the replica's key counts and Merkle tree, and the size ranking, after a key has
+  /// changed.
   void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                    uint64_t now_ms);
 
@@ -159,6 +167,8 @@ class LocalReplicas {
   /// split.
   void split(uint16_t partition, uint16_t around);
 
+  /// Returns a random writer id for this node.
+  ActorId new_actor() { return make_actor(topology_.self(), ports_.random()); }
   /// Called after a possible data loss. Gives new writer ids (actors) to all local replicas that
   /// cover the partition's hash slots. Their writes in progress fail with an unknown outcome.
   void retire_actor(uint16_t partition);
@@ -190,6 +200,7 @@ class LocalReplicas {
   LargeKeys& large_keys_;
   uint8_t tree_level_max_ = entropy::MerkleTree::kLevelMin;
   std::vector<LocalReplica> replicas_;
+  SizeRanking size_ranking_;
 };
 
 }  // namespace kindred::core

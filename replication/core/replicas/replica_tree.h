@@ -50,6 +50,8 @@ class ReplicaTree {
   /// verified against storage or rebuilt.
   void restore(entropy::MerkleTree&& saved);
   bool is_unchecked() const { return is_unchecked_; }
+  /// Asks for another verification, unless the tree is empty or will be rebuilt anyway.
+  void request_check() { is_unchecked_ = is_unchecked_ || (is_exact_ && tree_.keys() != 0); }
   /// Starts building a second tree from storage, in order to verify the current one.
   void begin_check();
   /// Replaces the tree with the one that begin_check() started. Returns false if they differed.

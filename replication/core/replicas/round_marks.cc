@@ -95,7 +95,7 @@ void RoundMarks::start_emptying(uint16_t partition, Round agreed) {
   LocalReplica& replica = parts_.replicas.at(partition);
   replica.missed_round = agreed;
   replica.reaped.clear();
-  replica.actor = parts_.ports.random();
+  replica.actor = parts_.replicas.new_actor();
   parts_.replicas.has_replica_to_empty = true;
   if (replica.state != ReplicaState::kHandingOff) {
     replica.state = ReplicaState::kBootstrapping;

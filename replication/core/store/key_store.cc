@@ -77,7 +77,7 @@ StoreStatus KeyStore::amend_by(const KeyRef& requested, types::Collection& colle
                                token);
   if (status == StoreStatus::kFailed) {
     ++parts_.metrics.storage_failures;
-    parts_.replicas.at(key.partition).actor = parts_.ports.random();
+    parts_.replicas.at(key.partition).actor = parts_.replicas.new_actor();
     // Drop the modified collection, because storage still has the previous state.
     parts_.large_keys.drop(key);
     return status;
@@ -131,7 +131,7 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
     ++parts_.metrics.storage_failures;
     // Take a new writer id. Later writes under the old id would imply that this replica has the
     // lost write.
-    parts_.replicas.at(key.partition).actor = parts_.ports.random();
+    parts_.replicas.at(key.partition).actor = parts_.replicas.new_actor();
     return status;
   }
   note_change(key, before, after, token, now);
@@ -185,6 +185,7 @@ void KeyStore::quarantine(const KeyRef& key) {
     parts_.ports.quarantine(key);
     return parts_.hints.damaged(key);
   }
+  parts_.replicas.size_ranking().note(key, KeyStats(), 0);
   parts_.round_marks.withdraw_vote(key.partition);
   parts_.replicas.lose_writes(key.partition);
   // If the loss cannot be persisted, leave the corrupt record in place so that it is detected

@@ -87,7 +87,7 @@ void LargeKeys::keep_within(size_t large_bytes_max, size_t huge_bytes_max,
     bytes += all.memory_bytes();
     const bool stays = is_first || bytes <= (is_huge ? huge_bytes_max : large_bytes_max);
     if (!stays && is_huge) {
-      summaries_[key->key.hash()] = {key->key, all.summary(), all.digest()};
+      summaries_[key->key.hash()] = {key->key, all.summary(), all.digest(), all.key_size()};
     }
     key = stays ? std::next(key) : erase(key);
   }

@@ -23,6 +23,7 @@ class LargeKeys {
     KeyHolder key;
     State state;
     Digest digest = 0;
+    KeySize size;
   };
 
   bool empty() const { return index_.empty(); }

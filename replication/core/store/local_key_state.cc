@@ -29,12 +29,14 @@ KeyStats key_stats(const types::Collection& collection) {
     stats.needs_pruning = needs_pruning(stats.clock, collection.size());
   }
   stats.digest = std::max<Digest>(collection.digest(), 1);
+  stats.size = collection.key_size();
   return stats;
 }
 
 KeyStats key_stats(const RangeEntry& entry, const State& state) {
   KeyStats stats = key_stats(state);
   stats.digest = entry.full_digest != 0 ? entry.full_digest : stats.digest;
+  stats.size = entry.full_size.bytes != 0 ? entry.full_size : stats.size;
   return stats;
 }
 

@@ -122,7 +122,7 @@ void RestoreFormation::on_offer(const Address& from, const ConfigOffer& offer, L
         ", and nodes cannot be restored one at a time. To return to the backup, stop all nodes and "
         "then start each with an empty directory and --restore. "
         "To keep the cluster running, empty this node's directory, start it without --restore, and "
-        "load the backup with kindred-transfer restore --same-cluster (see docs/runbooks.md)");
+        "load the backup with kindred-ctl restore --same-cluster (see docs/runbooks.md)");
   } else {
     answers_[from] = {now.mono_us,
                       "belongs to a running cluster, which a restored node never joins"};
@@ -207,7 +207,7 @@ void RestoreFormation::tick(LocalTime now) {
 void RestoreFormation::explain_wait() {
   std::string reason =
       "every node of the backup must be started with --restore, with the others as its seeds "
-      "(kindred-transfer restore needs neither)";
+      "(kindred-ctl restore needs neither)";
   for (const Member& member : backed_up()->members) {
     if (const size_t count = restored_as(member.id).size(); count != 1) {
       reason +=

@@ -55,6 +55,9 @@ class Collection {
   size_t size() const { return by_dot_.size(); }
   /// Returns the total size of the elements' values.
   uint64_t value_bytes() const { return value_bytes_; }
+  KeySize key_size() const {
+    return {value_bytes_, static_cast<uint32_t>(size() - expiry_markers_.size()), type()};
+  }
   /// Returns an estimate of the memory used.
   size_t memory_bytes() const { return size() * kBytesPerElement + value_bytes_; }
   /// Returns the hash by which replicas compare this key. It equals the digest of full_state().

@@ -2,12 +2,16 @@
 #include <span>
 #include <string>
 
+#include <map>
 #include "replication/keyspace/keyspace_parser.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/handlers.h"
+#include "server/report/field_codec.h"
+#include "server/report/map_writer.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/service/keyspace_request.h"
 #include "server/session/task.h"
+#include "server/session/transactions/together_advisor.h"
 
 namespace kindred::commands {
 
@@ -86,11 +90,75 @@ void run_keyspace_list(Call& call) {
   }
 }
 
+struct AdvisedPattern {
+  uint8_t database = 0;
+  session::TogetherAdvice advice;
+  std::vector<std::string> nodes;
+};
+
+/// Merges the nodes' answers by pattern, keeping the advice that still applies and that the user
+/// may see.
+std::map<std::string, AdvisedPattern> merge_advice(Call& call,
+                                                   const session::SurveyResult& result) {
+  using Patterns = std::vector<std::string>;
+  std::map<DatabaseId, uint8_t> numbers;
+  for (uint8_t number = 0; number < kDatabases; ++number) {
+    numbers[call.hub().gateway().layout().id_of(number)] = number;
+  }
+  const auto cluster = call.service().cluster();
+  std::map<std::string, AdvisedPattern> merged;
+  if (cluster == nullptr) {
+    return merged;
+  }
+  for (const session::SurveyAnswer& answer : result.answers) {
+    for (const std::string& pattern : report::decode<Patterns>(answer.bytes).value_or(Patterns())) {
+      if (!pattern_error(pattern).empty() ||
+          !call.session().user().may_read_key(key_name(pattern))) {
+        continue;
+      }
+      if (auto advice = session::together_advice(pattern, cluster->keyspaces)) {
+        AdvisedPattern& entry = merged[pattern];
+        entry.database = numbers[database_of(pattern)];
+        entry.advice = std::move(*advice);
+        entry.nodes.push_back(answer.name);
+      }
+    }
+  }
+  return merged;
+}
+
+void write_advice(Call& call, const session::SurveyResult& result) {
+  const auto merged = merge_advice(call, result);
+  call.reply().array(merged.size());
+  for (const auto& [pattern, entry] : merged) {
+    report::MapWriter map(call.reply());
+    map.number("db", entry.database);
+    map.text("pattern", key_name(pattern));
+    map.texts("nodes", entry.nodes);
+    map.text("advice", entry.advice.reason);
+    map.text("command", entry.advice.command);
+  }
+}
+
+void run_keyspace_advice(Call& call) {
+  survey_nodes(call, peer::SurveyTopic::kColocation, "", write_advice);
+}
+
 constexpr CommandFlags kKeyspaceQueryFlags = {CommandFlag::kAdmin, CommandFlag::kStale};
 constexpr CommandFlags kKeyspaceChangeFlags = {CommandFlag::kAdmin, CommandFlag::kNoscript,
                                                CommandFlag::kStale, CommandFlag::kNoMulti};
 
 constexpr CommandSpec kKeyspaceSubcommands[] = {
+    {.name = "keyspace|advice",
+     .run = run_keyspace_advice,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 2,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale},
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of nodes",
+     .summary = "Lists the key patterns whose transactions would run faster in one partition.",
+     .tips = "nondeterministic_output"},
     {.name = "keyspace|del",
      .run = run_keyspace_del,
      .waits_for_all = true,

@@ -210,6 +210,34 @@ constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
           .tips = kNondeterministic};
 }
 
+/// Builds the table entry of a RING subcommand that asks all nodes, and also runs on a non-member.
+constexpr CommandSpec ring_report(std::string_view name, CommandHandler run,
+                                  std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .run = run,
+          .waits_for_all = true,
+          .arity = -2,
+          .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kLoading,
+                    CommandFlag::kStale, CommandFlag::kSkipSlowlog, CommandFlag::kNoMulti},
+          .since = "0.1.0",
+          .complexity = "O(N) in the number of members",
+          .summary = summary,
+          .syntax = syntax,
+          .tips = kNondeterministic};
+}
+
+/// Builds the table entry of a RING subcommand that ranks keys or partitions.
+constexpr CommandSpec ring_ranking(std::string_view name, CommandHandler run,
+                                   std::string_view summary, std::string_view syntax) {
+  CommandSpec spec = ring_query(name, run, summary, "O(N) in the number of members");
+  spec.waits_for_all = true;
+  spec.arity = -2;
+  spec.flags.add(CommandFlag::kNoscript);
+  spec.flags.add(CommandFlag::kNoMulti);
+  spec.syntax = syntax;
+  return spec;
+}
+
 /// Builds the table entry of a RING subcommand that changes the cluster.
 constexpr CommandSpec ring_change(std::string_view name, CommandHandler run, int arity,
                                   std::string_view summary, std::string_view syntax) {
@@ -241,6 +269,8 @@ constexpr CommandSpec kRingSubcommands[] = {
      .syntax = "[name]",
      .tips = kNondeterministic,
      .audited = true},
+    ring_ranking("ring|bigkeys", run_ring_bigkeys,
+                 "Lists the largest keys of the cluster, largest first.", "[COUNT count]"),
     {.name = "ring|canstop",
      .run = run_ring_canstop,
      .waits_for_all = true,
@@ -270,6 +300,16 @@ constexpr CommandSpec kRingSubcommands[] = {
     ring_query("ring|hints", run_ring_hints,
                "Lists the writes that this node holds for unreachable nodes (hints), by target.",
                "O(N) in the number of members"),
+    ring_report("ring|history", run_ring_history,
+                "Returns the requests, errors and latency percentiles of the whole cluster for the "
+                "last hour.",
+                "[SINCE unix-time-milliseconds]"),
+    ring_ranking("ring|hotkeys", run_ring_hotkeys,
+                 "Lists the busiest keys of the last 30 seconds, hottest first.",
+                 "[COUNT count] [BY <REQUESTS | BYTES>]"),
+    ring_ranking("ring|hotpartitions", run_ring_hotpartitions,
+                 "Lists the busiest partitions of the last 30 seconds, hottest first.",
+                 "[COUNT count] [BY <REQUESTS | BYTES>]"),
     ring_change("ring|join", run_ring_join, -3,
                 "Stages the addition of a node. Run it on a member with the new node's address, or "
                 "on the new node with any member's address. "
@@ -324,6 +364,13 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "Stages the replacement of a dead node by a node that is waiting to join. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
                 "dead host:peerport [NOW]"),
+    ring_report("ring|report", run_ring_report,
+                "Describes the health of the whole cluster, with the effect and the remedy of each "
+                "problem.",
+                "[PARTITIONS]"),
+    ring_report("ring|slowlog", run_ring_slowlog,
+                "Returns the latest slow commands of all nodes, the newest first.",
+                "[COUNT count]"),
     ring_query("ring|status", run_ring_status,
                "Summarizes the ring's epoch, quorums, members and pending transfers.",
                "O(N) in the number of partitions"),

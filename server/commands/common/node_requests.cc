@@ -13,6 +13,7 @@ struct ServiceRenderers {
   ResultRenderer<std::string> text = {};
   ResultRenderer<std::vector<std::string>> strings = {};
   ResultRenderer<session::RingMetrics> ring_metrics = {};
+  ResultRenderer<session::SurveyResult> survey = {};
 };
 
 class ServiceTask final : public session::Task {
@@ -34,6 +35,9 @@ class ServiceTask final : public session::Task {
   }
   void ring_metrics_done(Call& call, session::RingMetrics& metrics) override {
     render_.ring_metrics(call, metrics);
+  }
+  void survey_done(Call& call, session::SurveyResult& result) override {
+    render_.survey(call, result);
   }
 
  private:
@@ -67,6 +71,15 @@ void request_strings(Call& call, ServiceRequest request,
 void request_ring_metrics(Call& call, ServiceRequest request,
                           ResultRenderer<session::RingMetrics> render) {
   start_service_task(call, std::move(request), {.ring_metrics = std::move(render)});
+}
+
+void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
+                  ResultRenderer<session::SurveyResult> render) {
+  const auto ask = [topic, request = std::move(request)](session::NodeService& service,
+                                                         ClientToken token) {
+    service.survey(token, topic, request);
+  };
+  start_service_task(call, ask, {.survey = std::move(render)});
 }
 
 void query_workers(Call& call, session::NodeService::HubVisit visit,

@@ -28,6 +28,10 @@ void request_strings(Call& call, ServiceRequest request,
 void request_ring_metrics(Call& call, ServiceRequest request,
                           ResultRenderer<session::RingMetrics> render);
 
+/// Puts a question to all nodes, and passes the answers that arrive within a second to `render`.
+void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
+                  ResultRenderer<session::SurveyResult> render);
+
 /// Calls `visit` on every worker thread, and passes the strings that it returns to `render`.
 void query_workers(Call& call, session::NodeService::HubVisit visit,
                    ResultRenderer<std::vector<std::string>> render);

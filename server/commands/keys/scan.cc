@@ -66,7 +66,9 @@ class KeyScan : public session::Task {
     for (ScannedKey& key : page.keys) {
       if (database_of(key.key) == database) {
         key.key.erase(0, key.key.size() - key_name(key.key).size());
-        take(key);
+        if (!call.session().info().is_console || call.session().user().may_read_key(key.key)) {
+          take(key);
+        }
         ++seen_;
       } else {
         ++skipped_;

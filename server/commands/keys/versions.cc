@@ -15,6 +15,8 @@
 #include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
+#include "server/commands/keys/key_description.h"
+#include "server/report/map_writer.h"
 #include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
 
@@ -194,6 +196,13 @@ void write_versions(Call& call, std::string_view key, const Outcome& outcome, bo
   }
 }
 
+/// Returns false if the key exists and its type does not support the FIELD option.
+bool accepts_field(const State& state, uint64_t now_ms) {
+  const auto collection = types::collection_of(state, now_ms);
+  return types::data_type(collection ? collection->type : kTypeString).traits().has_fields ||
+         !state.has_live_sibling(now_ms);
+}
+
 void render_versions(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -203,10 +212,7 @@ void render_versions(Call& call, Outcome& outcome) {
   if ((slot.flags & kOfField) == 0) {
     return write_versions(call, slot.key, outcome, with_meta);
   }
-  const auto collection = types::collection_of(outcome.state, call.now_ms());
-  const uint8_t type = collection ? collection->type : kTypeString;
-  const bool has_fields = types::data_type(type).traits().has_fields;
-  if (!has_fields && outcome.state.has_live_sibling(call.now_ms())) {
+  if (!accepts_field(outcome.state, call.now_ms())) {
     return call.error(error_text::kWrongType);
   }
   const size_t key_size = slot.key.size() - static_cast<size_t>(slot.number);
@@ -312,64 +318,195 @@ void render_explanation(Call& call, Outcome& outcome) {
   session::write_number_field(reply, "agree", agree ? 1 : 0);
 }
 
-/// Implements DCONTEXT, which decodes a causal context for display. A context identifies writers by
-/// actor id, so this task asks the cluster which node each id belongs to.
-class ExplainContext final : public session::Task {
- public:
-  explicit ExplainContext(context::ContextDescription description)
-      : description_(std::move(description)) {}
+/// Writes one entry of DCONTEXT's reply. `covers` is "up to" if the entry stands for all writes of
+/// its writer up to `last`, or "only" if it stands for that single write.
+void write_context_entry(resp::ReplyWriter& reply, const session::RingView& ring, const Dot& last,
+                         std::string_view covers) {
+  reply.map(4);
+  session::write_text_field(reply, "actor", session::hex(last.actor));
+  session::write_text_field(reply, "node", ring.writer_of(last.actor));
+  session::write_number_field(reply, "counter", last.stamp);
+  session::write_text_field(reply, "covers", covers);
+}
 
-  void start(Call& call) override {
-    const CausalContext& covered = description_.context.covered;
-    std::vector<ActorId> actors;
-    for (const CausalContext::Entry& entry : covered.vector()) {
-      actors.push_back(entry.actor);
-    }
-    for (const Dot& dot : covered.dots()) {
-      actors.push_back(dot.actor);
-    }
-    call.call_service([&](session::NodeService& service, ClientToken token) {
-      service.name_actors(token, std::move(actors));
-    });
+void write_context_description(Call& call, const context::ContextDescription& description) {
+  std::string key_hash;
+  for (const uint8_t byte : description.key_digest) {
+    key_hash += session::hex(byte).substr(14);
   }
+  const CausalContext& covered = description.context.covered;
+  const Dot floor = description.context.floor;
+  const session::RingView ring = session::ring_view(call);
+  resp::ReplyWriter& reply = call.reply();
+  reply.map(3);
+  session::write_text_field(reply, "key_hash",
+                            description.context.empty() ? std::string() : key_hash);
+  reply.bulk("entries");
+  reply.array(covered.vector().size() + covered.dots().size());
+  for (const CausalContext::Entry& entry : covered.vector()) {
+    write_context_entry(reply, ring, Dot{.stamp = entry.stamp, .actor = entry.actor}, "up to");
+  }
+  for (const Dot& dot : covered.dots()) {
+    write_context_entry(reply, ring, dot, "only");
+  }
+  session::write_text_field(reply, "floor", floor.is_zero() ? std::string() : dot_text(floor));
+}
 
-  void keys_done(Call& call, std::vector<std::string>& names) override {
-    std::string key_hash;
-    for (const uint8_t byte : description_.key_digest) {
-      key_hash += session::hex(byte).substr(14);
+// --- DINSPECT ---
+
+struct InspectRequest {
+  std::string key;
+  std::optional<std::string> field = {};
+  size_t offset = 0;  // `offset` and `length` select the bytes to return of each value.
+  size_t length = 4096;
+};
+
+/// Implements DINSPECT. It reads the key like DGET. If that returns only the size of a collection,
+/// it reads the elements too, unless there are too many, to look for conflicting fields.
+class InspectKey final : public session::Task {
+ public:
+  explicit InspectKey(InspectRequest request)
+      : request_(std::move(request)), subset_(subset_request(request_.field)) {}
+
+  void start(Call& call) override { read(call); }
+  /// Later commands of the connection wait, so that the second read does not see their writes.
+  bool holds_arguments() const override { return true; }
+
+  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
+    if (call.failed(outcome)) {
+      return;
     }
-    const CausalContext& covered = description_.context.covered;
-    const Dot floor = description_.context.floor;
-    resp::ReplyWriter& reply = call.reply();
-    reply.map(3);
-    session::write_text_field(reply, "key_hash",
-                              description_.context.empty() ? std::string() : key_hash);
-    reply.bulk("entries");
-    reply.array(covered.vector().size() + covered.dots().size());
-    auto name = names.begin();
-    for (const CausalContext::Entry& entry : covered.vector()) {
-      write_entry(reply, Dot{.stamp = entry.stamp, .actor = entry.actor}, *name++, "up to");
+    const uint64_t now_ms = call.now_ms();
+    if (request_.field && !accepts_field(outcome.state, now_ms)) {
+      return call.error(error_text::kWrongType);
     }
-    for (const Dot& dot : covered.dots()) {
-      write_entry(reply, dot, *name++, "only");
+    const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
+    KeyDescription key = describe(outcome, of_key, now_ms);
+    if (key.are_conflicts_unknown && *key.elements <= kSearchedElementsMax && !reads_all_) {
+      reads_all_ = true;
+      return read(call);
     }
-    session::write_text_field(reply, "floor", floor.is_zero() ? std::string() : dot_text(floor));
+    const Keyspace* keyspace = call.hub().gateway().keyspace_of(call.session().key(request_.key));
+    if (keyspace != nullptr) {
+      key.resolver = keyspace->resolver;
+    }
+    const uint64_t expires_ms = of_key.empty() ? 0 : of_key.back().expire_at_ms;
+    const uint64_t default_ttl_ms = keyspace != nullptr ? keyspace->ttl_ms : 0;
+    report::MapWriter map(call.reply());
+    map.text("type", key.type);
+    map.number("elements", key.elements);
+    map.number("ttl_ms", expires_ms - now_ms, expires_ms != 0);
+    map.number("default_ttl_ms", default_ttl_ms, default_ttl_ms != 0);
+    write_description(call, key, map);
   }
 
  private:
-  /// Writes one entry of DCONTEXT's reply. `covers` is "up to" if the entry stands for all writes
-  /// of its writer up to `last`, or "only" if it stands for that single write.
-  static void write_entry(resp::ReplyWriter& reply, const Dot& last, std::string_view node,
-                          std::string_view covers) {
-    reply.map(4);
-    session::write_text_field(reply, "actor", session::hex(last.actor));
-    session::write_text_field(reply, "node", node);
-    session::write_number_field(reply, "counter", last.stamp);
-    session::write_text_field(reply, "covers", covers);
+  static constexpr uint64_t kSearchedElementsMax = 5000;
+  static constexpr size_t kListedConflictsMax = 100;
+
+  void read(Call& call) {
+    Operation operation;
+    operation.key = call.session().key(request_.key);
+    operation.flags = op_flag::kWantState;
+    if (!reads_all_) {
+      operation.value = Value::borrowed(subset_);
+    }
+    call.ask(operation, 0);
   }
 
-  context::ContextDescription description_;
+  /// `of_key` is the result of versions_shown().
+  KeyDescription describe(const Outcome& outcome, const std::vector<Sibling>& of_key,
+                          uint64_t now_ms) const {
+    const uint8_t type = of_key.empty() ? kTypeString : of_key.back().type;
+    const types::TypeTraits& traits = types::data_type(type).traits();
+    KeyDescription key;
+    key.type = of_key.empty() ? "none" : traits.name;
+    key.is_field = request_.field.has_value();
+    key.is_strict = outcome.strict;
+    if (key.is_field) {
+      key.versions = versions_of_field(outcome.state, *request_.field, now_ms);
+    }
+    key.context = context_shown(outcome, key.versions);
+    if (key.is_field) {
+      return key;
+    }
+    if (type == kTypeString) {
+      key.versions = of_key;
+      return key;
+    }
+    key.elements = resp::parse_int64(of_key.back().value.bytes());
+    if (traits.has_fields && traits.has_values) {
+      key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
+      if (!key.are_conflicts_unknown) {
+        key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
+      }
+    }
+    return key;
+  }
+
+  void write_description(Call& call, const KeyDescription& key, report::MapWriter& map) const {
+    const session::RingView ring = session::ring_view(call);
+    const PartitionIndex partition = call.session().key(request_.key).partition;
+    map.number("partition", partition);
+    map.texts("nodes",
+              ring.cluster != nullptr ? ring.cluster->serving_replicas(partition)
+                                      : std::span<const NodeId>(),
+              [&](NodeId node) { return ring.name_of(node); });
+    map.text("context", context_text(call, request_.key, key.context));
+    map.text("summary", key.summary());
+    map.texts("explanation", key.explanation(ring));
+    map.text("remedy", key.remedy());
+    map.maps("versions", key.versions, [&](report::MapWriter& entry, const Sibling& version) {
+      write_version(entry, version, ring.writer_of(version.dot.actor));
+    });
+    const auto listed =
+        std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
+    map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
+      entry.text("field", conflict.field);
+      entry.number("versions", conflict.versions);
+    });
+  }
+
+  void write_version(report::MapWriter& map, const Sibling& version,
+                     const std::string& node) const {
+    const std::string_view value = version.value.bytes();
+    map.text("dot", dot_text(version.dot));
+    node.empty() ? map.field("node").null() : map.text("node", node);
+    map.number("time_ms", stamp_unix_ms(version.dot.stamp));
+    map.number("expires_ms", version.expire_at_ms, version.expire_at_ms != 0);
+    map.number("size", value.size());
+    map.text("value", value.substr(std::min(request_.offset, value.size()), request_.length));
+  }
+
+  const InspectRequest request_;
+  const std::string subset_;
+  bool reads_all_ = false;
 };
+
+void run_dinspect(Call& call) {
+  constexpr int64_t kLengthMax = 1 << 20;
+  InspectRequest request{.key = std::string(call.arg(1))};
+  for (size_t i = 2; i < call.arg_count(); ++i) {
+    if (is_word(call.arg(i), "field") && i + 1 < call.arg_count()) {
+      request.field = call.arg(++i);
+    } else if (is_word(call.arg(i), "range") && i + 2 < call.arg_count()) {
+      const int64_t offset = resp::parse_int64(call.arg(++i)).value_or(-1);
+      const int64_t length = resp::parse_int64(call.arg(++i)).value_or(-1);
+      if (offset < 0 || length < 0 || length > kLengthMax) {
+        return call.error(
+            "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns "
+            "whole values");
+      }
+      request.offset = static_cast<size_t>(offset);
+      request.length = static_cast<size_t>(length);
+    } else {
+      return call.error(error_text::kSyntax);
+    }
+  }
+  call.start(std::make_unique<InspectKey>(std::move(request)));
+}
+
+// --- handlers ---
 
 void run_dget(Call& call) {
   const auto options = version_options(call, 2);
@@ -469,7 +606,7 @@ void run_dcontext(Call& call) {
       return;
     }
   }
-  call.start(std::make_unique<ExplainContext>(std::move(description)));
+  write_context_description(call, description);
 }
 
 constexpr CommandSpec kVersionsCommands[] = {
@@ -518,6 +655,18 @@ constexpr CommandSpec kVersionsCommands[] = {
                 "in a later DPUT or DDEL.",
      .syntax =
          "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
+    {.name = "dinspect",
+     .run = run_dinspect,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kKeyspace, AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of versions or elements",
+     .summary = "Describes a key's versions in plain words, with the node and time of each write.",
+     .syntax = "key [FIELD field] [RANGE offset length]",
+     .tips = "nondeterministic_output"},
     {.name = "dmget",
      .run = run_dmget,
      .arity = -2,

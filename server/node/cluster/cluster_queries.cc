@@ -4,6 +4,9 @@
 #include <string>
 #include <utility>
 #include <variant>
+#include "server/io/random_number.h"
+#include "server/report/field_codec.h"
+#include "server/worker/rankings.h"
 
 namespace kindred::node {
 namespace {
@@ -12,27 +15,33 @@ constexpr uint64_t kQueryCheckMs = 50;
 
 }  // namespace
 
+ClusterQueries::ClusterQueries(const NodeContext& context, ControlChannel& channel,
+                               ViewPublisher& views, Backups& backups)
+    : context_(context),
+      channel_(channel),
+      views_(views),
+      backups_(backups),
+      surveys_(channel, io::random_number()) {
+  surveys_.serve(peer::SurveyTopic::kColocation,
+                 [this](std::string_view, const Surveys::Respond& respond) {
+                   respond(report::encode(context_.shared.sessions.advisor.patterns()));
+                 });
+  surveys_.serve(peer::SurveyTopic::kLoad,
+                 std::bind_front(worker::answer_load_query, std::ref(context.workers)));
+}
+
 void ClusterQueries::count_keys(worker::Requester requester, DatabaseId database) {
-  timer_.start(kQueryCheckMs, kQueryCheckMs);
+  start_timer();
   const uint32_t partitions =
       channel_.cluster_config() != nullptr ? channel_.cluster_config()->ring.partition_count() : 0;
   key_counts_.begin(requester, database, partitions, context_.config->request_timeout_ms,
                     io::Loop::mono_us());
 }
 
-void ClusterQueries::name_actors(worker::Requester requester, std::vector<ActorId> actors) {
-  const uint64_t id = ++last_query_id_;
-  const uint64_t deadline_us =
-      io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000;
-  timer_.start(kQueryCheckMs, kQueryCheckMs);
-  const auto done = [this, requester](const std::vector<std::string>& names) {
-    context_.workers.reply(requester, &session::ServiceClient::keys_done, names);
-    stop_idle_timer();
-  };
-  actor_names_.begin(id, actors, deadline_us, done);
-  find_own_actors(actors, [this, id](const std::vector<ActorId>& own) {
-    actor_names_.add_result(id, channel_.self_id(), own);
-  });
+void ClusterQueries::survey(peer::SurveyTopic topic, std::string request, Surveys::Done done,
+                            uint64_t timeout_ms) {
+  start_timer();
+  surveys_.ask(topic, std::move(request), timeout_ms * 1000, io::Loop::mono_us(), std::move(done));
 }
 
 void ClusterQueries::backup(const session::BackupRequest& request, Backups::Done done) {
@@ -49,12 +58,10 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
     });
   } else if (const auto* total = std::get_if<peer::CountKeysReply>(&message)) {
     key_counts_.answered(total->id, total->keys);
-  } else if (const auto* lookup = std::get_if<peer::ActorsRequest>(&message)) {
-    find_own_actors(lookup->actors, [reply, id = lookup->id](const std::vector<ActorId>& own) {
-      reply(peer::ActorsReply{id, own});
-    });
-  } else if (const auto* actors = std::get_if<peer::ActorsReply>(&message)) {
-    actor_names_.add_result(actors->id, from.node, actors->own);
+  } else if (const auto* request = std::get_if<peer::SurveyRequest>(&message)) {
+    surveys_.receive(from.node, *request);
+  } else if (const auto* answer = std::get_if<peer::SurveyReply>(&message)) {
+    surveys_.receive(from.node, *answer);
   } else if (const auto* step = std::get_if<snapshot::BackupMessage>(&message)) {
     backups_.receive(from.node, *step);
   }
@@ -73,33 +80,18 @@ void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint1
       });
 }
 
-// Finds which of the writer IDs in `actors` are used by this node's replicas, and passes them to
-// `done` asynchronously on this thread.
-void ClusterQueries::find_own_actors(const std::vector<ActorId>& actors,
-                                     const std::function<void(const std::vector<ActorId>&)>& done) {
-  using Actors = std::vector<ActorId>;
-  context_.workers.gather<Actors>(
-      [actors](worker::Worker& worker, const auto& answer) {
-        answer(worker.driver() != nullptr ? worker.driver()->own_actors(actors) : Actors());
-      },
-      [done](const std::vector<Actors>& parts) {
-        Actors own;
-        for (const Actors& part : parts) {
-          own.insert(own.end(), part.begin(), part.end());
-        }
-        done(own);
-      });
+// Restarting a running timer would let a stream of new queries postpone the timeouts of old ones.
+void ClusterQueries::start_timer() {
+  if (!timer_.active()) {
+    timer_.start(kQueryCheckMs, kQueryCheckMs);
+  }
 }
 
 void ClusterQueries::expire_queries() {
   const uint64_t now_us = io::Loop::mono_us();
   key_counts_.tick(now_us);
-  actor_names_.expire(now_us);
-  stop_idle_timer();
-}
-
-void ClusterQueries::stop_idle_timer() {
-  if (key_counts_.idle() && actor_names_.idle()) {
+  surveys_.tick(now_us);
+  if (key_counts_.idle() && surveys_.idle()) {
     timer_.stop();
   }
 }

@@ -4,36 +4,40 @@
 #include <string_view>
 #include <vector>
 
-#include "server/node/cluster/actor_names.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/cluster/key_counts.h"
+#include "server/node/cluster/surveys.h"
 #include "server/node/cluster/view_publisher.h"
 #include "server/node/disk/backups.h"
 #include "server/node/node_context.h"
 
 namespace kindred::node {
 
-/// Runs the commands that collect answers from other nodes (DBSIZE, DCONTEXT and RING BACKUP), and
+/// Runs the commands that collect answers from other nodes (such as DBSIZE and RING BACKUP), and
 /// answers the same queries from those nodes.
 class ClusterQueries final : private KeyCountPorts {
  public:
   ClusterQueries(const NodeContext& context, ControlChannel& channel, ViewPublisher& views,
-                 Backups& backups)
-      : context_(context), channel_(channel), views_(views), backups_(backups) {}
+                 Backups& backups);
 
   void count_keys(worker::Requester requester, DatabaseId database);
-  void name_actors(worker::Requester requester, std::vector<ActorId> actors);
   void backup(const session::BackupRequest& request, Backups::Done done);
+
+  /// Sets the function that gives this node's answer to surveys on a topic.
+  void serve(peer::SurveyTopic topic, Surveys::Handler handler) {
+    surveys_.serve(topic, std::move(handler));
+  }
+  /// Puts a question to all nodes, and waits for their answers for at most `timeout_ms`.
+  void survey(peer::SurveyTopic topic, std::string request, Surveys::Done done,
+              uint64_t timeout_ms = 1000);
   /// Handles a peer's query or answer, and ignores other messages.
   void receive(const peer::LinkHello& from, const peer::ControlMessage& message);
 
  private:
   void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                       const std::function<void(uint64_t)>& done);
-  void find_own_actors(const std::vector<ActorId>& actors,
-                       const std::function<void(const std::vector<ActorId>&)>& done);
+  void start_timer();
   void expire_queries();
-  void stop_idle_timer();
 
   std::vector<NodeId> reachable_replicas(uint16_t partition) override {
     return views_.reachable_replicas(partition);
@@ -53,9 +57,8 @@ class ClusterQueries final : private KeyCountPorts {
   ViewPublisher& views_;
   Backups& backups_;
   KeyCounts key_counts_{*this};
-  ActorNames actor_names_{channel_};
+  Surveys surveys_;
   io::Timer timer_{context_.workers.main_loop(), [this] { expire_queries(); }};
-  uint64_t last_query_id_ = 0;
 };
 
 }  // namespace kindred::node

@@ -82,7 +82,7 @@ std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& pl
 void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
   if (const std::string error = checkpoints_.why_unsupported(); !error.empty()) {
     return done(
-        snapshot::StepResult::from_error(error + "; export the data with kindred-transfer"));
+        snapshot::StepResult::from_error(error + "; export the data with kindred-ctl export"));
   }
   if (!context_.state.is_ready || context_.state.is_stopping) {
     return done(snapshot::StepResult::from_error("it is starting or stopping; retry afterwards"));

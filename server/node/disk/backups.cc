@@ -114,6 +114,8 @@ void Backups::finish() {
   result.backup_error = coordinator_->error();
   if (!result.backup_error.empty()) {
     ++failures_;
+    last_error_ = result.backup_error;
+    success_before_error_ms_ = schedule_.history().success_ms;
     context_.log.warning("Backup '" + coordinator_->plan().name +
                          "' failed: " + result.backup_error);
   }

@@ -34,6 +34,11 @@ class Backups final : private snapshot::ClusterPorts {
   void receive(NodeId from, const snapshot::BackupMessage& message);
 
   metrics::BackupMetrics metrics() const;
+  /// Returns why the last backup that this node began failed, or an empty string if none has failed
+  /// since the cluster's last successful backup.
+  std::string last_error() const {
+    return schedule_.history().success_ms == success_before_error_ms_ ? last_error_ : "";
+  }
 
  private:
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
@@ -65,6 +70,8 @@ class Backups final : private snapshot::ClusterPorts {
   snapshot::BackupSchedule schedule_;
   uint64_t schedule_checks_ = 0;
   uint64_t failures_ = 0;
+  std::string last_error_;
+  uint64_t success_before_error_ms_ = 0;
   io::Timer tick_timer_{context_.workers.main_loop(), [this] { tick(); }};
   io::Timer schedule_timer_{context_.workers.main_loop(), [this] { check_schedule(); }};
 };

@@ -39,7 +39,7 @@ std::string choose_own_part(const config::Config& config, restore::Part* own) {
       std::ranges::count(parts, config.node_name, &restore::Part::node_name) != 1) {
     return "'" + config.restore + "' holds the backups of " + names +
            ": choose one with the directive 'node-name', or load them all into a new cluster with "
-           "kindred-transfer restore";
+           "kindred-ctl restore";
   }
   *own = parts.size() == 1 ? parts.front()
                            : *std::ranges::find(parts, config.node_name, &restore::Part::node_name);
@@ -54,14 +54,14 @@ std::string check_unpacked_part(const restore::Part& part, const std::string& un
                                 const config::Config& config, const plugins::Registry& engines) {
   if (metadata.engine != config.storage_engine) {
     return "'" + part.path + "' is a backup of another storage engine: set 'storage-engine' to " +
-           metadata.engine + ", or use kindred-transfer restore";
+           metadata.engine + ", or use kindred-ctl restore";
   }
   if (part.manifest) {
     return part.manifest->participants.size() >= metadata.record.cluster_config->members.size()
                ? ""
                : "a member was down when '" + part.path +
                      "' was taken, so it cannot be restored node by node: start an empty cluster "
-                     "and use kindred-transfer restore";
+                     "and use kindred-ctl restore";
   }
   // A plain checkpoint has no file checksums, so only reading it reveals damage.
   std::string error;

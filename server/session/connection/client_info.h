@@ -21,6 +21,8 @@ struct ClientInfo {
   const commands::CommandSpec* last_command = nullptr;
   int file_descriptor = -1;
   bool evictable = true;  // False after CLIENT NO-EVICT ON.
+  /// True for the web console, which must not reveal the names of keys that the user may not read.
+  bool is_console = false;
 
   /// Identifies the client in log messages.
   std::string describe() const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -8,6 +9,7 @@
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
+#include "server/load/hot_keys.h"
 #include "server/session/connection/large_replies.h"
 #include "server/session/connection/pipeline_order.h"
 
@@ -45,6 +47,10 @@ struct ReplySlot {
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
+  size_t reply_bytes = 0;  // The size of the reply, once it is ready.
+  /// The keys to which RING HOTKEYS attributes the reply, while it is pending.
+  boost::container::small_vector<load::KeyTag, 1> counted_keys;
+  uint32_t counted_times = 0;   // The result of HotKeys::sample() for `counted_keys`.
   uint32_t reserved_bytes = 0;  // The command's part of WindowShare::running_bytes.
   bool returns_data = false;    // Whether the size of the reply predicts that of later ones.
   std::string shown;            // The arguments, saved for SLOWLOG while the command is in flight.

@@ -1,6 +1,23 @@
 #include "server/session/diagnostics/command_metrics.h"
 
+#include <utility>
+
 namespace kindred::session {
+
+namespace {
+
+/// Reading the clock for every command would be too expensive, so a simple one that finishes
+/// without waiting is first counted with a latency of zero. Its reply is sent when its batch has
+/// ended, which makes the duration of the batch its real latency.
+void time_immediate_requests(report::Traffic& traffic, uint64_t batch_us) {
+  const uint64_t requests = std::exchange(traffic.latencies[0], 0);
+  traffic.requests -= requests;
+  for (uint64_t i = 0; i < requests; ++i) {
+    traffic.count_request(batch_us);
+  }
+}
+
+}  // namespace
 
 void CommandMetrics::sample_rates(uint64_t now_ms) {
   commands_rate_.sample(stats_.commands_processed, now_ms);
@@ -26,6 +43,7 @@ void CommandMetrics::distribute_time(uint64_t nanoseconds) {
     stats_.of(id).nanoseconds += share;
   }
   untimed_calls_.clear();
+  time_immediate_requests(traffic_, nanoseconds / 1000 + 1);
 }
 
 }  // namespace kindred::session

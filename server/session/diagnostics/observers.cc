@@ -65,14 +65,24 @@ void audit_command(Session& client, const commands::CommandSpec& spec,
   audit(client.info().user, client.info().peer_address, database, command_text(words));
 }
 
+uint64_t latency_clock_us(SessionHub& hub, const commands::CommandSpec& spec) {
+  const bool takes_constant_time =
+      spec.has(commands::CommandFlag::kFast) || spec.id == commands::CommandId::kSet;
+  return takes_constant_time ? hub.service().mono_us() : hub.service().precise_us();
+}
+
 void note_latency(Session& session, const ReplySlot& slot, std::span<const std::string_view> args) {
   SessionHub& hub = session.hub();
-  const uint64_t now_us = hub.service().mono_us();
+  const uint64_t now_us = latency_clock_us(hub, *slot.spec);
   const uint64_t took_us = now_us - std::min(slot.started_us, now_us);
   hub.stats().of(slot.spec->id).latency.note(took_us);
+  if (is_client_traffic(*slot.spec) && !session.is_internal()) {
+    hub.metrics().traffic().count_request(took_us);
+  }
   const int64_t slow_us = hub.settings().slow_log_us;
+  // The console's many requests would evict the entries that the operator came to see.
   if (slow_us < 0 || took_us < static_cast<uint64_t>(slow_us) ||
-      slot.spec->has(commands::CommandFlag::kSkipSlowlog)) {
+      slot.spec->has(commands::CommandFlag::kSkipSlowlog) || session.info().is_console) {
     return;
   }
   std::string packed;

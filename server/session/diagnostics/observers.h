@@ -17,6 +17,9 @@ void note_script_call(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args, uint8_t database, bool is_denied);
 void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args);
+/// Returns the time at which a command starts or ends. Commands that take constant time can be slow
+/// only by waiting, so they use the event loop's cached time.
+uint64_t latency_clock_us(SessionHub& hub, const commands::CommandSpec& spec);
 /// Logs a command whose row is marked as `audited`. The arguments are truncated and redacted as in
 /// SLOWLOG.
 void audit_command(Session& client, const commands::CommandSpec& spec,

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <map>
 #include <numeric>
+#include "replication/causal/actor.h"
 #include "replication/ring/walk.h"
 #include "server/session/call.h"
 #include "server/session/service/ring_metrics.h"
@@ -35,6 +36,14 @@ bool RingView::is_up(NodeId id) const {
 std::string RingView::name_of(NodeId id) const {
   const membership::Member* member = cluster != nullptr ? cluster->find_member(id) : nullptr;
   return member != nullptr && !member->name.empty() ? member->name : membership::id_text(id);
+}
+
+std::string RingView::writer_of(ActorId actor) const {
+  const auto matches = [actor](const auto& member) { return may_be_actor_of(member.id, actor); };
+  if (cluster == nullptr || std::ranges::count_if(cluster->members, matches) != 1) {
+    return {};
+  }
+  return name_of(std::ranges::find_if(cluster->members, matches)->id);
 }
 
 RingView ring_view(Call& call) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "protocol/resp/writer.h"
+#include "replication/causal/dot.h"
 #include "replication/membership/cluster.h"
 #include "server/session/service/node_service.h"
 
@@ -23,6 +24,8 @@ struct RingView {
   bool is_up(NodeId id) const;
   /// Returns the member's name, or its id if it is unnamed or not a member.
   std::string name_of(NodeId id) const;
+  /// Returns the name of the member that writes as `actor`, or an empty string if that is unknown.
+  std::string writer_of(ActorId actor) const;
 };
 
 [[nodiscard]] RingView ring_view(Call& call);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstring>
 
+#include "protocol/command/command_table.h"
+#include "protocol/command/key_access.h"
 #include "server/session/diagnostics/monitor.h"
 
 namespace kindred::session {
@@ -54,6 +56,26 @@ std::vector<std::string> unpack_slow_args(std::string_view packed) {
     packed.remove_prefix(std::min<size_t>(size, packed.size()));
   }
   return args;
+}
+
+bool may_see(const access::User& user, const SlowCommand& command) {
+  if (user.may_use_all_keys()) {
+    return true;
+  }
+  const std::vector<std::string_view> args(command.args.begin(), command.args.end());
+  const commands::CommandSpec* spec = args.empty() ? nullptr : commands::find_requested(args);
+  // Truncation may have dropped keys, and a script can name keys anywhere in its arguments.
+  if (spec == nullptr || !spec->accepts_arg_count(args.size()) || args.size() >= kArgsMax ||
+      spec->group == "scripting") {
+    return false;
+  }
+  bool has_keys = false;
+  bool are_readable = true;
+  commands::for_each_key_access(*spec, args, [&](size_t index, commands::KeyFlags) {
+    has_keys = true;
+    are_readable &= args[index].size() <= kArgBytesMax && user.may_read_key(args[index]);
+  });
+  return has_keys && are_readable;
 }
 
 }  // namespace kindred::session

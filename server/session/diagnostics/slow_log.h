@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include "protocol/command/command_spec.h"
+#include "server/access/user.h"
 
 namespace kindred::session {
 
@@ -20,6 +21,10 @@ struct SlowCommand {
   std::vector<std::string> args;  // The arguments, as truncated by pack_slow_args().
   std::string client_address;
   std::string client_name;
+
+  static void fields(auto& io, auto& self) {
+    io(self.id, self.at_ms, self.took_us, self.args, self.client_address, self.client_name);
+  }
 };
 
 /// Stores a command's arguments in `packed` for SLOWLOG, truncated and with passwords redacted.
@@ -28,6 +33,10 @@ struct SlowCommand {
 void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                     std::string* packed);
 [[nodiscard]] std::vector<std::string> unpack_slow_args(std::string_view packed);
+
+/// Returns whether RING SLOWLOG may show the entry to the user. A user who may not access all keys
+/// sees only commands whose keys are all known and readable.
+bool may_see(const access::User& user, const SlowCommand& command);
 
 /// The most recent slow commands of one worker, newest first. Not thread-safe.
 class SlowLog {

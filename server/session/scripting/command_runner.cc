@@ -8,6 +8,7 @@
 #include "server/scripting/runtime/runner.h"
 #include "server/session/call.h"
 #include "server/session/command_traits.h"
+#include "server/session/diagnostics/key_traffic.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_effects.h"
@@ -197,6 +198,11 @@ void CommandRunner::count_call(commands::CommandId id, std::string_view reply) {
 
 void CommandRunner::take_reply() {
   const commands::CommandSpec& spec = *std::exchange(pending_, nullptr);
+  if (lua_ != nullptr || request_.is_transaction) {
+    count_inner_command(session_->session(), spec,
+                        lua_ != nullptr ? lua_->arguments() : command().args,
+                        session_->reply_bytes());
+  }
   if (lua_ == nullptr) {
     return end_command(session_->reply());
   }

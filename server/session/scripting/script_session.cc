@@ -120,6 +120,14 @@ bool ScriptSession::detach_bulk(std::string_view bytes) {
   return true;
 }
 
+size_t ScriptSession::reply_bytes() const {
+  size_t bytes = reply().size();
+  for (const DetachedBulk& bulk : bulks_) {
+    bytes += bulk.value.size();
+  }
+  return bytes;
+}
+
 void ScriptSession::note_replied() const {
   if (is_awaited_) {
     setup_.wake();

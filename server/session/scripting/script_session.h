@@ -58,6 +58,8 @@ class ScriptSession {
   /// Returns the large strings that were left out of reply() to avoid copying them. There are none
   /// if Lua called the command or if it ran non-atomically.
   std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
+  /// Returns the size of the reply, including those large strings.
+  size_t reply_bytes() const;
 
   // The wrapped session calls these.
   void execute(const Operation& operation, uint32_t part);

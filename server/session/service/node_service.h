@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "protocol/peer/survey_topic.h"
+#include "protocol/resp/writer.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/gossip/rumours.h"
 #include "replication/notifications/changes.h"
@@ -19,6 +21,7 @@
 #include "server/session/service/keyspace_request.h"
 #include "server/session/service/ring_metrics.h"
 #include "server/session/service/ring_request.h"
+#include "server/session/service/survey_result.h"
 
 namespace kindred::catalog {
 struct CatalogUpdate;
@@ -67,10 +70,11 @@ class NodeService {
   /// Lists up to `limit` live keys that this node stores in a hash slot. Completes with
   /// keys_done().
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
-  /// Looks up which node each actor (writer id) belongs to, for DCONTEXT, and passes the node names
-  /// to keys_done() in the same order. A name is empty if no reachable node knows the actor, as
-  /// happens after a restart.
-  virtual void name_actors(ClientToken token, std::vector<ActorId> actors) = 0;
+  /// Puts a question to all nodes. Completes with survey_done() within about a second.
+  virtual void survey(ClientToken token, peer::SurveyTopic topic, std::string request) = 0;
+  /// Implements RING REPORT. text_done() receives the encoded reply.
+  virtual void report_cluster(ClientToken token, resp::RespVersion version,
+                              bool with_partitions) = 0;
   /// Implements FLUSHALL and FLUSHDB. Completes with status_done().
   virtual void flush(ClientToken token, DatabaseSet databases) = 0;
   /// Implements SWAPDB for two database numbers. Completes with status_done().
@@ -157,8 +161,10 @@ class NodeService {
   virtual bool serves_any_key() = 0;
 
   virtual uint64_t cluster_now_ms() = 0;
-  /// Returns the monotonic time, for measuring durations.
+  /// Returns the monotonic time as the event loop last read it. It stands still during a command.
   virtual uint64_t mono_us() = 0;
+  /// Reads the same clock again, which is slower.
+  virtual uint64_t precise_us() { return mono_us(); }
   uint64_t mono_ms() { return mono_us() / 1000; }
   /// Schedules SessionHub::end_pause() on this worker after `ms`, replacing any earlier schedule.
   virtual void end_pause_after(uint64_t ms) = 0;
@@ -183,6 +189,7 @@ class ServiceClient {
   virtual void text_done(ClientToken token, std::string&& text) = 0;
   virtual void status_done(ClientToken token, std::string&& error) = 0;
   virtual void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) = 0;
+  virtual void survey_done(ClientToken token, SurveyResult&& result) = 0;
   /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
   virtual void wake(ClientToken token) = 0;
 };

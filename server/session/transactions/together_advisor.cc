@@ -47,24 +47,27 @@ std::string together_command(const std::string& pattern, const Keyspaces& keyspa
   return "KEYSPACE SET " + keyspace_text(settings) + " TOGETHER 0";
 }
 
-std::string together_advice(const std::string& pattern, uint8_t database,
-                            const Keyspaces& keyspaces) {
+}  // namespace
+
+std::optional<TogetherAdvice> together_advice(const std::string& pattern,
+                                              const Keyspaces& keyspaces) {
+  const Keyspace* existing = find_pattern(keyspaces, pattern);
+  if (existing != nullptr ? existing->together == 0 : keyspaces.size() >= kKeyspacesMax) {
+    return std::nullopt;
+  }
   std::string text = "Cross-partition transactions on the keys " + pattern_argument(pattern) +
                      " often wait for each other. They run faster in one partition, provided that "
-                     "these keys fit on one node. ";
+                     "these keys fit on one node.";
   const auto narrower = std::ranges::find_if(keyspaces, [&](const Keyspace& other) {
     return other.pattern != pattern && is_within(other.pattern, pattern) &&
            (other.together || other.replicas != 0);
   });
   if (narrower != keyspaces.end()) {
-    text += "Narrower keyspaces with their own placement, such as " +
-            pattern_argument(narrower->pattern) + ", stay apart until they are removed. ";
+    text += " Narrower keyspaces with their own placement, such as " +
+            pattern_argument(narrower->pattern) + ", stay apart until they are removed.";
   }
-  return text + "To move the keys, run in database " + std::to_string(database) + ": " +
-         together_command(pattern, keyspaces);
+  return TogetherAdvice{text, together_command(pattern, keyspaces)};
 }
-
-}  // namespace
 
 void TogetherAdvisor::record(const CommonPrefix& prefix, DatabaseId database,
                              const Keyspaces& keyspaces, uint64_t mono_ms) {
@@ -79,12 +82,15 @@ void TogetherAdvisor::record(const CommonPrefix& prefix, DatabaseId database,
     return;
   }
   pattern = advised_.emplace_back(widest_in_use(pattern));
-  const Keyspace* existing = find_pattern(keyspaces, pattern);
-  const bool can_help =
-      existing != nullptr ? existing->together != 0 : keyspaces.size() < kKeyspacesMax;
-  if (can_help) {
-    log_(together_advice(pattern, prefix.database(), keyspaces));
+  if (const auto advice = together_advice(pattern, keyspaces)) {
+    log_(advice->reason + " To move the keys, run in database " +
+         std::to_string(prefix.database()) + ": " + advice->command);
   }
+}
+
+std::vector<std::string> TogetherAdvisor::patterns() {
+  const std::lock_guard lock(mutex_);
+  return advised_;
 }
 
 // This is the frequent-items algorithm of Misra and Gries (1982).

@@ -9,10 +9,21 @@
 #include <utility>
 #include <vector>
 
+#include <optional>
 #include "replication/keyspace/keyspace.h"
 #include "server/session/transactions/common_prefix.h"
 
 namespace kindred::session {
+
+struct TogetherAdvice {
+  std::string reason;
+  std::string command;  // The KEYSPACE SET command, quoted for the redis-cli prompt.
+};
+
+/// Returns how to colocate the keys that match `pattern`, a full_pattern(). Returns nullopt if they
+/// are colocated already, or if no more keyspaces can be added.
+[[nodiscard]] std::optional<TogetherAdvice> together_advice(const std::string& pattern,
+                                                            const Keyspaces& keyspaces);
 
 /// Suggests to the operator which keys to store in one partition. It counts, by key prefix, the
 /// cross-partition transactions that competed for locks. When a prefix becomes frequent, it logs
@@ -35,6 +46,9 @@ class TogetherAdvisor {
   /// Counts one transaction. `database` is the id of the prefix's database. Thread-safe.
   void record(const CommonPrefix& prefix, DatabaseId database, const Keyspaces& keyspaces,
               uint64_t mono_ms);
+
+  /// Returns the patterns that have reached kThreshold since the node started. Thread-safe.
+  std::vector<std::string> patterns();
 
  private:
   /// Counts one transaction for the key pattern, and returns the pattern's count in the current

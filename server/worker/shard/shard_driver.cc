@@ -263,19 +263,6 @@ void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view t
   outlet_.storage_changed(storage_fault, text);
 }
 
-std::vector<ActorId> ShardDriver::own_actors(const std::vector<ActorId>& actors) {
-  std::vector<ActorId> own;
-  const core::LocalReplicas& replicas = shard_.replicas();
-  for (uint32_t partition = 0; partition < replicas.size(); ++partition) {
-    const core::LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
-    if (replica.state != core::ReplicaState::kNone &&
-        std::find(actors.begin(), actors.end(), replica.actor) != actors.end()) {
-      own.push_back(replica.actor);
-    }
-  }
-  return own;
-}
-
 uint64_t ShardDriver::count_live_keys(DatabaseId database,
                                       const std::vector<uint16_t>& partitions) {
   uint64_t keys = 0;

@@ -89,8 +89,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void repair(uint16_t partition, RepairAnswer answer);
   /// Counts the live keys in this shard's replicas of `partitions`.
   uint64_t count_live_keys(DatabaseId database, const std::vector<uint16_t>& partitions);
-  /// Returns those of the writer IDs in `actors` that this shard's replicas currently use.
-  std::vector<ActorId> own_actors(const std::vector<ActorId>& actors);
 
   /// Returns the key-to-partition mapping of the shard's cluster configuration.
   const KeyPartitions& partitions() const { return messages_.partitions(); }

@@ -1,1 +1,1 @@
-kindred_fuzzer(http_fuzzer SOURCES http_fuzzer.cc DEPENDS kindred_admin)
+kindred_fuzzer(http_fuzzer SOURCES http_fuzzer.cc DEPENDS kindred_console)

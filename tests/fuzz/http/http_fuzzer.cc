@@ -1,5 +1,5 @@
 // Fuzzes the HTTP request parser. The result must not depend on how the input is split, and each
-// request must lead to a page or a 4xx response.
+// request must lead to a page or a 4xx response. The console's parser receives the same input.
 
 #include <cstdint>
 #include <cstdlib>
@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "server/admin/pages.h"
+#include "server/console/batch.h"
 
 namespace kindred {
 namespace {
@@ -49,15 +50,22 @@ void check(std::string_view text) {
   // Split input is validated only once a request's headers are complete.
   require(whole.is_refused || !parts.is_refused);
   require(whole.requests.size() == parts.requests.size());
-  const access::Users users;
+  console::Batch batch;
+  require(!console::parse_batch(text, &batch).empty() ||
+          batch.count <= console::Batch::kCommandsMax);
+  access::Users users;
+  users.put(access::User("default"));  // This user is disabled, so a login is required.
+  config::Config config;
+  admin::PasswordChecker passwords([](const admin::HttpRequest&, const std::string&) {});
   for (size_t i = 0; i < whole.requests.size(); ++i) {
     const admin::HttpRequest& request = whole.requests[i];
     require(request.method == parts.requests[i].method);
     require(request.path == parts.requests[i].path);
     require(request.authorization == parts.requests[i].authorization);
-    require(request.has_body == parts.requests[i].has_body);
-    for (const bool needs_login : {false, true}) {
-      const admin::AdminRoute route = admin::route_request(request, {&users, needs_login});
+    require(request.content_length == parts.requests[i].content_length);
+    for (const char* address : {"127.0.0.1", "0.0.0.0"}) {
+      config.bind = {address};
+      const admin::AdminRoute route = admin::route_request(request, {config, users, passwords, 0});
       if (const auto* refusal = std::get_if<admin::HttpResponse>(&route)) {
         require(refusal->status >= 400 && refusal->status < 500);
       }

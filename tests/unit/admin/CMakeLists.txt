@@ -1,1 +1,1 @@
-kindred_test(admin_test DEPENDS kindred_admin)
+kindred_test(admin_test DEPENDS kindred_console)

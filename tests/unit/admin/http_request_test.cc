@@ -32,7 +32,7 @@ TEST(HttpRequestParser, ReadsAHeadByteByByte) {
   EXPECT_EQ(request.path, "/metrics");
   EXPECT_EQ(request.authorization, "Basic x");
   EXPECT_TRUE(request.keeps_alive);
-  EXPECT_FALSE(request.has_body);
+  EXPECT_EQ(request.content_length, 0U);
 }
 
 TEST(HttpRequestParser, ReadsRequestsOneAfterAnother) {
@@ -56,15 +56,23 @@ TEST(HttpRequestParser, Http10DisablesKeepAlive) {
   EXPECT_FALSE(request.keeps_alive);
 }
 
-TEST(HttpRequestParser, DetectsABody) {
-  for (const std::string_view header :
-       {"Content-Length: 1", "Content-Length: 99999999999", "Transfer-Encoding: chunked"}) {
-    HttpRequestParser parser;
-    HttpRequest request;
-    parser.feed("POST / HTTP/1.1\r\n" + std::string(header) + "\r\n\r\n");
-    ASSERT_EQ(parser.next(&request), Progress::kRequest) << header;
-    EXPECT_TRUE(request.has_body) << header;
-  }
+TEST(HttpRequestParser, SeparatesABodyFromTheNextRequest) {
+  HttpRequestParser parser;
+  HttpRequest request;
+  parser.feed("POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\nab");
+  ASSERT_EQ(parser.next(&request), Progress::kRequest);
+  EXPECT_FALSE(parser.take_body(&request));
+  parser.feed("cGET /next HTTP/1.1\r\n\r\n");
+  ASSERT_TRUE(parser.take_body(&request));
+  EXPECT_EQ(request.body, "abc");
+  ASSERT_EQ(parser.next(&request), Progress::kRequest);
+  EXPECT_EQ(request.path, "/next");
+}
+
+TEST(HttpRequestParser, RejectsRequestsThatAProxyMayReadDifferently) {
+  EXPECT_EQ(progress_of("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"),
+            Progress::kLengthRequired);
+  EXPECT_EQ(progress_of("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n"), Progress::kMalformed);
 }
 
 TEST(HttpRequestParser, HeadsAreBounded) {

@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include <nlohmann/json.hpp>
-#include <set>
 
 #include "protocol/resp/writer.h"
 
@@ -30,23 +29,19 @@ class AdminRoutes : public testing::Test {
 
   /// The page's path, or the refusal's status.
   std::string outcome(const HttpRequest& request) {
-    const AdminRoute route = route_request(request, {&users_, needs_login_});
+    const AdminRoute route = route_request(request, {config_, users_, passwords_, now_ms_});
     if (const auto* response = std::get_if<HttpResponse>(&route)) {
       last_ = *response;
       return std::to_string(response->status);
     }
-    for (const AdminPageSpec& page : admin_pages()) {
-      if (page.page == std::get<AdminPage>(route)) {
-        return std::string(page.path);
-      }
-    }
-    return "";
+    constexpr const char* kPaths[] = {"/metrics", "/healthz", "/readyz", "/ring"};
+    return kPaths[static_cast<size_t>(std::get<AdminPage>(route))];
   }
   std::string ask(std::string method, std::string_view path, bool has_body = false) {
     HttpRequest request;
     request.method = std::move(method);
     request.path = path;
-    request.has_body = has_body;
+    request.content_length = has_body ? 1 : 0;
     return outcome(request);
   }
   std::string get(std::string_view path, std::string authorization = "") {
@@ -58,17 +53,16 @@ class AdminRoutes : public testing::Test {
   }
 
   access::Users users_;
-  bool needs_login_ = false;
+  config::Config config_;
+  PasswordChecker passwords_{[](const HttpRequest&, const std::string&) {}};
+  uint64_t now_ms_ = 0;
   HttpResponse last_;
 };
 
 TEST_F(AdminRoutes, LeadToPages) {
-  std::set<std::string_view> paths;
-  for (const AdminPageSpec& page : admin_pages()) {
-    EXPECT_EQ(get(page.path), page.path);
-    EXPECT_EQ(ask("HEAD", page.path), page.path);
-    EXPECT_TRUE(paths.insert(page.path).second) << page.path;
-    EXPECT_THAT(index_page().body, HasSubstr(page.path));
+  for (const char* path : {"/metrics", "/healthz", "/readyz", "/ring"}) {
+    EXPECT_EQ(get(path), path);
+    EXPECT_EQ(ask("HEAD", path), path);
   }
   for (const char* path : {"", "/metrics/", "/METRICS", "/x", "*", "//metrics", "/metrics\""}) {
     EXPECT_EQ(get(path), "404") << path;
@@ -84,31 +78,37 @@ TEST_F(AdminRoutes, AcceptOnlyGetAndHeadWithoutABody) {
 }
 
 TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
-  needs_login_ = true;
+  config_.bind = {"0.0.0.0"};
   const std::string right = "Basic ZGVmYXVsdDpyaWdodA==";  // default:right
   const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";  // default:wrong
   const std::string alice = "Basic YWxpY2U6cHc=";          // alice:pw
   const std::string bob = "Basic Ym9iOnB3";                // bob:pw
   for (const char* path : {"/metrics", "/ring"}) {
     EXPECT_EQ(get(path), "401") << path;
-    EXPECT_FALSE(last_.delayed);
     EXPECT_THAT(last_.extra, HasSubstr("WWW-Authenticate: Basic"));
     EXPECT_EQ(get(path, wrong), "401") << path;
-    EXPECT_TRUE(last_.delayed);
     EXPECT_EQ(get(path, bob), "401") << path << ": a user who is off";
     EXPECT_EQ(get(path, right), path);
   }
   EXPECT_EQ(get("/metrics", alice), "/metrics");
   EXPECT_EQ(get("/ring", alice), "403");
-  EXPECT_EQ(get("/"), "/");
   EXPECT_EQ(get("/healthz"), "/healthz");
   EXPECT_EQ(get("/readyz"), "/readyz");
   EXPECT_EQ(get("/nothing"), "404");
 }
 
-TEST(AdminPages, MapParseErrorsToStatusCodes) {
-  EXPECT_EQ(bad_request_response(HttpRequestParser::Progress::kTooLarge).status, 431);
-  EXPECT_EQ(bad_request_response(HttpRequestParser::Progress::kMalformed).status, 400);
+TEST_F(AdminRoutes, LimitWrongPasswordsByAddress) {
+  config_.bind = {"0.0.0.0"};
+  const std::string right = "Basic ZGVmYXVsdDpyaWdodA==";
+  const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";
+  for (uint64_t i = 0; i < PasswordChecker::kFailuresAtOnce; ++i) {
+    EXPECT_EQ(get("/metrics", wrong), "401");
+  }
+  EXPECT_EQ(get("/metrics", right), "429") << "A throttled guess must reveal nothing.";
+  now_ms_ += PasswordChecker::kFailureIntervalMs;
+  EXPECT_EQ(get("/metrics", right), "/metrics");
+  EXPECT_EQ(get("/metrics", wrong), "401");
+  EXPECT_EQ(get("/metrics", wrong), "429") << "A success must not restore the allowance.";
 }
 
 TEST(AdminPages, ReadinessSaysWhyNot) {
@@ -136,7 +136,7 @@ TEST(AdminPages, RingIsTheReplyAsJson) {
   const auto json = nlohmann::json::parse(page.body);
   EXPECT_EQ(json["epoch"], 3);
   EXPECT_EQ(json["members"][0]["zone"], "z");
-  EXPECT_EQ(json["node"], "a\"\xef\xbf\xbd") << "bytes that are no UTF-8 are replaced";
+  EXPECT_EQ(json["node"]["$base64"], "YSL/");
 }
 
 TEST(HttpResponses, AreWellFormed) {

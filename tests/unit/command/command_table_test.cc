@@ -110,7 +110,7 @@ TEST(CommandTable, ChecksArity) {
 }
 
 TEST(CommandTable, KindredsOwnCommandsNameTheirKeys) {
-  for (const char* name : {"dget", "dput", "ddel", "dexplain"}) {
+  for (const char* name : {"dget", "dput", "ddel", "dexplain", "dinspect"}) {
     const CommandSpec* const spec = find_command(name);
     ASSERT_NE(spec, nullptr) << name;
     EXPECT_EQ(spec->group, "kindred");

@@ -206,6 +206,10 @@ TEST(CommandLine, ValidatesCombinationsOfDirectives) {
   EXPECT_THAT(error_of_flags({"--port", "7001", "--admin-port", "17001"}),
               HasSubstr("directive 'admin-port' must differ from port, tls-port and peer-port"));
   EXPECT_EQ(error_of_flags({"--bind", "127.0.0.2", "--admin-port", "8080"}), "");
+  EXPECT_THAT(error_of_flags({"--admin-port", "8080", "--admin-tls-port", "8080"}),
+              HasSubstr("directive 'admin-tls-port' must differ"));
+  EXPECT_THAT(error_of_flags({"--admin-hosts", "db.example.com:8080"}),
+              HasSubstr("without a port"));
 }
 
 TEST(CommandLine, HelpNamesEveryDirective) {

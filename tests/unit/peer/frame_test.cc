@@ -50,7 +50,7 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
 
 TEST(FrameTest, GoldenBytes) {
   EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e44524544503211e0fe94528e2e0402000007000000efcdab0000000000b1923e027a664bb7"
+            "4b494e4452454450f982d08cfe75ac370502000007000000efcdab00000000001a3501d11cbfbde9"
             "03000000000000007061796c6f6164");
 }
 
@@ -164,6 +164,15 @@ TEST(FrameTest, ForeignDataIsRefusedAndForeignMembershipHandedOver) {
   EXPECT_EQ(frame.header.kind, FrameKind::kHello);
   EXPECT_EQ(reader.next(&frame), FrameStatus::kError);
   EXPECT_EQ(reader.error(), FrameError::kForeignCluster);
+}
+
+TEST(FrameTest, PartsMayHaveNoClusterIdButNotAForeignOne) {
+  std::string without_cluster;
+  encode_frame(FrameKind::kPart, FrameOrigin{}, "p", &without_cluster);
+  EXPECT_EQ(error_of(without_cluster), FrameError::kNone);
+  std::string foreign;
+  encode_frame(FrameKind::kPart, {kOrigin.cluster_id + 1, 1}, "p", &foreign);
+  EXPECT_EQ(error_of(foreign), FrameError::kForeignCluster);
 }
 
 // A joining node can receive data before it receives the cluster configuration.

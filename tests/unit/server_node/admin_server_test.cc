@@ -24,17 +24,12 @@ class AdminServerTest : public testing::Test {
  protected:
   AdminServerTest() : guard_(loop_, [] { std::abort(); }), stop_(loop_, [this] { loop_.stop(); }) {
     guard_.start(kHungAfterMs);
-    setup_.hosts = {"127.0.0.1"};
-    setup_.access = [this] { return AdminAccess{&users_, needs_login_}; };
-    setup_.is_untrusted = [this](int) { return is_stranger_; };
-    setup_.render = [](AdminPage, const AdminServer::Respond& respond) { respond(health_page()); };
+    server_ = std::make_unique<AdminServer>(loop_, [this](const HttpRequest&) { return route_; });
+    EXPECT_EQ(server_->listen({"127.0.0.1", 0}), "");
   }
 
   /// Sends `request` and returns everything that the server writes before it disconnects.
   std::string exchange(const std::string& request) {
-    std::string error;
-    server_ = AdminServer::open(loop_, setup_, &error);
-    EXPECT_NE(server_, nullptr) << error;
     std::string said;
     std::thread client([&, port = server_->port()] {
       said = talk(port, request);
@@ -66,10 +61,9 @@ class AdminServerTest : public testing::Test {
   io::Loop loop_;
   io::Timer guard_;
   io::Wakeup stop_;
-  access::Users users_;
-  AdminServer::Setup setup_;
-  bool needs_login_ = false;
-  bool is_stranger_ = false;
+  Route route_ = [](const HttpRequest&, const Respond& respond) {
+    respond(plain_response(200, "ok"));
+  };
   std::unique_ptr<AdminServer> server_;
 };
 
@@ -81,42 +75,25 @@ TEST_F(AdminServerTest, AnswersTwoRequestsInOnePiece) {
   EXPECT_THAT(said, testing::EndsWith("\r\n\r\n"));
 }
 
-TEST_F(AdminServerTest, WrongPasswordsTakeTime) {
-  needs_login_ = true;
-  ASSERT_EQ(
-      access::set_user(users_, "default", std::vector<std::string_view>{"resetpass", ">right"}),
-      "");
-  const uint64_t begun_us = io::Loop::mono_us();
-  const std::string wrong =
-      exchange("GET /metrics HTTP/1.1\r\nAuthorization: Basic ZGVmYXVsdDp3cm9uZw==\r\n\r\n");
-  EXPECT_THAT(wrong, StartsWith("HTTP/1.1 401 "));
-  EXPECT_GE(io::Loop::mono_us() - begun_us, AdminServer::kWrongPasswordDelayMs * 1000);
-  EXPECT_THAT(
-      exchange("GET /metrics HTTP/1.0\r\nAuthorization: Basic ZGVmYXVsdDpyaWdodA==\r\n\r\n"),
-      StartsWith("HTTP/1.1 200 "));
-}
-
-TEST_F(AdminServerTest, UnauthorizedClientsAreRejected) {
-  is_stranger_ = true;
-  EXPECT_THAT(exchange(""), StartsWith("HTTP/1.1 403 "));
+TEST_F(AdminServerTest, RefusesWithoutWaitingForTheBody) {
+  route_ = plain_response(403, "no");
+  EXPECT_THAT(exchange("POST / HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"),
+              StartsWith("HTTP/1.1 403 "));
 }
 
 // A response can become ready after its connection is gone, for example during shutdown.
 TEST_F(AdminServerTest, AnswersThatComeTooLateAreDropped) {
-  AdminServer::Respond late;
-  setup_.render = [&](AdminPage, const AdminServer::Respond& respond) {
+  Respond late;
+  route_ = [&](const HttpRequest&, const Respond& respond) {
     late = respond;
     stop_.wake();
   };
-  std::string error;
-  server_ = AdminServer::open(loop_, setup_, &error);
-  ASSERT_NE(server_, nullptr) << error;
   std::string said = "unset";
   std::thread client(
       [&, port = server_->port()] { said = talk(port, "GET /metrics HTTP/1.1\r\n\r\n"); });
   loop_.run();
   server_.reset();
-  late(health_page());
+  late(plain_response(200, "ok"));
   // Closing the socket takes one event loop iteration.
   stop_.wake();
   loop_.run();

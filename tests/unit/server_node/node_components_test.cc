@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/actor_names.h"
+#include "server/node/cluster/surveys.h"
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/user_directory.h"
@@ -86,16 +86,48 @@ TEST_F(NodeComponentsTest, NodeRecordWriterRetriesAFailedWriteBeforeTheNextOne) 
   EXPECT_EQ(saved, 2);
 }
 
-TEST_F(NodeComponentsTest, ActorNamesReturnsPartialResultsAtTheDeadline) {
-  ActorNames actors(host_);
-  std::vector<std::string> result;
-  actors.begin(7, {10, 20}, 100, [&](const std::vector<std::string>& names) { result = names; });
-  actors.add_result(7, 1, {20});
-  actors.expire(99);
-  EXPECT_FALSE(actors.idle());
-  actors.expire(100);
-  EXPECT_TRUE(actors.idle());
-  EXPECT_EQ(result, (std::vector<std::string>{"", "1"}));
+class SurveysTest : public testing::Test {
+ protected:
+  SurveysTest() {
+    surveys_.serve(peer::SurveyTopic::kStatus,
+                   [](std::string_view request, const Surveys::Respond& respond) {
+                     respond(std::string(request));
+                   });
+    surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0,
+                 [this](session::SurveyResult result) { results_.push_back(std::move(result)); });
+  }
+
+  FakeComponentHost host_;
+  Surveys surveys_{host_, /*id_seed=*/6};
+  std::vector<session::SurveyResult> results_;
+};
+
+TEST_F(SurveysTest, EndsOnceWhenAllMembersHaveAnswered) {
+  surveys_.receive(2, peer::SurveyReply{6, "stale"});
+  surveys_.receive(9, peer::SurveyReply{7, "stranger"});
+  EXPECT_TRUE(results_.empty());
+  surveys_.receive(2, peer::SurveyReply{7, "peer"});
+  surveys_.receive(2, peer::SurveyReply{7, "duplicate"});
+  ASSERT_EQ(results_.size(), 1U);
+  ASSERT_EQ(results_[0].answers.size(), 2U);
+  EXPECT_EQ(results_[0].answers[0].bytes, "own");
+  EXPECT_EQ(results_[0].answers[1].bytes, "peer");
+  EXPECT_TRUE(surveys_.idle());
+}
+
+TEST_F(SurveysTest, RepeatsTheRequestAndNamesSilentMembersAtTheDeadline) {
+  surveys_.tick(999'999);
+  EXPECT_EQ(host_.frames, 2);
+  EXPECT_TRUE(results_.empty());
+  surveys_.tick(1'000'000);
+  ASSERT_EQ(results_.size(), 1U);
+  EXPECT_EQ(results_[0].missing, std::vector<std::string>{"2"});
+}
+
+TEST_F(SurveysTest, DoesNotWaitForAMemberThatWentDown) {
+  host_.statuses[1].up = false;
+  surveys_.tick(1);
+  EXPECT_EQ(results_.size(), 1U);
 }
 
 TEST_F(NodeComponentsTest, CatalogServiceAppliesARemoteFlushOnceAndSavesIt) {

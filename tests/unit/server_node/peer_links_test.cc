@@ -200,7 +200,7 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 1 and this node uses version 4"));
+      "the peer uses protocol version 1 and this node uses version 5"));
   EXPECT_TRUE(b_.frames.empty());
 }
 

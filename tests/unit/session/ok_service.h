@@ -35,8 +35,11 @@ class OkService final : public session::NodeService {
   void await(ClientToken, const Await&) override {}
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void name_actors(ClientToken token, std::vector<ActorId> actors) override {
-    client_.keys_done(token, std::vector<std::string>(actors.size(), "ok"));
+  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+    client_.survey_done(token, {});
+  }
+  void report_cluster(ClientToken token, resp::RespVersion, bool) override {
+    client_.text_done(token, "*0\r\n");
   }
   void run_in_background(ClientToken token, std::function<void()> job) override {
     job();

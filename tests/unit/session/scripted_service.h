@@ -74,7 +74,10 @@ class ScriptedService final : public session::NodeService {
   void keys_in_slot(ClientToken token, uint16_t, uint32_t) override {
     other_tokens_.push_back(token);
   }
-  void name_actors(ClientToken token, std::vector<ActorId>) override {
+  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+    other_tokens_.push_back(token);
+  }
+  void report_cluster(ClientToken token, resp::RespVersion, bool) override {
     other_tokens_.push_back(token);
   }
   void change_users(ClientToken token, access::UserChange) override {

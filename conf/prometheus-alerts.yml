@@ -1,0 +1,171 @@
+# Prometheus alert rules for the metrics of Kindred's admin port. List this file under `rule_files`.
+# Scrape each cluster in a job of its own, with "kindred" in the job's name.
+groups:
+  - name: kindred
+    rules:
+      - alert: KindredNodeUnreachable
+        expr: up{job=~".*kindred.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          description: >-
+            The node is down, or its admin port is unreachable. Run `kindred-ctl status` on another node.
+
+      - alert: KindredClusterUnreachable
+        expr: max by (job) (up{job=~".*kindred.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} answers."
+          description: >-
+            Clients probably cannot connect. Check the network, and start the nodes.
+
+      - alert: KindredMemberDown
+        expr: max by (job) (kindred_members_down) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Members of {{ $labels.job }} are down."
+          description: >-
+            Another failure may make keys unavailable. `kindred-ctl status` names the members. Restart them,
+            or replace them with `RING REPLACE`.
+
+      - alert: KindredPartitionsUnavailable
+        expr: max by (job) (kindred_partitions_unavailable) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.job }} have no quorum, as seen by at least one node."
+          description: >-
+            Requests for their keys may fail. Run `kindred-ctl status`, and bring back the nodes that it
+            names.
+
+      - alert: KindredNodeNotReady
+        expr: kindred_ready == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready."
+          description: >-
+            Load balancers send it no clients. Its /readyz page gives the reason.
+
+      - alert: KindredQuorumFailures
+        expr: |
+          sum by (job) (rate(kindred_quorum_failures_total[2m]))
+            > 0.001 * sum by (job) (rate(kindred_commands_processed_total[2m]))
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "More than 0.1 % of the requests to {{ $labels.job }} miss their quorum."
+          description: >-
+            Clients receive NOQUORUM or NOREPLICAS. Run `kindred-ctl status` to find nodes that are down or
+            slow.
+
+      - alert: KindredOverloaded
+        expr: rate(kindred_overload_refusals_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because it is overloaded."
+          description: >-
+            Clients receive TRYAGAIN. Look for hot keys with `kindred-ctl top`, or add nodes.
+
+      - alert: KindredHighLatency
+        expr: |
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(kindred_command_duration_seconds_bucket{
+            command!~"(ring|acl|client|cluster|config|function|keyspace|script)[|].*|b[lrz].*|xread.*|wait|save|flush.*"
+          }[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The 99th percentile of latency on {{ $labels.instance }} is above 250 ms."
+          description: >-
+            Blocking and administrative commands are not counted. Check `RING SLOWLOG`, `RING BIGKEYS` and
+            the disks.
+
+      - alert: KindredConnectionsNearLimit
+        expr: kindred_clients_connected / kindred_clients_max > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 90 % of maxclients."
+          description: >-
+            New connections will soon be refused. Look for leaked connections with `CLIENT LIST`, or raise
+            maxclients.
+
+      - alert: KindredStorageFailing
+        expr: kindred_storage_in_trouble == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} refuses writes."
+          description: >-
+            Its replicas do not count towards write quorums. `INFO persistence` shows the error. Free space,
+            or replace the disk.
+
+      - alert: KindredDiskAlmostFull
+        expr: kindred_disk_free_bytes / kindred_disk_total_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is more than 90 % full."
+          description: >-
+            The node stops storing writes when the disk is full. Free space, enlarge the disk or add nodes.
+
+      - alert: KindredDataCorruption
+        expr: |
+          increase(kindred_quarantined_records_total[1h]) > 0
+            or (kindred_quarantined_records_total > 0 and kindred_uptime_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged records."
+          description: >-
+            The node copies them again from other replicas, if there are any. Check the disk, and replace it
+            if this recurs.
+
+      - alert: KindredHintsNotDelivered
+        expr: kindred_hints_pending > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} holds writes that it cannot deliver."
+          description: >-
+            Some replicas are out of date. `RING HINTS` on this node names them. Restart or replace those
+            nodes.
+
+      - alert: KindredTransactionsInDoubt
+        expr: kindred_in_doubt_transactions > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Transactions on {{ $labels.instance }} cannot learn whether they committed."
+          description: >-
+            Their keys stay locked. Run `kindred-ctl status`, and bring back the nodes that it names.
+
+      - alert: KindredClockOffset
+        expr: abs(kindred_clock_offset_seconds) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the cluster's by more than a second."
+          description: >-
+            Keys with an absolute expiry time may expire early or late. Check NTP on all nodes.
+
+      - alert: KindredBackupFailed
+        expr: increase(kindred_backup_failures_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup that {{ $labels.instance }} began has failed."
+          description: >-
+            A restore would lose more recent writes. The node's log gives the reason. Correct it, and run
+            `RING BACKUP`.
+
+      - alert: KindredBackupTooOld
+        expr: min by (job) (kindred_backup_last_success_age_seconds >= 0) > 26 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is more than 26 hours old."
+          description: >-
+            A restore would lose all later writes. Run `RING BACKUP`, and check the backup schedule.

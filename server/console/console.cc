@@ -1,0 +1,226 @@
+#include "server/console/console.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "protocol/command/command_table.h"
+#include "server/admin/browser_checks.h"
+#include "server/console/embedded_files.h"
+
+namespace kindred::console {
+
+namespace {
+
+using admin::HttpRequest;
+using admin::HttpResponse;
+using admin::plain_response;
+using admin::Respond;
+
+/// Longer output is converted to JSON on a background thread.
+constexpr size_t kInlineOutputBytesMax = 128 * 1024;
+
+HttpResponse login_required() {
+  return plain_response(401, "You are not logged in, or your login has ended. Log in again.");
+}
+
+HttpResponse node_busy() {
+  return plain_response(
+      503, "This node is busy or stopping, and ran no command. Try again, or use another node.");
+}
+
+const EmbeddedFile* find_file(std::string_view path) {
+  const std::span<const EmbeddedFile> files = embedded_files();
+  const auto found =
+      std::ranges::find(files, path == "/" ? "/index.html" : path, &EmbeddedFile::path);
+  return found != files.end() ? &*found : nullptr;
+}
+
+admin::Route route_to_file(const EmbeddedFile* file, const HttpRequest& request) {
+  if (auto refusal = admin::check_read_only(request)) {
+    return *refusal;
+  }
+  return [file](const HttpRequest&, const Respond& respond) {
+    respond({.content_type = std::string(file->content_type),
+             .body = std::string(file->bytes),
+             .extra = ""});
+  };
+}
+
+/// Returns whether the client must use admin-tls-port. The console must not offer a way around the
+/// encryption or the certificates that the client port demands.
+bool needs_tls(const io::SocketAddress& client, const config::Config& config) {
+  const bool has_only_tls_clients = config.port == 0;
+  if (io::is_loopback(client.host)) {
+    return has_only_tls_clients && config.tls_auth_clients == config::TlsClients::kYes;
+  }
+  return has_only_tls_clients || config.admin_tls_port != 0;
+}
+
+std::optional<HttpResponse> check_available(const HttpRequest& request,
+                                            const config::Config& config) {
+  if (!config.admin_console) {
+    return plain_response(403, "The console is disabled. Set admin-console to yes to enable it.");
+  }
+  if (!request.uses_tls && needs_tls(request.client, config)) {
+    return plain_response(403,
+                          "This node serves the console only with TLS. Use https:// and the port "
+                          "that the admin-tls-port directive sets.");
+  }
+  return admin::check_host(request, config);
+}
+
+bool may_select(const access::User& user, uint8_t database) {
+  const std::string number = std::to_string(database);
+  const std::string_view args[] = {"select", number};
+  return database == 0 ||
+         user.check(*commands::find_command(args[0]), args).denial == access::Denial::kNone;
+}
+
+std::optional<admin::BasicCredentials> parse_credentials(std::string_view body) {
+  const auto json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
+  const auto user = json.find("user");
+  const auto password = json.find("password");
+  if (user == json.end() || !user->is_string() || password == json.end() ||
+      !password->is_string()) {
+    return std::nullopt;
+  }
+  return admin::BasicCredentials{user->get<std::string>(), password->get<std::string>()};
+}
+
+}  // namespace
+
+std::optional<admin::Route> Console::route(const HttpRequest& request) {
+  const Endpoint endpoint = find_endpoint(request.path);
+  const EmbeddedFile* file = find_file(request.path);
+  if (endpoint == nullptr && file == nullptr) {
+    return std::nullopt;
+  }
+  if (auto refusal = check_available(request, ports_.current_access().config)) {
+    return *refusal;
+  }
+  return file != nullptr ? route_to_file(file, request) : route_to(endpoint, request);
+}
+
+Console::Endpoint Console::find_endpoint(std::string_view path) {
+  using Entry = std::pair<std::string_view, Endpoint>;
+  static constexpr Entry kEndpoints[] = {
+      {"/api/session", &Console::describe_session},
+      {"/api/login", &Console::log_in},
+      {"/api/logout", &Console::log_out},
+      {"/api/commands", &Console::run_commands},
+  };
+  const auto* found = std::ranges::find(kEndpoints, path, &Entry::first);
+  return found != std::end(kEndpoints) ? found->second : nullptr;
+}
+
+admin::Route Console::route_to(Endpoint endpoint, const HttpRequest& request) {
+  if (request.method != "POST") {
+    HttpResponse response = plain_response(405, "The API supports only POST.");
+    response.extra = "Allow: POST\r\n";
+    return response;
+  }
+  if (auto refusal = admin::check_origin(request)) {
+    return *refusal;
+  }
+  const bool is_batch = endpoint == &Console::run_commands;
+  if (is_batch && user_of(request.token) == nullptr) {
+    return login_required();
+  }
+  if (const size_t limit = is_batch ? kBatchBytesMax : kLoginBytesMax;
+      request.content_length > limit) {
+    return plain_response(413, "The request exceeds " + std::to_string(limit) +
+                                   " bytes; send less, or use a Redis client.");
+  }
+  return admin::Handler(std::bind_front(endpoint, this));
+}
+
+std::shared_ptr<const access::User> Console::user_of(std::string_view token) {
+  const admin::AdminAccess current = ports_.current_access();
+  if (token.empty()) {
+    return current.users.login_needed() ? nullptr : current.users.find(access::kDefaultUser);
+  }
+  const std::optional<std::string> name = logins_.use(token, current.now_ms);
+  return name ? current.users.find(*name) : nullptr;
+}
+
+void Console::describe_session(const HttpRequest& request, const Respond& respond) {
+  const bool is_logged_in = !request.token.empty() && user_of(request.token) != nullptr;
+  nlohmann::json answer = {{"user", nullptr}, {"logged_in", is_logged_in}};
+  if (const auto user = user_of(is_logged_in ? request.token : "")) {
+    answer["user"] = user->name();
+  }
+  respond(admin::json_response(answer.dump()));
+}
+
+void Console::log_in(const HttpRequest& request, const Respond& respond) {
+  const std::optional<admin::BasicCredentials> given = parse_credentials(request.body);
+  if (!given) {
+    return respond(
+        plain_response(400, R"(The body must be JSON with the strings "user" and "password".)"));
+  }
+  const admin::AdminAccess current = ports_.current_access();
+  const auto result = current.passwords.check(request, *given, current.users, current.now_ms);
+  if (const auto* refusal = std::get_if<HttpResponse>(&result)) {
+    return respond(*refusal);
+  }
+  ports_.log_login(request, given->user);
+  logins_.remove(request.token);
+  const nlohmann::json answer = {
+      {"user", given->user}, {"token", logins_.add(given->user, given->password, current.now_ms)}};
+  respond(admin::json_response(answer.dump()));
+}
+
+void Console::log_out(const HttpRequest& request, const Respond& respond) {
+  logins_.remove(request.token);
+  respond(admin::json_response("{}"));
+}
+
+void Console::run_commands(const HttpRequest& request, const Respond& respond) {
+  // The login may have ended while the body was arriving.
+  const std::shared_ptr<const access::User> user = user_of(request.token);
+  if (user == nullptr) {
+    return respond(login_required());
+  }
+  Batch batch;
+  if (const std::string error = parse_batch(request.body, &batch); !error.empty()) {
+    return respond(plain_response(400, error));
+  }
+  if (!may_select(*user, batch.database)) {
+    return respond(
+        plain_response(403, "This user needs permission for SELECT to use this database."));
+  }
+  const std::optional<int> socket = batches_.size() < kBatchesMax
+                                        ? ports_.open_session(request, user, batch.database)
+                                        : std::nullopt;
+  if (!socket) {
+    return respond(node_busy());
+  }
+  start_batch(*socket, std::move(batch), respond);
+}
+
+void Console::start_batch(int socket, Batch batch, const Respond& respond) {
+  const auto entry = batches_.emplace(batches_.end());
+  const Respond end_batch = [this, entry, respond](HttpResponse response) {
+    batches_.erase(entry);
+    respond(std::move(response));
+  };
+  *entry = std::make_unique<SessionPipe>(
+      loop_, std::move(batch.requests), ReplyClipper(batch.clip),
+      std::bind_front(&Console::finish_batch, this, batch.count, end_batch));
+  if (!(*entry)->start(socket)) {
+    end_batch(node_busy());
+  }
+}
+
+void Console::finish_batch(size_t count, const Respond& respond, SessionPipe::Result result) {
+  if (const auto* failure = std::get_if<HttpResponse>(&result)) {
+    return respond(*failure);
+  }
+  auto& output = std::get<std::string>(result);
+  if (output.size() <= kInlineOutputBytesMax) {
+    return respond(batch_response(output, count));
+  }
+  ports_.render_in_background(std::bind_front(batch_response, std::move(output), count), respond);
+}
+
+}  // namespace kindred::console

@@ -1,0 +1,83 @@
+// Reads and replaces the versions of a `target`, which is `{db, key, field}` with an optional field.
+import { batch, command, CommandError, fromBytes, toBytes } from '../api.js';
+import { CONTINUATION_BYTES } from './bytes.js';
+
+export const PAGE_BYTES = 16 * 1024;
+/** The largest value that fits into a request in any encoding. */
+export const WRITABLE_BYTES = 256 * 1024;
+const REPLY_BYTES = 3 * 1024 * 1024;
+
+const fieldOption = ({ field }) => (field == null ? [] : ['FIELD', field]);
+
+function inspect(target, offset, length) {
+  return command(['DINSPECT', target.key, ...fieldOption(target), 'RANGE', offset, length], { db: target.db });
+}
+
+async function readString({ db, key }, offset, length) {
+  if (offset > 0) {
+    return { size: await command(['STRLEN', key], { db }), value: await command(['GETRANGE', key, offset, offset + length - 1], { db }) };
+  }
+  const value = await command(['GET', key], { db, clip: length });
+  if (value === null) return null;
+  return value.head ? { size: value.length, value: value.head } : { size: toBytes(value).length, value };
+}
+
+/** Builds as much of DINSPECT's reply as a user with only Redis's commands may know. */
+async function inspectWithRedisCommands(target, offset, length) {
+  const [reported, ttlMs] = await batch([['TYPE', target.key], ['PTTL', target.key]], { db: target.db });
+  const type = reported instanceof CommandError ? 'string' : reported;
+  const version = type === 'string' ? await readString(target, offset, length) : null;
+  return {
+    type: type === 'string' && !version ? 'none' : type,
+    ttl_ms: ttlMs > 0 ? ttlMs : null,
+    summary: 'This key does not exist.',
+    explanation: ['Concurrent versions are not shown, because you may not run `DINSPECT`.'],
+    versions: version ? [version] : [],
+    conflicts: [],
+  };
+}
+
+/** Returns DINSPECT's reply with one page of each value, and the number of that `page`. */
+export async function readVersions(target, page) {
+  const range = [page * PAGE_BYTES, PAGE_BYTES + CONTINUATION_BYTES];
+  try {
+    return { ...await inspect(target, ...range), page };
+  } catch (error) {
+    if (error.code !== 'NOPERM' || target.field != null) throw error;
+    return { ...await inspectWithRedisCommands(target, ...range), page };
+  }
+}
+
+function findVersion(reply, { dot }) {
+  const version = reply.versions.find((each) => each.dot === dot);
+  if (version) return version;
+  throw new Error('This version was replaced or has expired since you opened it. Nothing was written. Cancel and refresh to see the current value.');
+}
+
+/** Returns the complete value of one of the versions in the reply `seen`. */
+export async function wholeValue(target, seen, version) {
+  const bytes = new Uint8Array(version.size);
+  const length = Math.min(WRITABLE_BYTES, Math.floor(REPLY_BYTES / seen.versions.length));
+  for (let offset = 0; offset < version.size; offset += length) {
+    bytes.set(toBytes(findVersion(await inspect(target, offset, length), version).value), offset);
+  }
+  return fromBytes(bytes);
+}
+
+/**
+ * Replaces the versions in the reply `seen` with `value`, which gets the expiry time of `version`.
+ * The write carries the context of that reply, so any later version survives.
+ */
+export async function replaceVersions(target, seen, version, value) {
+  const { db, key, field } = target;
+  // Without this check, a page that was left open would bring back a deleted key.
+  const current = await inspect(target, 0, 0);
+  const { expires_ms: expiresMs } = findVersion(current, version);
+  const expiry = field == null && expiresMs ? ['PXAT', expiresMs] : [];
+  const write = ['DPUT', key, seen.context, value, ...fieldOption(target), ...expiry];
+  // DPUT applies the keyspace's default TTL, which this version did not have.
+  const persists = field == null && !expiresMs && current.default_ttl_ms;
+  const replies = await batch(persists ? [['MULTI'], write, ['PERSIST', key], ['EXEC']] : [write], { db });
+  const error = replies.flat().find((reply) => reply instanceof CommandError);
+  if (error) throw error;
+}

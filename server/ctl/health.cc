@@ -1,0 +1,224 @@
+#include "server/ctl/health.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <vector>
+
+#include "server/report/wording.h"
+#include "server/terminal/progress_bar.h"
+#include "server/terminal/text.h"
+
+namespace kindred::ctl {
+
+namespace {
+
+using terminal::format_bytes;
+using terminal::format_count;
+using terminal::format_duration;
+using terminal::Table;
+
+std::string format_latency(uint64_t microseconds) {
+  return fmt::format("{:.2f} ms", static_cast<double>(microseconds) / 1000);
+}
+
+void print_problems(Output& out, const Json& report) {
+  for (const Json& problem : report.at("problems")) {
+    out.separate();
+    out.paragraph(text_at(problem, "title"), "* ");
+    out.paragraph(text_at(problem, "effect"), "  Effect: ");
+    out.paragraph(text_at(problem, "remedy"), "  Remedy: ");
+  }
+}
+
+Table state_table(const Json& report) {
+  using enum Table::Kind;
+  Table table({{"NODE", kName},
+               {"STATE", kWord},
+               {"ADDRESS", kName},
+               {"CAN STOP", kWord},
+               {"KEYS"},
+               {"REQ/S"}});
+  for (const Json& node : report.at("nodes")) {
+    std::string state = text_at(node, "state");
+    const char* can_stop = state == "down" ? "-" : number_at(node, "can_stop") != 0 ? "yes" : "no";
+    if (!node.at("down_ms").is_null()) {
+      state.append(" ").append(format_duration(number_at(node, "down_ms") / 1000));
+    }
+    table.add({text_at(node, "name"), state, text_at(node, "address"), can_stop,
+               cell_at(node, "keys", format_count), cell_at(node, "requests_per_s", format_count)});
+  }
+  return table;
+}
+
+Table hint_table(const Json& report) {
+  using enum Table::Kind;
+  Table table({{"WAITING FOR", kName}, {"HINTS"}, {"SIZE"}, {"OLDEST"}, {"HELD BY", kName}});
+  for (const Json& node : report.at("nodes")) {
+    std::vector<std::string> holders;
+    uint64_t bytes = 0;
+    uint64_t oldest_ms = 0;
+    for (const Json& hints : report.at("hints")) {
+      if (hints.at("target") == node.at("name")) {
+        holders.push_back(text_at(hints, "holder"));
+        bytes += number_at(hints, "bytes");
+        oldest_ms = std::max(oldest_ms, number_at(hints, "oldest_ms"));
+      }
+    }
+    if (!holders.empty()) {
+      table.add({text_at(node, "name"), cell_at(node, "hints_waiting", format_count),
+                 format_bytes(bytes), format_duration(oldest_ms / 1000),
+                 report::list_text(holders)});
+    }
+  }
+  return table;
+}
+
+Table transfer_table(const Json& report) {
+  using enum Table::Kind;
+  Table table(
+      {{"COPYING TO", kName}, {"PROGRESS", kWord}, {"PARTITIONS"}, {"COPIED"}, {"TIME LEFT"}});
+  for (const Json& node : report.at("transfers").at("nodes")) {
+    table.add(
+        {text_at(node, "node"), terminal::bar_text(number_at(node, "percent"), 10),
+         fmt::format("{}/{}", number_at(node, "replicas_done"), number_at(node, "replicas_total")),
+         cell_at(node, "bytes", format_bytes),
+         number_at(node, "stalled") != 0 ? "stalled" : cell_at(node, "eta_s", format_duration)});
+  }
+  return table;
+}
+
+void print_totals(Output& out, const Json& report) {
+  std::string traffic =
+      fmt::format("{} requests/s, {} errors/s", cell_at(report, "requests_per_s", format_count),
+                  cell_at(report, "errors_per_s", format_count));
+  if (!report.at("p99_us").is_null()) {
+    traffic += fmt::format(", p50 {}, p99 {}", cell_at(report, "p50_us", format_latency),
+                           cell_at(report, "p99_us", format_latency));
+  }
+  out.paragraph(traffic, "Traffic:     ");
+  out.paragraph(fmt::format("about {}, {} with siblings", cell_at(report, "keys", format_count),
+                            cell_at(report, "keys_with_siblings", format_count)),
+                "Keys:        ");
+  const Json& backup = report.at("backup");
+  const std::string age = backup.at("age_s").is_null()
+                              ? "never"
+                              : cell_at(backup, "age_s", report::duration_text) + " ago";
+  out.paragraph(age + (number_at(backup, "running") != 0 ? "; one is running now" : ""),
+                "Last backup: ");
+}
+
+Table resource_table(const Json& report) {
+  using enum Table::Kind;
+  Table table({{"NODE", kName},
+               {"ZONE", kName},
+               {"STATE", kWord},
+               {"HOLDS"},
+               {"LEADS"},
+               {"DATA"},
+               {"FREE"},
+               {"MEMORY"},
+               {"CPU%"}});
+  for (const Json& node : report.at("nodes")) {
+    table.add(
+        {text_at(node, "name"), text_at(node, "zone"), text_at(node, "state"),
+         cell_at(node, "partitions", format_count), cell_at(node, "leaders", format_count),
+         cell_at(node, "data_bytes", format_bytes), cell_at(node, "disk_free_bytes", format_bytes),
+         cell_at(node, "memory_bytes", format_bytes), cell_at(node, "cpu_percent", format_count)});
+  }
+  return table;
+}
+
+Table partition_table(const Json& report) {
+  using enum Table::Kind;
+  Table table({{"PARTITION"},
+               {"QUORUM", kWord},
+               {"REPLICAS", kName},
+               {"LEADER", kName},
+               {"MOVING TO", kName}});
+  size_t number = 0;
+  for (const Json& partition : report.at("partitions")) {
+    table.add({std::to_string(number++), number_at(partition, "available") != 0 ? "yes" : "no",
+               list_at(partition, "replicas"),
+               partition.at("leader").is_null() ? "-" : text_at(partition, "leader"),
+               list_at(partition, "arriving")});
+  }
+  return table;
+}
+
+}  // namespace
+
+ExitCode run_status(NodeClient& node, Output& out) {
+  const auto report = node.call({"RING", "REPORT"});
+  if (!report) {
+    return out.fail(node.failure());
+  }
+  const std::string severity = text_at(*report, "severity");
+  out.verdict(severity, text_at(*report, "summary"));
+  print_problems(out, *report);
+  if (number_at(*report, "member") != 0) {
+    out.table(state_table(*report));
+    out.table(hint_table(*report));
+    out.table(transfer_table(*report));
+    print_totals(out, *report);
+  }
+  return out.finish(*report, severity == "critical"  ? ExitCode::kCritical
+                             : severity == "warning" ? ExitCode::kWarning
+                                                     : ExitCode::kSuccess);
+}
+
+ExitCode run_ring(NodeClient& node, Output& out, bool with_partitions) {
+  const auto report = node.member_report(with_partitions);
+  if (!report) {
+    return out.fail(node.failure());
+  }
+  out.paragraph(fmt::format("Cluster {}, epoch {}: {} partitions, N={} R={} W={}",
+                            text_at(*report, "cluster_id"), number_at(*report, "epoch"),
+                            number_at(*report, "partition_count"), number_at(*report, "replicas"),
+                            number_at(*report, "read_quorum"), number_at(*report, "write_quorum")));
+  out.table(resource_table(*report));
+  out.paragraph("HOLDS and LEADS count partitions. FREE is the free disk space.");
+  out.table(hint_table(*report));
+  out.table(transfer_table(*report));
+  for (const Json& change : report->at("staged")) {
+    out.paragraph(change.get<std::string>(), "Staged: ");
+  }
+  for (const Json& waiting : report->at("waiting")) {
+    out.paragraph(
+        fmt::format("{} ({})", text_at(waiting, "name"), text_at(waiting, "peer_address")),
+        "Waiting to join: ");
+  }
+  out.table(partition_table(*report));
+  return out.finish(*report);
+}
+
+ExitCode run_can_stop(NodeClient& node, Output& out, const std::string& name) {
+  constexpr std::string_view kUnsafe = "UNSAFE ";
+  std::string member = name;
+  // The answer should name the node, and RING CANSTOP does not know client addresses.
+  if (name.empty() || name.find(':') != std::string::npos) {
+    const auto report = node.member_report();
+    if (!report) {
+      return out.fail(node.failure());
+    }
+    const Json* found = find_member(*report, name.empty() ? text_at(*report, "node") : name);
+    member = found != nullptr ? text_at(*found, "name") : name;
+  }
+  if (node.call_slow({"RING", "CANSTOP", member})) {
+    out.paragraph(
+        fmt::format("Yes, {} can stop: every partition that it holds keeps its quorum. Run `RING "
+                    "DRAIN` on it first, and stop no other node until it is back.",
+                    member));
+    return out.finish({{"node", member}, {"can_stop", true}, {"reason", ""}});
+  }
+  if (!node.failure().message.starts_with(kUnsafe)) {
+    return out.fail(node.failure());
+  }
+  const std::string reason = node.failure().message.substr(kUnsafe.size());
+  out.paragraph(fmt::format("No, {}.", reason));
+  return out.finish({{"node", member}, {"can_stop", false}, {"reason", reason}},
+                    ExitCode::kWarning);
+}
+
+}  // namespace kindred::ctl

@@ -1,0 +1,100 @@
+#include "server/ctl/output.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cstdlib>
+#include <nlohmann/json.hpp>
+#include <sstream>
+#include <utility>
+
+#include "server/terminal/text.h"
+
+namespace kindred::ctl {
+
+namespace {
+
+size_t prose_width(std::FILE* stream) {
+  return std::min<size_t>(terminal::columns_of(stream), 80);
+}
+
+bool uses_colour() {
+  const char* refusal = std::getenv("NO_COLOR");  // NOLINT(concurrency-mt-unsafe)
+  return terminal::is_terminal(stdout) && (refusal == nullptr || *refusal == '\0');
+}
+
+int colour_of(std::string_view severity) {
+  constexpr int kRed = 31;
+  constexpr int kGreen = 32;
+  constexpr int kYellow = 33;
+  return severity == "critical" ? kRed : severity == "warning" ? kYellow : kGreen;
+}
+
+}  // namespace
+
+void Output::write(const std::string& lines) {
+  if (!is_json_) {
+    std::printf("%s%s", std::exchange(needs_blank_line_, false) ? "\n" : "", lines.c_str());
+    std::fflush(stdout);
+    has_text_ = true;
+  }
+}
+
+void Output::paragraph(std::string_view text, std::string_view label) {
+  write(terminal::wrapped(label, text, prose_width(stdout)));
+}
+
+void Output::verdict(std::string_view severity, std::string_view text) {
+  std::string label = terminal::printable(severity, 10) + ": ";
+  std::ranges::transform(label, label.begin(), [](unsigned char c) { return std::toupper(c); });
+  const std::string lines = terminal::wrapped(label, text, prose_width(stdout));
+  write(uses_colour() ? fmt::format("\033[1;{}m{}\033[0m{}", colour_of(severity), label,
+                                    lines.substr(label.size()))
+                      : lines);
+}
+
+void Output::table(const terminal::Table& table) {
+  if (!table.empty()) {
+    separate();
+    write(table.text(terminal::columns_of(stdout)));
+    separate();
+  }
+}
+
+void Output::clear_screen() {
+  write("\033[H\033[J");
+  has_text_ = false;
+}
+
+ExitCode Output::finish(const Json& result, ExitCode code) {
+  if (is_json_) {
+    std::puts(json_text(result).c_str());
+  }
+  if (code == ExitCode::kSuccess && (std::fflush(stdout) != 0 || std::ferror(stdout) != 0)) {
+    return ExitCode::kFailed;
+  }
+  return code;
+}
+
+ExitCode Output::fail(const Failure& failure) {
+  return fail(failure, Json::object());
+}
+
+ExitCode Output::fail(const Failure& failure, Json result) {
+  std::istringstream lines("kindred-ctl: " + failure.message);
+  for (std::string line; std::getline(lines, line);) {
+    std::fprintf(stderr, "%s\n", terminal::printable(line).c_str());
+  }
+  if (!failure.advice.empty()) {
+    print_notice(failure.advice);
+  }
+  result["error"] = failure.message;
+  return finish(result, failure.code);
+}
+
+void print_notice(std::string_view text) {
+  std::fputs(terminal::wrapped("", text, prose_width(stderr)).c_str(), stderr);
+}
+
+}  // namespace kindred::ctl

@@ -1,0 +1,126 @@
+#include "server/ctl/repair.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <numeric>
+
+#include "server/report/wording.h"
+#include "server/terminal/progress_bar.h"
+
+namespace kindred::ctl {
+
+namespace {
+
+class ClusterRepair {
+ public:
+  ClusterRepair(const NodeClient& node, const Json& report) : report_(report) {
+    for (const Json& member : report.at("nodes")) {
+      if (text_at(member, "state") != "down") {
+        members_.try_emplace(text_at(member, "name"), node.endpoint_of(report, member));
+      }
+    }
+  }
+
+  ExitCode run(Output& out, const std::vector<uint64_t>& partitions) {
+    std::vector<uint64_t> incomplete;
+    for (size_t done = 0; done < partitions.size(); ++done) {
+      bar_.show(done, partitions.size(),
+                fmt::format("{} of {} partitions, {} repaired", done, partitions.size(),
+                            report::count_text(keys_repaired_, "key")));
+      if (!repair(partitions[done])) {
+        incomplete.push_back(partitions[done]);
+      }
+      if (last_failure_.code == ExitCode::kDenied) {
+        bar_.erase();
+        return out.fail(last_failure_);
+      }
+    }
+    bar_.erase();
+    out.paragraph(
+        fmt::format("Compared all replicas of {}, and repaired {}.",
+                    report::count_text(partitions.size() - incomplete.size(), "partition"),
+                    report::count_text(keys_repaired_, "key")));
+    const Json result = {{"partitions", partitions.size()},
+                         {"keys_repaired", keys_repaired_},
+                         {"incomplete", incomplete}};
+    if (incomplete.empty()) {
+      return out.finish(result);
+    }
+    const std::string cause = last_failure_.message.empty()
+                                  ? "a replica is down, bootstrapping or moving"
+                                  : last_failure_.message;
+    return out.fail({ExitCode::kWarning,
+                     fmt::format("the repair of {} is incomplete: {}",
+                                 report::count_text(incomplete.size(), "partition"), cause),
+                     "Check `kindred-ctl status`, and run the repair again."},
+                    result);
+  }
+
+ private:
+  /// Returns whether all replicas of the partition took part.
+  bool repair(uint64_t partition) {
+    auto replicas =
+        report_.at("partitions").at(partition).at("replicas").get<std::vector<std::string>>();
+    // The connected node comes first, because the others' addresses may be unreachable from here.
+    std::partition(replicas.begin(), replicas.end(),
+                   [this](const std::string& name) { return name == text_at(report_, "node"); });
+    for (const std::string& name : replicas) {
+      const auto member = members_.find(name);
+      if (member == members_.end()) {
+        continue;
+      }
+      auto round = exchange(member->second, partition);
+      // What the member learned from one replica has yet to reach those that it compared earlier.
+      if (round && number_at(*round, "keys_compared") + number_at(*round, "keys_repaired") != 0 &&
+          text_at(*round, "result") == "complete") {
+        round = exchange(member->second, partition);
+      }
+      if (round) {
+        return text_at(*round, "result") == "complete";
+      }
+      last_failure_ = member->second.failure();
+      if (last_failure_.code == ExitCode::kUnreachable) {
+        members_.erase(member);
+      }
+    }
+    return false;
+  }
+
+  std::optional<Json> exchange(NodeClient& member, uint64_t partition) {
+    const auto reply = member.call_slow({"RING", "REPAIR", std::to_string(partition)});
+    if (!reply) {
+      return std::nullopt;
+    }
+    keys_repaired_ += number_at(reply->at(0), "keys_repaired");
+    return std::make_optional(reply->at(0));
+  }
+
+  const Json& report_;
+  std::map<std::string, NodeClient> members_;  // Those that are not known to be unreachable.
+  uint64_t keys_repaired_ = 0;
+  Failure last_failure_;
+  terminal::ProgressBar bar_;
+};
+
+}  // namespace
+
+ExitCode run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partitions) {
+  const auto report = node.member_report(true);
+  if (!report) {
+    return out.fail(node.failure());
+  }
+  const size_t count = report->at("partitions").size();
+  if (partitions.empty()) {
+    partitions.resize(count);
+    std::iota(partitions.begin(), partitions.end(), 0);
+  } else if (std::ranges::max(partitions) >= count) {
+    return out.fail(
+        {ExitCode::kUsage, fmt::format("partitions are numbered from 0 to {}", count - 1)});
+  }
+  return ClusterRepair(node, *report).run(out, partitions);
+}
+
+}  // namespace kindred::ctl

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/node/cluster/cluster_queries.h"
+#include "server/node/cluster/health_host.h"
+#include "server/node/report/activity_sampler.h"
+
+namespace kindred::node {
+
+/// Gives this node's answers to the surveys of RING REPORT, RING HISTORY and RING SLOWLOG. Use it
+/// on the main thread.
+class LocalReporter {
+ public:
+  struct Sources {
+    std::string version;
+    uint64_t started_us;
+    const membership::Membership& membership;
+    const HealthHost& health;
+    const Backups& backups;
+  };
+
+  /// Registers the new object with `queries`.
+  LocalReporter(const NodeContext& context, ClusterQueries& queries, const Sources& sources);
+
+  /// Starts recording the history. The workers must exist.
+  void start() { sampler_.start(); }
+
+ private:
+  void answer_status(std::string_view request, const Surveys::Respond& respond);
+  void answer_history(std::string_view request, const Surveys::Respond& respond);
+  void answer_slow_log(std::string_view request, const Surveys::Respond& respond);
+  /// Returns the part of the report that needs no help from the workers.
+  report::NodeReport describe_node() const;
+  int64_t clock_offset_ms() const;
+
+  const NodeContext& context_;
+  const Sources sources_;
+  const uint64_t memory_limit_bytes_;
+  ActivitySampler sampler_{context_};
+};
+
+}  // namespace kindred::node

@@ -1,0 +1,527 @@
+#include "server/report/diagnosis.h"
+
+#include <fmt/core.h>
+#include <set>
+
+#include "server/report/wording.h"
+
+namespace kindred::report {
+
+namespace {
+
+using Names = std::vector<std::string>;
+using Finding = std::optional<Problem>;
+
+constexpr int64_t kClockSkewMs = 1000;
+constexpr uint64_t kOldHintMs = 600'000;
+constexpr uint64_t kSpareDiskBytes = uint64_t{1} << 30;
+constexpr uint64_t kFailuresMin = 5;
+constexpr uint64_t kBackupGraceS = 60;
+
+Names names_where(const ClusterReport& report, auto applies) {
+  Names names;
+  for (const NodeSummary& node : report.nodes()) {
+    if (applies(node)) {
+      names.push_back(node.member->name);
+    }
+  }
+  return names;
+}
+
+template <NodeState kState>
+bool is_in_state(const NodeSummary& node) {
+  return node.state == kState;
+}
+
+bool refuses_writes(const NodeSummary& node) {
+  return node.report != nullptr && node.report->condition.refuses_writes;
+}
+
+// A small node on a large shared disk is in no danger while it could store all its data again.
+bool is_low_on_disk(const NodeSummary& node) {
+  return node.report != nullptr && !refuses_writes(node) &&
+         node.report->disk_free_bytes < std::min(node.report->disk_total_bytes / 10,
+                                                 node.report->data_bytes + kSpareDiskBytes);
+}
+
+bool is_low_on_memory(const NodeSummary& node) {
+  return node.report != nullptr &&
+         node.report->memory_bytes * 10 > node.report->memory_limit_bytes * 9;
+}
+
+bool is_near_maxclients(const NodeSummary& node) {
+  return node.report != nullptr && node.report->clients * 10 > node.report->clients_max * 9;
+}
+
+bool has_doubts(const NodeSummary& node) {
+  return node.report != nullptr && node.report->in_doubt_transactions != 0;
+}
+
+bool has_wrong_clock(const NodeSummary& node) {
+  return node.report != nullptr && (node.report->clock_offset_ms > kClockSkewMs ||
+                                    node.report->clock_offset_ms < -kClockSkewMs);
+}
+
+bool has_old_hints(const NodeSummary& node) {
+  return node.report != nullptr && node.oldest_hint_ms > kOldHintMs;
+}
+
+/// A problem that single nodes can have, and whose texts depend only on the nodes' names.
+struct NodeRule {
+  std::string_view code;
+  Severity severity;
+  bool (*applies)(const NodeSummary& node);
+  std::string_view singular_verb;
+  std::string_view plural_verb;
+  std::string_view condition;
+  const char* effect;
+  const char* remedy;
+};
+
+constexpr NodeRule kNodeRules[] = {
+    {.code = "node-unresponsive",
+     .severity = Severity::kWarning,
+     .applies = is_in_state<NodeState::kUnresponsive>,
+     .singular_verb = "does",
+     .plural_verb = "do",
+     .condition = "not answer in time",
+     .effect = "Requests that involve such a node may be slow or time out.",
+     .remedy = "If this lasts, check the machine's CPU, disk and network, and restart the node if "
+               "it hangs."},
+    {.code = "disk-failed",
+     .severity = Severity::kWarning,
+     .applies = refuses_writes,
+     .singular_verb = "cannot",
+     .plural_verb = "cannot",
+     .condition = "write to disk",
+     .effect = "Such a node still serves reads, but does not count towards write quorums.",
+     .remedy = "Free space or repair the disk, and the node recovers by itself. `INFO persistence` "
+               "on the node shows the error."},
+    {.code = "disk-low",
+     .severity = Severity::kWarning,
+     .applies = is_low_on_disk,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "less than 10% of the disk free",
+     .effect = "Clients are not affected yet, but a node with a full disk refuses writes.",
+     .remedy = "Enlarge the disk, delete old backups or keys, or add nodes."},
+    {.code = "memory-high",
+     .severity = Severity::kWarning,
+     .applies = is_low_on_memory,
+     .singular_verb = "uses",
+     .plural_verb = "use",
+     .condition = "more than 90% of the available memory",
+     .effect = "The operating system may kill the process, which disconnects its clients.",
+     .remedy = "Lower `memory-budget`, or add memory or nodes. `INFO memory` on the node shows "
+               "what uses it."},
+    {.code = "clients-high",
+     .severity = Severity::kWarning,
+     .applies = is_near_maxclients,
+     .singular_verb = "uses",
+     .plural_verb = "use",
+     .condition = "more than 90% of the allowed connections",
+     .effect = "New connections are refused at the limit.",
+     .remedy = "Look for leaked connections with `CLIENT LIST`, or raise `maxclients`."},
+    {.code = "transactions-in-doubt",
+     .severity = Severity::kWarning,
+     .applies = has_doubts,
+     .singular_verb = "holds",
+     .plural_verb = "hold",
+     .condition = "transactions whose outcome is unknown",
+     .effect = "Atomic commands on the keys of these transactions fail with TRYAGAIN.",
+     .remedy = "Start the missing nodes or repair the network. The transactions then resolve by "
+               "themselves."},
+    {.code = "clock-skew",
+     .severity = Severity::kWarning,
+     .applies = has_wrong_clock,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "a clock that is more than a second off",
+     .effect = "A majority of correct clocks compensates for this. Without one, keys expire early "
+               "or late.",
+     .remedy = "Synchronize the clocks of all machines with NTP."},
+    {.code = "hints-stuck",
+     .severity = Severity::kWarning,
+     .applies = has_old_hints,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "yet to receive hints that are over ten minutes old",
+     .effect = "Until the hints arrive, their writes are on fewer primaries than configured.",
+     .remedy = "This is normal after a long outage. If the number of hints does not fall, check "
+               "the node's disk and `hint-rate`, and run `RING REPAIR` on it."},
+    {.code = "node-bootstrapping",
+     .severity = Severity::kWarning,
+     .applies = is_in_state<NodeState::kBootstrapping>,
+     .singular_verb = "is",
+     .plural_verb = "are",
+     .condition = "copying missing data from other replicas",
+     .effect = "The incomplete replicas do not count towards quorums yet.",
+     .remedy = "Wait for the copy to finish before you stop another node."},
+    {.code = "node-starting",
+     .severity = Severity::kWarning,
+     .applies = is_in_state<NodeState::kStarting>,
+     .singular_verb = "is",
+     .plural_verb = "are",
+     .condition = "starting",
+     .effect = "Such a node answers LOADING, and does not count towards quorums yet.",
+     .remedy = "Wait until it is ready. The node's log shows its progress."},
+    {.code = "node-stopping",
+     .severity = Severity::kInfo,
+     .applies = is_in_state<NodeState::kStopping>,
+     .singular_verb = "is",
+     .plural_verb = "are",
+     .condition = "shutting down",
+     .effect = "Clients of such a node must connect to another one.",
+     .remedy = "Start it again before you stop another node."},
+    {.code = "node-draining",
+     .severity = Severity::kInfo,
+     .applies = is_in_state<NodeState::kDraining>,
+     .singular_verb = "is",
+     .plural_verb = "are",
+     .condition = "draining for a restart",
+     .effect = "Other nodes coordinate the requests.",
+     .remedy = "Restart the node once `RING DRAIN` has returned, or run `RING UNDRAIN` on it."},
+};
+
+Finding check_nodes(const ClusterReport& report, const NodeRule& rule) {
+  const Names names = names_where(report, rule.applies);
+  if (names.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = rule.code,
+      .severity = rule.severity,
+      .title = nodes_sentence(names, rule.singular_verb, rule.plural_verb, rule.condition),
+      .effect = rule.effect,
+      .remedy = rule.remedy,
+      .nodes = names};
+}
+
+Finding check_membership(const ClusterReport& report) {
+  if (report.is_member()) {
+    return std::nullopt;
+  }
+  const Observation& observed = report.observed();
+  return Problem{
+      .code = "not-member",
+      .severity = Severity::kCritical,
+      .title = "This node is not a member of a cluster yet.",
+      .effect = "Commands on keys fail with LOADING at this node.",
+      .remedy = observed.why_not_member.empty()
+                    ? "Wait for it to join, and check its `seed` directives if it does not."
+                    : fmt::format("It is waiting: {}.", observed.why_not_member),
+      .nodes = {observed.own_name}};
+}
+
+Finding check_partitions(const ClusterReport& report) {
+  const std::vector<PartitionIndex>& lost = report.unavailable_partitions();
+  if (lost.empty()) {
+    return std::nullopt;
+  }
+  const health::Reports& live = report.observed().live;
+  const Names causes = names_where(report, [&](const NodeSummary& node) {
+    const NodeId id = node.member->id;
+    const auto holds = [&](PartitionIndex partition) {
+      return report.cluster().holds(partition, id);
+    };
+    return (!live.contains(id) || !live.at(id).is_healthy()) && std::ranges::any_of(lost, holds);
+  });
+  return Problem{
+      .code = "partitions-unavailable",
+      .severity = Severity::kCritical,
+      .title =
+          fmt::format("{} of {} partitions {} no quorum.", lost.size(),
+                      report.cluster().ring.partition_count(), lost.size() == 1 ? "has" : "have"),
+      .effect =
+          "Requests for their keys can fail with NOREPLICAS or NOQUORUM. Where fallback nodes "
+          "stand in, GET and SET work, but may return old values.",
+      .remedy = causes.empty()
+                    ? "Add nodes, or review N, R and W in `RING STATUS` and `KEYSPACE LIST`."
+                    : fmt::format("Return {} to service, and do not stop any other node.",
+                                  list_text(causes)),
+      .nodes = causes};
+}
+
+Finding check_down_nodes(const ClusterReport& report) {
+  const Names down = names_where(report, is_in_state<NodeState::kDown>);
+  if (down.empty()) {
+    return std::nullopt;
+  }
+  const bool is_one = down.size() == 1;
+  std::string remedy = fmt::format("Start {0} again, or check the network if {1} running.",
+                                   is_one ? "it" : "them", is_one ? "it is" : "they are");
+  if (report.observed().why_no_majority.empty()) {
+    remedy += fmt::format(
+        " If {0} is lost for good, run `RING REPLACE {1} HOST:PEERPORT NOW` or `RING REMOVE {1} "
+        "NOW`.",
+        is_one ? "it" : "one", is_one ? down.front() : "NODE");
+  }
+  return Problem{
+      .code = "node-down",
+      .severity = Severity::kWarning,
+      .title = nodes_sentence(down, "is", "are", "down"),
+      .effect =
+          report.unavailable_partitions().empty()
+              ? "The other nodes serve all keys, but a further failure could make some unavailable."
+              : "Clients must use the remaining nodes, which cannot serve every request.",
+      .remedy = remedy,
+      .nodes = down};
+}
+
+Finding check_majority(const ClusterReport& report) {
+  const std::string& advice = report.observed().why_no_majority;
+  if (advice.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "no-majority",
+      .severity = Severity::kWarning,
+      .title = "This node does not reach a majority of voting members.",
+      .effect = "FLUSHALL and changes to the ring, users and keyspaces fail with NOMAJORITY.",
+      .remedy = fmt::format(
+          "Ask another node first, because this one may be cut off. Otherwise, {}.", advice),
+      .nodes = names_where(report, is_in_state<NodeState::kDown>)};
+}
+
+// The members need a few seconds to find a node that has just started.
+Finding check_links(const ClusterReport& report) {
+  const auto is_settled = [](const NodeSummary& node) {
+    return node.state == NodeState::kUp && node.report->uptime_s >= 10;
+  };
+  Names links;
+  std::set<std::string> ends;
+  for (const NodeSummary& from : report.nodes()) {
+    for (const NodeSummary& to : report.nodes()) {
+      if (is_settled(from) && is_settled(to) &&
+          std::ranges::binary_search(from.report->condition.unreachable, to.member->id)) {
+        links.push_back(fmt::format("{} to {}", from.member->name, to.member->name));
+        ends.insert({from.member->name, to.member->name});
+      }
+    }
+  }
+  if (links.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "links-broken",
+      .severity = Severity::kWarning,
+      .title = fmt::format("Some running nodes cannot reach each other ({}).", list_text(links)),
+      .effect = "These nodes can use fewer replicas, so their requests may be slower or fail.",
+      .remedy = "Check the network and the firewalls between their peer ports.",
+      .nodes = Names(ends.begin(), ends.end())};
+}
+
+Finding check_failures(const ClusterReport& report) {
+  const Traffic& traffic = report.totals().traffic;
+  if (traffic.failures < kFailuresMin || traffic.failures * 100 < traffic.requests) {
+    return std::nullopt;
+  }
+  const uint64_t percent = traffic.failures * 100 / std::max(traffic.requests, traffic.failures);
+  return Problem{.code = "requests-failing",
+                 .severity = percent >= 10 ? Severity::kCritical : Severity::kWarning,
+                 .title = fmt::format("{}% of recent requests failed.", percent),
+                 .effect = "Clients receive errors such as NOQUORUM, NOREPLICAS and TRYAGAIN.",
+                 .remedy =
+                     "Resolve any other problems first. `INFO errorstats` counts the errors by "
+                     "kind, and `RING HOTKEYS` and `RING SLOWLOG` show causes of overload.",
+                 .nodes = names_where(report, [](const NodeSummary& node) {
+                   return node.report != nullptr && node.report->load.traffic.failures != 0;
+                 })};
+}
+
+Finding check_stalls(const ClusterReport& report) {
+  if (!report.transfers().is_stalled) {
+    return std::nullopt;
+  }
+  const Names stalled =
+      names_where(report, [](const NodeSummary& node) { return node.is_stalled; });
+  return Problem{
+      .code = "transfers-stalled",
+      .severity = Severity::kWarning,
+      .title = stalled.empty()
+                   ? "The ring change is making no progress."
+                   : fmt::format("Transfers to {} are making no progress.", list_text(stalled)),
+      .effect = "The affected partitions tolerate fewer failures until their transfers end.",
+      .remedy =
+          "Start or remove the nodes that are down, and check the receivers' disks. `RING "
+          "TRANSFERS` on a receiver shows what it waits for.",
+      .nodes = stalled};
+}
+
+Finding check_transfers(const ClusterReport& report) {
+  const TransferTotals& transfers = report.transfers();
+  if (!transfers.is_active || transfers.is_stalled) {
+    return std::nullopt;
+  }
+  const std::string progress = fmt::format(
+      "({}% done{})", transfers.percent,
+      transfers.eta_s ? fmt::format(", about {} left", duration_text(*transfers.eta_s)) : "");
+  const Names joining = names_where(report, is_in_state<NodeState::kJoining>);
+  const Names leaving = names_where(report, is_in_state<NodeState::kLeaving>);
+  std::string title = fmt::format("Data is moving between nodes {}.", progress);
+  if (!joining.empty()) {
+    title = nodes_sentence(joining, "is", "are", "joining " + progress);
+  } else if (!leaving.empty()) {
+    title = nodes_sentence(leaving, "is", "are", "leaving " + progress);
+  }
+  return Problem{
+      .code = "transfers",
+      .severity = Severity::kInfo,
+      .title = title,
+      .effect = "Latency may be slightly higher.",
+      .remedy = "Wait for the transfers to finish. `background-rate` limits their speed.",
+      .nodes =
+          names_where(report, [](const NodeSummary& node) { return node.transfer.pending != 0; })};
+}
+
+Finding check_hints(const ClusterReport& report) {
+  uint64_t hints = 0;
+  for (const NodeSummary& node : report.nodes()) {
+    hints += node.hints_waiting;
+  }
+  if (hints == 0) {
+    return std::nullopt;
+  }
+  const Names targets =
+      names_where(report, [](const NodeSummary& node) { return node.hints_waiting != 0; });
+  return Problem{
+      .code = "hints",
+      .severity = Severity::kInfo,
+      .title = fmt::format("{} {} waiting for {}.", count_text(hints, "hint"),
+                           hints == 1 ? "is" : "are", list_text(targets)),
+      .effect =
+          "A hint is a write that is kept for a node that missed it. Clients need not repeat it.",
+      .remedy =
+          "Hints are delivered automatically once their node is up. After `hint-ttl-ms` they "
+          "expire, and anti-entropy repairs the node instead.",
+      .nodes = targets};
+}
+
+Finding check_backup_error(const ClusterReport& report) {
+  if (report.backup().error.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "backup-failed",
+      .severity = Severity::kWarning,
+      .title = "The last backup failed.",
+      .effect = "Clients are not affected, but recent writes are in no backup.",
+      .remedy = fmt::format("Correct the cause and run `RING BACKUP`. The error was: {}.",
+                            report.backup().error)};
+}
+
+Finding check_backup_age(const ClusterReport& report) {
+  uint64_t uptime_s = 0;
+  for (const auto& [id, answer] : report.observed().answers) {
+    uptime_s = std::max(uptime_s, answer.uptime_s);
+  }
+  const uint64_t interval_s = report.backup().interval_s;
+  const std::optional<uint64_t> age_s = report.backup_age_s();
+  if (interval_s == 0 || age_s.value_or(uptime_s) <= 2 * interval_s + kBackupGraceS) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "backup-old",
+      .severity = Severity::kWarning,
+      .title = age_s ? fmt::format("The last backup is {} old.", duration_text(*age_s))
+                     : "No scheduled backup has succeeded yet.",
+      .effect =
+          "Clients are not affected, but a restore would lose more than `backup-interval` allows.",
+      .remedy = report.backup().is_running ? "Wait for the backup that is running."
+                                           : "Run `RING BACKUP`, which reports why it fails."};
+}
+
+Finding check_staged(const ClusterReport& report) {
+  const size_t staged = report.cluster().staged.size();
+  if (staged == 0) {
+    return std::nullopt;
+  }
+  return Problem{.code = "changes-staged",
+                 .severity = Severity::kInfo,
+                 .title = fmt::format("{} {} staged.", count_text(staged, "ring change"),
+                                      staged == 1 ? "is" : "are"),
+                 .effect = "A staged change has no effect until it is committed.",
+                 .remedy = "Review `RING PLAN`, and then run `RING COMMIT` or `RING CLEAR`."};
+}
+
+Finding check_waiting(const ClusterReport& report) {
+  Names names;
+  for (const WaitingNode& node : report.waiting()) {
+    names.push_back(node.name);
+  }
+  if (names.empty()) {
+    return std::nullopt;
+  }
+  return Problem{.code = "nodes-waiting",
+                 .severity = Severity::kInfo,
+                 .title = nodes_sentence(names, "is", "are", "waiting to join"),
+                 .effect = "A node serves no keys until it has joined.",
+                 .remedy = fmt::format(
+                     "Run `RING JOIN {}`, review `RING PLAN`, and run `RING COMMIT`.",
+                     names.size() == 1 ? report.waiting().front().peer_address : "HOST:PEERPORT"),
+                 .nodes = names};
+}
+
+/// Among problems of equal severity, causes come before their consequences.
+std::vector<Problem> find_problems(const ClusterReport& report) {
+  std::vector<Problem> problems;
+  const auto add = [&](Finding finding) {
+    if (finding) {
+      problems.push_back(std::move(*finding));
+    }
+  };
+  for (const auto check : {check_membership, check_partitions, check_down_nodes, check_majority}) {
+    add(check(report));
+  }
+  for (const NodeRule& rule : kNodeRules) {
+    add(check_nodes(report, rule));
+  }
+  for (const auto check :
+       {check_links, check_failures, check_stalls, check_backup_error, check_backup_age,
+        check_transfers, check_hints, check_staged, check_waiting}) {
+    add(check(report));
+  }
+  std::ranges::stable_sort(problems, std::greater(), &Problem::severity);
+  return problems;
+}
+
+std::string_view clause_of(const Problem& problem) {
+  return std::string_view(problem.title).substr(0, problem.title.size() - 1);
+}
+
+std::string summary_of(const ClusterReport& report, const std::vector<Problem>& problems) {
+  if (problems.empty()) {
+    return report.nodes().size() == 1
+               ? "The cluster is healthy: its only node is up."
+               : fmt::format("The cluster is healthy: all {} nodes are up.", report.nodes().size());
+  }
+  const auto find = [&](std::string_view code) {
+    return std::ranges::find(problems, code, &Problem::code);
+  };
+  const Problem& worst = problems.front();
+  if (const auto down = find("node-down");
+      down != problems.end() && worst.severity == Severity::kCritical) {
+    return fmt::format("{}, and {}", clause_of(*down), worst.title);
+  }
+  // These problems can fail requests although every partition appears to have its quorums.
+  for (const auto code :
+       {"requests-failing", "node-unresponsive", "links-broken", "transactions-in-doubt"}) {
+    if (find(code) != problems.end()) {
+      return worst.title;
+    }
+  }
+  return worst.severity == Severity::kCritical
+             ? worst.title
+             : fmt::format("{}, {} all keys can be read and written.", clause_of(worst),
+                           worst.severity == Severity::kInfo ? "and" : "but");
+}
+
+}  // namespace
+
+Diagnosis diagnose(const ClusterReport& report) {
+  const std::vector<Problem> problems = find_problems(report);
+  return {problems.empty() ? Severity::kOk : problems.front().severity,
+          summary_of(report, problems), problems};
+}
+
+}  // namespace kindred::report

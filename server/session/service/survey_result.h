@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "replication/ring/ring.h"
+
+namespace kindred::session {
+
+struct SurveyAnswer {
+  NodeId node = 0;
+  std::string name;   // The node's name, which is empty if it has not joined a cluster.
+  std::string bytes;  // The encoding depends on the topic, and has not been validated.
+};
+
+/// The answers to a question that was put to all nodes, including this one.
+struct SurveyResult {
+  std::vector<SurveyAnswer> answers;
+  std::vector<std::string> missing;  // The names of the members that are down or did not answer.
+};
+
+}  // namespace kindred::session

@@ -1,0 +1,1 @@
+kindred_test(ctl_test DEPENDS kindred_client kindred_terminal)

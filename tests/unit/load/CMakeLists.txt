@@ -1,0 +1,1 @@
+kindred_test(load_test DEPENDS kindred_core kindred_load)

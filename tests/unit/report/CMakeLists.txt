@@ -1,0 +1,1 @@
+kindred_test(report_test DEPENDS kindred_report)
