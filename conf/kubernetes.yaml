@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: 3ea8d74a6a56dc87f858092e56b9cbe34e38e62042e4a65dc9867a23b3b29aa0
+# Checksum: 69620183c92f6c823b9eb627c572f47fe03a8290a503e9a85a8cde43ac3a8060
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -91,14 +91,13 @@ class HotKeys {
   }
 
   /// Returns the key's entry, or null if it has none.
-  [[gnu::always_inline]] Entry* count(KeyTag key, Load load) {
+  Entry* count(KeyTag key, Load load) {
     if (key.partition >= partition_count_) [[unlikely]] {
       add_partition(key.partition);
     }
     slices_[0].partitions[key.partition] += load;
     Set& set = sets_[key.id % kSets];
     const uint64_t weight = weight_of(load);
-#pragma GCC unroll 4
     for (size_t way = 0; way < kWays; ++way) {
       if (set.ids[way] == key.id) {
         return add(key, way, load);

@@ -18,9 +18,9 @@ size_t argument_bytes(std::span<const std::string_view> args) {
 }
 
 /// Divides `bytes` evenly among the command's keys. `pending` is null if the reply is included.
-[[gnu::noinline]] void count_each_key(Session& session, const commands::CommandSpec& spec,
-                                      std::span<const std::string_view> args, size_t bytes,
-                                      uint32_t times, ReplySlot* pending) {
+void count_each_key(Session& session, const commands::CommandSpec& spec,
+                    std::span<const std::string_view> args, size_t bytes, uint32_t times,
+                    ReplySlot* pending) {
   size_t keys = 0;
   commands::for_each_key(spec, args, [&](size_t) { ++keys; });
   commands::for_each_key(spec, args, [&](size_t index) {
