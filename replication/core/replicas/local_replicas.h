@@ -115,7 +115,8 @@ struct alignas(64) LocalReplica {
 /// id is derived from the old one, so writes in progress can recognise it and continue. After a
 /// data loss, the new id is random and those writes fail. The result is 0 only if `actor` is 0.
 constexpr ActorId successor_of(ActorId actor) {
-  // The random bits are multiplied as one 48-bit number, which keeps the sequence from repeating.
+  // The random bits are multiplied as one 48-bit number. The sequence repeats within n steps only
+  // if that number ends in many zero bits, which has a probability of about 4n / 2^48.
   constexpr int kToLowBits = std::countl_zero(kActorNodeBits);
   const uint64_t next = std::rotl(actor, kToLowBits) * 0x9e3779b97f4a7c15ULL;
   return make_actor(actor, std::rotr(next, kToLowBits));
