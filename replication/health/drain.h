@@ -22,7 +22,7 @@ class Drain {
   void can_stop(std::string node, uint64_t now_us, Done done);
   /// Drains this node, and calls `done` when it can be stopped without failing others' requests.
   void start(bool is_forced, uint64_t now_us, Done done);
-  /// Returns the node to service, and fails the calls to start() that have not finished.
+  /// Implements RING UNDRAIN. Any RING DRAIN that is still waiting receives an error.
   void cancel();
   /// Reports the work that the shards still hold. Call it frequently while is_handing_over().
   void on_progress(const Handover& left, uint64_t now_us);

@@ -29,7 +29,7 @@ class ReplicaBootstrap {
     uint64_t bytes = 0;
   };
   const Progress* progress(uint16_t partition) const;
-  /// Returns the total for all bootstraps, including those that have ended.
+  /// Returns the bytes that bootstrapping replicas have fetched from other nodes since startup.
   uint64_t received_bytes() const { return received_bytes_; }
 
   /// Starts new bootstraps and resumes waiting ones. Call on every tick.

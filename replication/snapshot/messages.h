@@ -34,7 +34,8 @@ struct Plan {
   /// The time for which running transactions are awaited, and for which a node stays paused without
   /// hearing from the coordinator.
   uint64_t lease_ms = 0;
-  // The version of the cluster configuration, which must not change until the pause has ended.
+  // The version of the cluster configuration. A change while transactions are paused for the
+  // backup makes the backup fail.
   uint32_t generation = 0;
   uint64_t epoch = 0;
   std::vector<NodeId> participants = {};

@@ -42,7 +42,7 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
                  MembershipListener& listener)
       : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {}
 
-  /// Starts the state machine as soon as this node's address is known, within a second.
+  /// Starts the membership protocol, after waiting up to a second for DNS names to resolve.
   void start(membership::NodeRecord record);
   void announce_stop() { membership_.announce_stop(); }
   const membership::Membership& state() const { return membership_; }

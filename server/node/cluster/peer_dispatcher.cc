@@ -5,7 +5,7 @@
 namespace kindred::node {
 
 bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Frame& frame) {
-  // Until both nodes are in the same cluster, one would reject the other's catalog frame.
+  // Scripts and functions are offered only to members of this cluster; other nodes reject them.
   const auto cluster = channel_.cluster_config();
   if (cluster != nullptr && !known_peers_.contains(from.node) &&
       cluster->find_member(from.node) != nullptr &&
