@@ -84,6 +84,7 @@ nav:
       - Collection types: design/types.md
       - Large collections: design/large-collections.md
       - Large values: design/large-values.md
+      - Large requests: design/large-requests.md
       - Blocking commands: design/waiting.md
       - Notifications: design/notifications.md
       - Databases: design/databases.md

@@ -57,7 +57,7 @@ std::string_view Side::encode(const KeyRef& key, const State& state) {
   return record_;
 }
 
-bool Side::decode(const KeyRef& key, std::string_view record, State* state) {
+bool Side::decode_stored(const KeyRef& key, std::string_view record, State* state) {
   return record::decode_record(key, record, state);
 }
 

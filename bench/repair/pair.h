@@ -37,11 +37,19 @@ class Side final : public ShardPorts {
   void hold(const KeyRef& key, const State& state);
 
   std::string_view encode(const KeyRef& key, const State& state) override;
-  bool decode(const KeyRef& key, std::string_view record, State* state) override;
+  bool decode_stored(const KeyRef& key, std::string_view record, State* state) override;
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                     StoreToken token) override;
+  // The benchmark stores only strings, which have no pages.
+  StoreStatus store_paged(const KeyRef&, const State&, pages::PageWrites, Durability,
+                          StoreToken) override {
+    std::abort();
+  }
+  void release_file(const KeyRef&, pages::FileId) override { std::abort(); }
+  pages::PageCache& page_cache() override { std::abort(); }
+  void run_page_work(std::function<void()>, std::function<void(Now)>) override { std::abort(); }
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;

@@ -221,6 +221,9 @@ struct OpenOptions {
   // it. It returns a pointer that keeps the bytes alive, or null if they must be copied. Built-in
   // engines only.
   KeepValue keep_value = {};
+  // Unless this is empty, the server caches the values of keys with this prefix itself, so the
+  // engine need not. Built-in engines only.
+  std::string uncached_prefix = {};
 };
 
 // The result of opening an engine. `engine` is non-null if and only if `status` is ok.

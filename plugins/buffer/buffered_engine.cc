@@ -55,11 +55,12 @@ struct Generation {
 class BufferedEngine final : public Engine {
  public:
   BufferedEngine(std::unique_ptr<Engine> engine, std::string dir, std::uint64_t buffer_bytes,
-                 std::uint64_t cache_bytes)
+                 std::uint64_t cache_bytes, std::string uncached_prefix)
       : engine_(std::move(engine)),
         dir_(std::move(dir)),
         buffer_bytes_(buffer_bytes),
         can_try_get_(engine_->capabilities().try_get),
+        uncached_prefix_(std::move(uncached_prefix)),
         cache_(cache_bytes),
         open_(std::make_shared<Generation>()) {}
 
@@ -270,7 +271,8 @@ class BufferedEngine final : public Engine {
 
   // Adds a value that was read from the engine to the read cache.
   void cache_read(std::string_view key, std::string_view value, std::uint64_t epoch) {
-    if (cache_.add(key, value, epoch)) {
+    const bool is_wanted = uncached_prefix_.empty() || !key.starts_with(uncached_prefix_);
+    if (is_wanted && cache_.add(key, value, epoch)) {
       // Wake the flush thread so that it frees the tables that the cache has evicted.
       { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
       changed_.notify_all();
@@ -299,6 +301,7 @@ class BufferedEngine final : public Engine {
   const std::uint64_t buffer_bytes_;
   const bool can_try_get_;
 
+  const std::string uncached_prefix_;
   ReadCache cache_;
 
   std::mutex write_mutex_;  // Serializes writers. Lock it before mutex_.
@@ -356,7 +359,7 @@ Status BufferedEngine::rotate_if_full() {
 
 // Makes the previous write buffer (`closed_`) durable, by syncing its log to disk or else waiting
 // for its flush. This must precede a durable write, which may depend on earlier writes: for
-// example, the main record of a large collection refers to elements written before it.
+// example, the main record of a large collection refers to pages written before it.
 Status BufferedEngine::sync_closed() {
   std::shared_ptr<Generation> closed;
   {
@@ -420,7 +423,8 @@ Status BufferedEngine::sync_all() {
   bool can_sync_logs = true;
   {
     const std::shared_lock lock(mutex_);
-    const Generation* const generations[] = {open_.get(), closed_.get()};
+    // The older log is synced first, because writes in the newer one may depend on it.
+    const Generation* const generations[] = {closed_.get(), open_.get()};
     for (std::size_t i = 0; i < std::size(logs); ++i) {
       if (generations[i] != nullptr && !generations[i]->paths.empty()) {
         logs[i] = generations[i]->log;
@@ -593,9 +597,9 @@ EngineFactory with_buffer(EngineFactory factory) {
     if (!opened.status.ok()) {
       return opened;
     }
-    auto engine =
-        std::make_unique<BufferedEngine>(std::move(opened.engine), options.dir + "/write-log",
-                                         std::max(bytes, kBufferBytesMin), cache_bytes);
+    auto engine = std::make_unique<BufferedEngine>(
+        std::move(opened.engine), options.dir + "/write-log", std::max(bytes, kBufferBytesMin),
+        cache_bytes, options.uncached_prefix);
     if (Status status = engine->recover(options.salvages); !status.ok()) {
       return {std::move(status), nullptr};
     }

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "protocol/command/command_id.h"
+#include "protocol/command/complexity.h"
 
 // Command metadata, used by dispatch, COMMAND, HELP and the generated command reference. The
 // metadata of Redis commands matches Redis 7.0.
@@ -178,7 +179,7 @@ struct CommandSpec {
   ChannelPositions channels = {};
   std::string_view group = {};  // Selects the reference page. families.cc has the default.
   std::string_view since = {};
-  std::string_view complexity = {};
+  Complexity complexity = {};
   std::string_view summary = {};
   // The argument syntax. Upper-case words are literal and other words are placeholders. [x] is
   // optional, <a | b> is a choice, and [key ...] repeats the preceding argument.

@@ -126,7 +126,7 @@ void append_command(const CommandSpec& spec, std::string& page) {
   page += "`\n\n" + std::string(spec.summary) + "\n\nSince ";
   page += spec.group == "kindred" || spec.group == "keyspace" || spec.group == "ring" ? "Kindred "
                                                                                       : "Redis ";
-  page += std::string(spec.since) + ". " + std::string(spec.complexity) + ".";
+  page += std::string(spec.since) + ". " + spec.complexity.text() + ".";
   if (!spec.deprecated_since.empty()) {
     page += " Deprecated: use " + std::string(spec.replaced_by) + " instead.";
   }

@@ -230,7 +230,7 @@ void write_docs(const CommandSpec& spec, resp::ReplyWriter& writer) {
   write_pair("summary", spec.summary, writer);
   write_pair("since", spec.since, writer);
   write_pair("group", spec.group, writer);
-  write_pair("complexity", spec.complexity, writer);
+  write_pair("complexity", spec.complexity.text(), writer);
   if (deprecated) {
     writer.bulk("doc_flags");
     writer.set(1);

@@ -82,7 +82,7 @@ char* store_operation(char* to, const Operation& operation) {
 bool load_operation(record::ByteReader& body, const KeyPartitions& partitions,
                     Operation* operation) {
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
-  operation->modification = read_enum(body, Modification::kNone, Modification::kMigrate);
+  operation->modification = read_enum(body, Modification::kNone, Modification::kSplitString);
   operation->flags = body.u16();
   operation->quorum.r = body.u8();
   operation->quorum.w = body.u8();
@@ -134,7 +134,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
 }
 
 bool load_outcome(record::ByteReader& body, Outcome* outcome) {
-  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kLocksLost);
+  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kRequestTooLarge);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
   outcome->unmet = read_enum(body, QuorumPart::kResponses, QuorumPart::kDurable);

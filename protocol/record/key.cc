@@ -81,11 +81,6 @@ void encode_any_key(const KeyRef& key, std::string* out) {
   store_bytes(to, key.key);
 }
 
-StoredKeyRange range_of(StoredKind kind) {
-  const auto first = static_cast<char>(kind);
-  return {std::string(1, first), std::string(1, first + 1)};
-}
-
 /// Decodes the engine key of a partition's internal record: either its tombstone cleanup progress
 /// or a record of its replicated log.
 bool decode_internal_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
@@ -167,20 +162,31 @@ uint64_t hash_in_stored_key(std::string_view stored) {
   return kind == StoredKind::kRecord || kind == StoredKind::kHint ? hash : 0;
 }
 
+KeyRef key_with_hash(std::string_view stored) {
+  KeyRef key;
+  key.hash = hash_in_stored_key(stored);
+  return key;
+}
+
+StoredKeyRange kind_range(StoredKind kind) {
+  const auto first = static_cast<char>(kind);
+  return {std::string(1, first), std::string(1, first + 1)};
+}
+
 StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitions) {
   return range_of(0, partition, partitions);
 }
 
 StoredKeyRange all_round_marks_range() {
-  return range_of(StoredKind::kRoundMark);
+  return kind_range(StoredKind::kRoundMark);
 }
 
 StoredKeyRange all_log_records_range() {
-  return range_of(StoredKind::kLogRecord);
+  return kind_range(StoredKind::kLogRecord);
 }
 
 StoredKeyRange all_hints_range() {
-  return range_of(StoredKind::kHint);
+  return kind_range(StoredKind::kHint);
 }
 
 StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions) {

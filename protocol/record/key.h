@@ -19,11 +19,10 @@ enum class StoredKind : uint8_t {
   kHint = 2,
   kRoundMark = 3,
   kSave = 4,
-  kElement = 5,  // One element of a large collection; see collection_record.h.
-  /// An incremental change to a large collection. It is turned into writes of individual elements
-  /// before it reaches the disk.
-  kChange = 6,
+  kElement = 5,  // Only earlier versions wrote these; see collection_record.h.
   kLogRecord = 7,
+  kPage = 8,  // See page_record.h.
+  kPageOwner = 9,
 };
 
 /// The key of a hint (a write held for an unreachable node) includes that node's id.
@@ -42,6 +41,9 @@ void encode_stored_key(const KeyRef& key, std::string* out);
 /// Extracts the key hash from the engine key of a record or hint without verifying it. Returns 0
 /// for other kinds.
 [[nodiscard]] uint64_t hash_in_stored_key(std::string_view stored);
+
+/// Returns a KeyRef with only its hash set, which is enough to compute a record's checksum.
+[[nodiscard]] KeyRef key_with_hash(std::string_view stored);
 
 /// The range of engine keys from `begin` (inclusive) to `end` (exclusive), in byte order.
 struct StoredKeyRange {
@@ -63,6 +65,9 @@ struct StoredKeyRange {
 
 /// Returns the range of engine keys of all hints, which are writes held for unreachable nodes.
 [[nodiscard]] StoredKeyRange all_hints_range();
+
+/// Returns the range of all engine keys of one kind.
+[[nodiscard]] StoredKeyRange kind_range(StoredKind kind);
 
 /// Returns the range of engine keys that a FetchRange request covers. Like partition_range(), it
 /// can include keys of other partitions with the same slots. It is empty (begin >= end) if the

@@ -106,6 +106,11 @@ bool has_valid_checksum(const KeyRef& key, std::string_view record) {
              checksum(key.hash, hash64(record.substr(kRecordChecksumBytes)));
 }
 
+void encode_with_checksum(const KeyRef& key, std::string_view content, std::string* out) {
+  out->assign(kRecordChecksumBytes, '\0').append(content);
+  seal_record(key, out->data(), out->data() + out->size());
+}
+
 bool verify_large_record(const KeyRef& key, std::string_view record) {
   return record.size() >= kRecordChecksumBytes &&
          load_le<uint32_t>(record.data()) == checksum_yielding(key, record);

@@ -34,6 +34,8 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 
 /// Verifies the record's checksum against its contents and `key`.
 [[nodiscard]] bool has_valid_checksum(const KeyRef& key, std::string_view record);
+/// Overwrites `out` with a checksum for `key`, followed by `content`.
+void encode_with_checksum(const KeyRef& key, std::string_view content, std::string* out);
 /// Like has_valid_checksum(), but yields the CPU between chunks. Intended for storage threads.
 [[nodiscard]] bool verify_large_record(const KeyRef& key, std::string_view record);
 

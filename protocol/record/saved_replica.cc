@@ -13,7 +13,7 @@ namespace {
 
 // The format version. Also increase it if the digest of a key's state or the order of Merkle leaves
 // changes, because that makes saved trees invalid.
-constexpr uint8_t kSaveVersion = 2;
+constexpr uint8_t kSaveVersion = 3;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
 constexpr uint8_t kSaveLevelMax = 22;
 

@@ -362,24 +362,6 @@ char* store_state(char* to, const State& state) {
   return end != nullptr ? end : store_any_state(to, state);
 }
 
-uint64_t siblings_in_state(std::string_view bytes) {
-  ByteReader reader(bytes);
-  const unsigned format = reader.u8();
-  const unsigned shape = reader.u8();
-  const unsigned few = (shape >> kSiblingsShift) & kManySiblings;
-  if (!reader.ok() || format != kFormat || few < kManySiblings) {
-    return reader.ok() && format == kFormat ? few : 0;
-  }
-  if ((shape & kManyEntries) == kManyEntries) {
-    static_cast<void>(reader.varint());
-  }
-  if ((shape & kHasDots) != 0) {
-    static_cast<void>(reader.varint());
-  }
-  const uint64_t more = reader.varint();
-  return reader.ok() ? kManySiblings + more : 0;
-}
-
 std::string_view state_without_round(std::string_view bytes) {
   return bytes.substr(has_round(bytes) ? kRoundBytes : 0);
 }

@@ -26,8 +26,4 @@ char* store_state(char* to, const State& state);
 /// A state without that prefix is returned unchanged.
 [[nodiscard]] std::string_view state_without_round(std::string_view bytes);
 
-/// Returns the number of versions (siblings) in an encoded state, reading only its header. Returns
-/// 0 if the header is invalid.
-[[nodiscard]] uint64_t siblings_in_state(std::string_view bytes);
-
 }  // namespace kindred::record

@@ -74,9 +74,10 @@ void ReplyWriter::integer(int64_t value) {
 }
 
 void ReplyWriter::bulk(std::string_view bytes) {
-  if (bytes.size() >= kLargeValueBytes && large_sender_ != nullptr &&
-      large_sender_->take_bulk(bytes)) [[unlikely]] {
-    return;
+  if (bytes.size() >= kLargeValueBytes) [[unlikely]] {
+    header('$', bytes.size());
+    splice(bytes);
+    return buffer_.append("\r\n");
   }
   char* const start = buffer_.prepare(kMaxHeaderBytes + bytes.size() + 2);
   char* out = write_header(start, '$', bytes.size());
@@ -89,11 +90,20 @@ void ReplyWriter::bulk(std::string_view bytes) {
   buffer_.commit(static_cast<size_t>(out - start));
 }
 
-size_t ReplyWriter::bulk_around(size_t size) {
-  header('$', size);
-  const size_t at = buffer_.size();
-  buffer_.append("\r\n");
-  return at;
+void ReplyWriter::raw(std::string_view bytes) {
+  if (bytes.size() < kLargeValueBytes) [[likely]] {
+    return buffer_.append(bytes);
+  }
+  // The type byte and the final CRLF stay in the buffer, as splice() requires.
+  buffer_.append(bytes.substr(0, 1));
+  splice(bytes.substr(1, bytes.size() - 3));
+  buffer_.append(bytes.substr(bytes.size() - 2));
+}
+
+void ReplyWriter::splice(std::string_view bytes) {
+  if (large_sender_ == nullptr || !large_sender_->take_bulk(bytes)) {
+    buffer_.append(bytes);
+  }
 }
 
 void ReplyWriter::null() {

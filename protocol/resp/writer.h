@@ -49,14 +49,14 @@ class ReplyBuffer {
 
 enum class RespVersion : uint8_t { kResp2 = 2, kResp3 = 3 };
 
-// A hook that sends large bulk strings directly from their own memory, without copying them into
-// the reply buffer.
+// A hook that sends large parts of a reply directly from their own memory, without copying them
+// into the reply buffer.
 class LargeBulkSender {
  public:
   virtual ~LargeBulkSender() = default;
-  // Offers a large bulk string to the sender. If it accepts, it calls ReplyWriter::bulk_around() to
-  // write the RESP framing and returns true. If it returns false, the writer copies the bytes as
-  // usual.
+  // Offers bytes that belong at the current end of the buffer. If it returns false, the writer
+  // copies them as usual. The buffer always gets other bytes of the same reply before and after
+  // them.
   [[nodiscard]] virtual bool take_bulk(std::string_view bytes) = 0;
 };
 
@@ -87,9 +87,6 @@ class ReplyWriter {
   void error(std::string_view text);
   void integer(int64_t value);
   void bulk(std::string_view bytes);
-  // Writes only the framing of a bulk string whose `size` bytes the caller sends separately.
-  // Returns the buffer offset at which they belong.
-  size_t bulk_around(size_t size);
   void null();
   // Writes a null array, which is *-1 in RESP2.
   void null_array();
@@ -107,7 +104,10 @@ class ReplyWriter {
   void push(size_t size) { header(is_resp3() ? '>' : '*', size); }
 
   // Appends replies that are already encoded.
-  void raw(std::string_view bytes) { buffer_.append(bytes); }
+  void raw(std::string_view bytes);
+  // Appends an inner part of a reply, without copying it if the LargeBulkSender accepts it. The
+  // caller must write other bytes of the reply before and after it.
+  void splice(std::string_view bytes);
 
  private:
   bool is_resp3() const { return version_ == RespVersion::kResp3; }

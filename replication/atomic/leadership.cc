@@ -40,8 +40,9 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
       forwarder_(core, network_, locator_),
       key_checks_(core, loads, catch_ups),
       steps_(core, forwarder_),
-      context_{core,     loads,    replica,     catch_ups, network_,
-               monitor_, locator_, key_checks_, steps_,    std::move(exchange)} {
+      splitter_(core, forwarder_),
+      context_{core,     loads,       replica, catch_ups, network_,           monitor_,
+               locator_, key_checks_, steps_,  splitter_, std::move(exchange)} {
   core.logs = this;
 }
 
@@ -357,6 +358,7 @@ void Leadership::tick(Now now) {
   }
   monitor_.tick(now);
   locator_.tick(now);
+  splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
@@ -373,7 +375,8 @@ void Leadership::tick(Now now) {
 
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
-         locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick();
+         locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick() ||
+         splitter_.needs_tick();
 }
 
 void Leadership::expire_histories(Now now) {

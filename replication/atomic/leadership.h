@@ -12,6 +12,7 @@
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/log_context.h"
+#include "replication/atomic/string_splitter.h"
 #include "replication/core/partition_logs.h"
 
 namespace kindred::atomic {
@@ -32,6 +33,7 @@ class Leadership final : public core::PartitionLogs {
   LeaderLocator& locator() { return locator_; }
   PeerMonitor& monitor() { return monitor_; }
   KeyChecks& key_checks() { return key_checks_; }
+  StringSplitter& splitter() { return splitter_; }
 
   void receive(NodeId from, const LeaderMessage& message, Now now);
   void on_stored(StoreToken token, bool ok);
@@ -105,6 +107,7 @@ class Leadership final : public core::PartitionLogs {
   Forwarder forwarder_;
   KeyChecks key_checks_;
   StepRouter steps_;
+  StringSplitter splitter_;
   LogContext context_;
   /// The log replicas, indexed by partition. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;

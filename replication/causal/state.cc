@@ -33,7 +33,17 @@ bool State::has_live_sibling(uint64_t now_ms) const {
       siblings, [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); });
 }
 
+const Sibling* chunk_header(const State& state) {
+  const auto found = std::ranges::find_if(state.siblings, [](const Sibling& sibling) {
+    return sibling.is_register && sibling.type != kTypeExpiryMarker;
+  });
+  return found != state.siblings.end() && found->type == kTypeChunk && found->dot == state.floor
+             ? &*found
+             : nullptr;
+}
+
 void ExpiryTimes::find_expiry_markers(const State& state) {
+  has_chunk_header_ = chunk_header(state) != nullptr;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type != kTypeExpiryMarker || sibling.expire_at_ms == 0) {
       continue;
@@ -69,6 +79,10 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
   constexpr uint64_t kLongAgoMs = 1;
   if (sibling.type == kTypeExpiryMarker) {
     return kLongAgoMs;
+  }
+  if (sibling.type == kTypeChunk) {
+    // A string expires as a whole, even if a chunk was written after the expiry time.
+    return !has_chunk_header_ ? kLongAgoMs : markers_.empty() ? 0 : markers_.front().at_ms;
   }
   if (sibling.dot.is_zero()) {
     return 0;  // The current command is adding this element, so it cannot have expired.
@@ -185,18 +199,11 @@ bool includes(const State& held, const State& incoming) {
 }
 
 Digest digest(const State& state) {
-  if (state.siblings.size() >= kManyElements) [[unlikely]] {
-    uint64_t dots = 0;
-    for (const Sibling& sibling : state.siblings) {
-      dots += digest_of(sibling.dot);
-    }
-    return digest_of_many(state.context, state.floor, dots);
-  }
-  uint64_t sum = digest_of_head(state.context, state.floor);
+  uint64_t dots = 0;
   for (const Sibling& sibling : state.siblings) {
-    sum = absorb(sum, sibling.dot.actor, sibling.dot.stamp);
+    dots += digest_of(sibling.dot);
   }
-  return sum;
+  return digest_of_many(state.context, state.floor, dots);
 }
 
 uint64_t digest_of(const Dot& dot) {

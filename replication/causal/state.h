@@ -22,6 +22,11 @@ inline constexpr uint8_t kTypeSortedSet = 3;
 inline constexpr uint8_t kTypeList = 4;
 inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
+/// A part of a large string (docs/design/large-strings.md).
+inline constexpr uint8_t kTypeChunk = 7;
+/// The stored description of a large collection's pages (see StoredCollection). It never leaves its
+/// node.
+inline constexpr uint8_t kTypeHead = 0xfe;
 /// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
 /// collection. If a key has several markers, the newest one applies.
 inline constexpr uint8_t kTypeExpiryMarker = 0xff;
@@ -102,6 +107,11 @@ inline bool has_elements(const State& state) {
   return false;
 }
 
+/// Returns the header of a string that is stored in chunks, or null. The header is the string's
+/// oldest element, so whatever overwrites or deletes part of the string also removes the header.
+/// Chunks without a header count as expired.
+[[nodiscard]] const Sibling* chunk_header(const State& state);
+
 /// Computes when each version or element of a key expires. A string carries its own expiry time. A
 /// collection's expiry time is stored in a separate marker (`kTypeExpiryMarker`) and applies to the
 /// elements written before that time. Elements written afterwards belong to a recreated key.
@@ -142,6 +152,7 @@ class ExpiryTimes {
 
   /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
   boost::container::small_vector<Marker, 1> markers_;
+  bool has_chunk_header_ = false;
 };
 
 /// Merges two states of one key. The operation is commutative, associative and idempotent.
@@ -161,17 +172,12 @@ class ExpiryTimes {
 using Digest = uint64_t;
 [[nodiscard]] Digest digest(const State& state);
 
-/// For a state with at least this many elements, the digest is based on the sum of the elements'
-/// digest_of() values. A large collection can then update its digest without rehashing every
-/// element.
-inline constexpr size_t kManyElements = 256;
+/// The digest is based on the sum of digest_of() over the state's dots, so that a large collection
+/// can compute it without reading its elements.
 [[nodiscard]] uint64_t digest_of(const Dot& dot);
 [[nodiscard]] Digest digest_of_many(const CausalContext& context, const Dot& floor,
                                     uint64_t sum_of_dots);
 
-/// A collection with at least this many elements is called huge: reading all of it takes longer
-/// than a request should wait.
-inline constexpr size_t kHugeElements = 65'536;
 
 /// Shrinks the key's version vector by removing obsolete writers (actors). A writer is obsolete if
 /// it wrote none of the current versions and is not in the sorted list `in_use`. This is safe only

@@ -54,6 +54,11 @@ ClientContext context_of_read(const State& state) {
     }
     return result;
   }
+  if (std::ranges::count(state.siblings, kTypeChunk, &Sibling::type) > 0 &&
+      !state.floor.is_zero()) {
+    // A write must not remove chunks and leave their header, which a lagging replica may lack.
+    result.covered.add_dot(state.floor);
+  }
   for (const Sibling& sibling : state.siblings) {
     if (result.covered.covers(sibling.dot)) {
       continue;

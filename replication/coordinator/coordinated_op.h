@@ -11,6 +11,7 @@
 
 #include "replication/core/hints/hint_tracker.h"
 #include "replication/core/quorum.h"
+#include "replication/core/store/local_key_state.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/large_ports.h"
 #include "replication/ports/messages.h"
@@ -75,9 +76,11 @@ struct PipelinePosition {
 /// The state of a quorum read in progress (see Reads).
 struct ReadState {
   enum class Phase : uint8_t {
-    kLoading,   // The read is waiting for local storage.
-    kAsking,    // The read is waiting for other replicas.
-    kAnswered,  // The client has its reply. Further responses are used for read repair.
+    kLoading,    // The read is waiting for local storage.
+    kAsking,     // The read is waiting for other replicas.
+    kComputing,  // The read has its quorum, and its reply is being computed from a paged
+                 // collection.
+    kAnswered,   // The client has its reply. Further responses are used for read repair.
   };
   /// A node to which the read was sent.
   struct Responder {
@@ -109,11 +112,12 @@ struct ReadState {
   core::AckSet acks;
   boost::container::small_vector<Responder, 3> asked;
   std::vector<ReplicaReport> reports;  // The state of each replica, collected for DEXPLAIN.
-  /// For a large collection, the reply computed from the local replica when the read began. It is
-  /// sent if the other replicas turn out to have the same state.
-  std::unique_ptr<Outcome> answer;
-  /// True if the reply precomputed for a large collection (`answer`) was unusable, so that the read
-  /// must fetch and merge the replicas' full states.
+  /// The local replica's paged collection as of the start of the read, or null. If it is set,
+  /// `merged`
+  /// does not include the local state.
+  core::SharedCollection paged;
+  /// True if another node has writes that cannot be merged into the local paged collection, so that
+  /// the read must fetch and merge full states.
   bool wants_full_states = false;
   /// The replicas whose states were merged into the local replica after the read arrived. They
   /// count towards the quorum without being asked again.
@@ -122,7 +126,7 @@ struct ReadState {
   uint64_t forwarded_ms = 0;
 
   void forget_answers() {
-    answer.reset();
+    paged.reset();
     acks.clear();
     asked.clear();
     reports.clear();
@@ -230,8 +234,7 @@ struct WriteState {
   Value hint_record;
   /// The tombstone cleanup round that `hint_record` is up to date with (see Rounds::clean).
   Round hint_clean = 0;
-  /// True if `hint_record` holds only the changed elements of a large collection. A replica whose
-  /// peers are unreachable sends such a delta to fallback nodes.
+  /// True if `hint_record` holds only the changed elements of a large collection.
   bool is_change = false;
 
   boost::container::small_vector<HintAssignment, 1> hints;
@@ -279,6 +282,7 @@ struct CoordinatedOp {
       boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
   /// The largest value buffer that is retained when this object is reused.
   static constexpr size_t kKeptBytesMax = 4096;
+  static constexpr size_t kKeptSiblingsMax = 256;
 
   uint64_t id = 0;
   uint64_t arrival = 0;  // A sequence number that records the order of arrival.
@@ -379,8 +383,8 @@ struct CoordinatedOp {
     }
     pending_register_hook.unlink();
     batch.reset();
-    read.answer.reset();
-    if (read.merged.siblings.capacity() > kManyElements) {
+    read.paged.reset();
+    if (read.merged.siblings.capacity() > kKeptSiblingsMax) {
       read.merged.clear();
       read.merged.siblings.shrink_to_fit();
     }

@@ -29,8 +29,10 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
       request_router_(core, requests_, leader_, *this),
       own_(core, requests_, loads),
       repairs_(core, replica),
-      reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this}),
-      writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership}),
+      reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this,
+                    leadership.splitter()}),
+      writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
+                     catch_ups}),
       leaderless_writes_(core,
                          {requests_, request_router_, quorums_, own_, reads_, writes_, repairs_}) {}
 
@@ -110,6 +112,13 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pen
       op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
   if (entries.is_prepared && may_divert && op.fallback_for == 0 && asks_for_majority(core_, op) &&
       leader_.is_available(op, arrival)) {
+    op.needs_leader = true;
+    return request_router_.route_again(op, arrival);
+  }
+  // After the wait, a read of a busy collection would go to the leader anyway.
+  if (core::LocalKeyState held;
+      op.kind == OpKind::kRead && op.fallback_for == 0 && core_.store.peek(op.key.ref(), &held) &&
+      is_read_at_leader(core_, op, held, arrival) && leader_.is_available(op, arrival)) {
     op.needs_leader = true;
     return request_router_.route_again(op, arrival);
   }
@@ -261,17 +270,6 @@ void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_
     return writes_.fail(op, code, needed, seen, now);
   }
   requests_.fail(op, code, needed, seen, now);
-}
-
-void Coordinator::on_long_load(Now now) {
-  for (const uint64_t id : requests_.ids_by_arrival()) {
-    CoordinatedOp* op = requests_.find(id);
-    if (op != nullptr && op->kind == OpKind::kRead && op->stage == Stage::kReading &&
-        op->read.phase == ReadState::Phase::kLoading && op->fallback_for == 0 &&
-        core_.large_work.defers_while_loading(op->key.ref())) {
-      request_router_.leave(*op, now);
-    }
-  }
 }
 
 void Coordinator::on_peer_down(NodeId peer, Now now) {

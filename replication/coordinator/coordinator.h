@@ -38,9 +38,6 @@ class Coordinator : private RequestRunner {
   /// A leader may be available again, so queued leaderless writes are routed again.
   void on_peer_up(Now now) { leaderless_writes_.queues().route_again(now); }
   void on_peer_down(NodeId peer, Now now);
-  /// Called when a slow load of a huge collection starts. Moves waiting reads to another replica if
-  /// LargeWork::defers_while_loading() allows it.
-  void on_long_load(Now now);
   /// Called after a cluster configuration change. Restarts the requests on the partitions that it
   /// affects.
   void on_new_cluster(Now now);

@@ -85,7 +85,7 @@ bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
   return length == kLongRunRequests && must_wait && asks_for_majority(core_, op);
 }
 
-bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& operation, Now now) {
+bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& operation) const {
   if (op.kind == OpKind::kModify || op.needs_leader) {
     return true;
   }
@@ -98,17 +98,16 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
     // ask R replicas.
     return false;
   }
-  if (op.pipeline.before != nullptr
-          ? op.pipeline.before->pipeline.runs_at == PipelinePosition::kLeader
-          : starts_long_run(op)) {
-    return true;
-  }
-  // Read a recently written large collection at the leader, because a quorum read would keep
-  // finding that its replicas differ.
-  const types::Collection* large = core_.large_keys.find(op.key.ref());
-  return large != nullptr && op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
-         asks_for_majority(core_, op) &&
-         stamp_unix_ms(large->head().highest_stamp()) + kRecentWriteMs >= now.cluster_ms;
+  return op.pipeline.before != nullptr
+             ? op.pipeline.before->pipeline.runs_at == PipelinePosition::kLeader
+             : starts_long_run(op);
+}
+
+bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
+                       const core::LocalKeyState& held, Now now) {
+  return held.large != nullptr && op.kind == OpKind::kRead && op.spec.as_configured() &&
+         op.quorum.read.needed > 1 && asks_for_majority(core, op) &&
+         stamp_unix_ms(held.state.highest_stamp()) + kRecentWriteMs >= now.cluster_ms;
 }
 
 bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {

@@ -25,9 +25,8 @@ class LeaderRequests {
 
   /// Returns true if the request should go to the leader and one is available.
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
-    const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader &&
-                          op.pipeline.is_alone() && core_.large_keys.empty();
-    return !is_plain && is_for_leader(op, operation, now) && is_available(op, now);
+    const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader && op.pipeline.is_alone();
+    return !is_plain && is_for_leader(op, operation) && is_available(op, now);
   }
   /// Returns true if a leader can be expected to serve the request. If not, the request must run
   /// without a leader or fail.
@@ -53,7 +52,7 @@ class LeaderRequests {
   uint8_t replicas_needed(const CoordinatedOp& op) const;
 
  private:
-  bool is_for_leader(const CoordinatedOp& op, const Operation& operation, Now now);
+  bool is_for_leader(const CoordinatedOp& op, const Operation& operation) const;
   bool starts_long_run(const CoordinatedOp& op) const;
   void on_result(CoordinatedOp& op, atomic::Forwarder::Result result, const Outcome* outcome,
                  Now now);
@@ -75,6 +74,11 @@ inline bool asks_for_majority(const core::ShardCore& core, const CoordinatedOp& 
          (op.kind == OpKind::kRead ? op.quorum.read.needed + written > replicas
                                    : is_write(op.kind));
 }
+
+/// Returns true for a read of a paged collection that was written very recently. The leader should
+/// answer it, because a quorum read would keep finding that the replicas differ.
+bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
+                       const core::LocalKeyState& held, Now now);
 
 /// Marks the request as running without a leader, and counts it in the metrics. Returns false if
 /// `sloppy-quorum no` forbids that.

@@ -4,9 +4,9 @@
 
 namespace kindred::coordinator {
 
-LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
+LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, core::LocalKeyState* held) {
   if (op.fallback_for == 0) {
-    return core_.store.load(op.key.ref(), state);
+    return core_.store.load(op.key.ref(), held);
   }
   core::HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
@@ -14,7 +14,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
     return status;
   }
   const LoadStatus taken = take_hints(op, hints);
-  *state = std::move(hints.state);
+  held->state = std::move(hints.state);
   return taken;
 }
 
@@ -25,8 +25,9 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
         op.key.ref(),
         [this, id, then = std::move(then)](LoadStatus status, core::HintsOfKey& hints, Now later) {
           if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
-            then(*loaded, status == LoadStatus::kLoaded ? take_hints(*loaded, hints) : status,
-                 hints.state, later);
+            status = status == LoadStatus::kLoaded ? take_hints(*loaded, hints) : status;
+            core::LocalKeyState held{std::move(hints.state)};
+            then(*loaded, status, held, later);
           }
         });
   }
@@ -35,10 +36,7 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
               [this, id, then = std::move(then)](LoadStatus status, core::KeyLoads::Keys,
                                                  std::span<core::LocalKeyState> held, Now later) {
                 if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
-                  if (loaded->stage != CoordinatedOp::Stage::kReading) {
-                    held.front().take_full_state();
-                  }
-                  then(*loaded, status, held.front().state, later);
+                  then(*loaded, status, held.front(), later);
                 }
               });
 }
@@ -57,11 +55,57 @@ LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, core::HintsOfKey& hin
   return hints.state.round >= mark.hint_round_min ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
-types::Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
-  types::Collection* large = core_.large_keys.find(ref(op));
-  const bool is_alone = core_.topology.write_targets(op.key.partition()).empty() && !is_lost(op);
-  return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
-                                                                                          : nullptr;
+bool LocalStateLoader::try_expand(core::LocalKeyState* held) const {
+  return held->large == nullptr || core_.page_work.try_now([held] {
+    held->state = held->large->full_state();
+    held->large.reset();
+  });
+}
+
+LoadStatus LocalStateLoader::try_load_full(CoordinatedOp& op, core::LocalKeyState* held) {
+  const LoadStatus status = try_load(op, held);
+  return status != LoadStatus::kLoaded || try_expand(held) ? status : LoadStatus::kPending;
+}
+
+void LocalStateLoader::wait_full(const CoordinatedOp& op, Callback then) {
+  wait(op, [this, then = std::move(then)](CoordinatedOp& loaded, LoadStatus status,
+                                          core::LocalKeyState& held, Now now) {
+    if (status != LoadStatus::kLoaded || try_expand(&held)) {
+      return then(loaded, status, held, now);
+    }
+    expand_later(loaded, held.large, then);
+  });
+}
+
+void LocalStateLoader::load_full(CoordinatedOp& op, Now now, Callback then) {
+  core::LocalKeyState held;
+  const LoadStatus status = try_load_full(op, &held);
+  return status == LoadStatus::kPending ? wait_full(op, std::move(then))
+                                        : then(op, status, held, now);
+}
+
+/// Reads all elements in the background, and starts again if the key changes meanwhile.
+void LocalStateLoader::expand_later(const CoordinatedOp& op, const core::SharedCollection& paged,
+                                    const Callback& then) {
+  const auto full = std::make_shared<State>();
+  const auto verify = [this, full, then, expanded = paged->digest()](
+                          CoordinatedOp& loaded, LoadStatus status, core::LocalKeyState& held,
+                          Now now) {
+    if (status == LoadStatus::kLoaded && held.digest() != expanded) {
+      return load_full(loaded, now, then);
+    }
+    held.state = std::move(*full);
+    held.large.reset();
+    then(loaded, status, held, now);
+  };
+  const auto resume = [this, verify, id = op.id](bool ok, Now now) {
+    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+      core::LocalKeyState none;
+      return ok ? load(*waiting, now, verify) : verify(*waiting, LoadStatus::kFailed, none, now);
+    }
+  };
+  core_.page_work.run_later(
+      op.key.ref(), paged, [full, paged] { *full = paged->full_state(); }, resume);
 }
 
 bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {

@@ -17,28 +17,36 @@ class LocalStateLoader {
   LocalStateLoader(core::ShardCore& core, Requests& requests, core::KeyLoads& loads)
       : core_(core), requests_(requests), loads_(loads) {}
 
-  /// Loads the key and calls `then(op, status, state, now)`. The status is never kPending. If the
-  /// state is available at once, it is loaded into `into`. Otherwise the callback runs later,
-  /// unless the request has ended or restarted by then.
-  template <typename Callback>
-  void load(CoordinatedOp& op, State* into, Now now, Callback then) {
-    const LoadStatus status = try_load(op, into);
+  /// Loads the key without blocking. If the result is kPending, call wait().
+  [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, core::LocalKeyState* held);
+  /// Receives the key's current state, unless the request has ended or restarted. The status is
+  /// never kPending.
+  using Callback =
+      std::function<void(CoordinatedOp& op, LoadStatus status, core::LocalKeyState& held, Now now)>;
+  /// Loads the key asynchronously.
+  void wait(const CoordinatedOp& op, Callback then);
+  /// Combines try_load() and wait(), so `then` may run during this call.
+  template <typename Function>
+  void load(CoordinatedOp& op, Now now, Function then) {
+    core::LocalKeyState held;
+    const LoadStatus status = try_load(op, &held);
     if (status != LoadStatus::kPending) {
-      return then(op, status, *into, now);
+      return then(op, status, held, now);
     }
     wait(op, std::move(then));
   }
-  /// Loads the key without blocking. If the result is kPending, call wait().
-  [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
-  /// wait() loads the key asynchronously and calls this function, unless the request has ended or
-  /// restarted. For a large collection, a read receives only the version metadata; the elements are
-  /// in ShardCore::large_keys.
-  using Callback = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
-  void wait(const CoordinatedOp& op, Callback then);
 
-  /// Returns the key's collection if this node is its only reachable replica and it is too large to
-  /// send to fallback nodes in full. Otherwise returns null.
-  types::Collection* lone_collection(const CoordinatedOp& op) const;
+  // These three are like the above, but put all elements of a paged collection into `held.state`,
+  // which takes O(N).
+  [[nodiscard]] LoadStatus try_load_full(CoordinatedOp& op, core::LocalKeyState* held);
+  void wait_full(const CoordinatedOp& op, Callback then);
+  void load_full(CoordinatedOp& op, Now now, Callback then);
+
+  /// Returns whether leaderless writes send deltas of this collection instead of its full state.
+  bool sends_deltas(const types::Collection& paged) const {
+    return paged.type() == kTypeChunk || paged.size() >= core_.config.hinted_changes_min ||
+           paged.value_bytes() >= kLargeRecordBytes;
+  }
 
   /// Returns true if the local replica stopped serving while the request waited, for example
   /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
@@ -91,6 +99,9 @@ class LocalStateLoader {
                      Durability durability) const;
 
  private:
+  [[nodiscard]] bool try_expand(core::LocalKeyState* held) const;
+  void expand_later(const CoordinatedOp& op, const core::SharedCollection& paged,
+                    const Callback& then);
   LoadStatus take_hints(CoordinatedOp& op, core::HintsOfKey& hints) const;
 
   core::ShardCore& core_;

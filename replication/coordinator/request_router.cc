@@ -41,10 +41,6 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
       return false;
     }
   }
-  if (core_.large_work.defers_while_loading(op.key.ref()) && op.kind != OpKind::kReadLocal &&
-      (op.origin.forwarded() || next_candidate(op) != 0)) {
-    return false;
-  }
   const uint16_t partition = op.key.partition();
   const bool able = core_.replicas.serves(partition);
   if (!able && op.kind != OpKind::kReadLocal) {

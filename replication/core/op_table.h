@@ -34,6 +34,7 @@ enum class IdKind : uint8_t {
   kExpiry = 20,
   kKeyCheck = 21,
   kCatchUp = 22,
+  kPageWork = 23,
 };
 
 /// Table entries are reused, so a delayed reply could be matched to the wrong request. To prevent

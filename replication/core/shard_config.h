@@ -38,12 +38,9 @@ struct ShardConfig {
   size_t tree_bytes_max = 64U << 20;  // The memory limit for Merkle trees, shared by all shards.
   /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
   uint32_t clock_error_ms = 10;
-  /// A collection with at least this many elements is cached in memory, and is replicated and
-  /// stored as deltas.
-  size_t large_elements_min = kManyElements;
-  size_t large_bytes_max = size_t{256} << 20;  // The memory limit for cached large collections.
-  /// The separate memory limit for cached huge collections (kHugeElements).
-  size_t huge_bytes_max = size_t{1} << 30;
+  types::PagingLimits paging;
+  /// The work on collections that may run on the event loop in one piece (see pages::WorkScope).
+  size_t loop_work_max = pages::kEventLoopWorkMax;
   types::DifferenceLimits difference_limits;
   /// If only one replica of a collection with at least this many elements is reachable, its hints
   /// are deltas instead of full states.

@@ -28,13 +28,13 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       large(large_ports != nullptr ? *large_ports : default_large_ports()),
       topology(self, config),
       budget(budget_limits(config)),
-      large_work(config, topology, large),
-      replicas(config, topology, ports, key_changes, large_keys),
+      large_work(config, large),
+      replicas(config, topology, ports, key_changes),
       round_marks({config, topology, storage, ports, metrics, replicas, now_ms}),
       hint_reader(ports, hints, first_id(config.shard_index, IdKind::kHintRead)),
       hint_store({config, storage, ports, metrics, hints, hint_reader}),
       store({config, topology, storage, ports, large, metrics, replicas, round_marks, key_changes,
-             large_keys, awaited, expiries, hints, logs}) {}
+             awaited, expiries, hints, logs}) {}
 
 void ShardCore::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster) {
   topology.set_cluster(std::move(cluster));

@@ -7,7 +7,10 @@
 #include "replication/core/large_work.h"
 #include "replication/core/op_table.h"
 #include "replication/core/replica_notifications.h"
+#include "replication/core/store/key_loads.h"
 #include "replication/core/store/key_store.h"
+#include "replication/core/store/key_updates.h"
+#include "replication/core/store/page_work.h"
 #include "replication/core/topology.h"
 #include "replication/core/unresponsive_peers.h"
 #include "replication/core/waiting/woken_retries.h"
@@ -67,13 +70,15 @@ struct ShardCore {
   PartitionLogs* logs = nullptr;
   StorageHealth storage;
   KeyChanges key_changes;
-  LargeKeys large_keys;
   LocalReplicas replicas;
   RoundMarks round_marks;
   HintTracker hints;
   HintReader hint_reader;
   HintStore hint_store;
   KeyStore store;
+  PageWork page_work{config, ports, large, store};
+  KeyLoads loads{*this};
+  KeyUpdates updates{*this, loads};
 };
 
 }  // namespace kindred::core

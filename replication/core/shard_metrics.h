@@ -26,6 +26,11 @@ struct ShardMetrics {
   uint64_t in_doubt_transactions = 0;
   uint64_t catch_ups = 0;  // Completed synchronisations of a large collection with another replica.
   uint64_t catch_up_bytes = 0;  // Bytes sent and received to synchronise large collections.
+  // The contents of the keys that were loaded or stored as one record. See also pages::PageMetrics.
+  uint64_t loaded_elements = 0;
+  uint64_t loaded_bytes = 0;
+  uint64_t stored_elements = 0;
+  uint64_t stored_bytes = 0;
   uint64_t read_repairs = 0;
   /// Read repairs skipped because they were duplicates or exceeded the bandwidth budget.
   uint64_t read_repairs_skipped = 0;

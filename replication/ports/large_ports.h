@@ -59,17 +59,6 @@ class LargeRecordPorts {
   [[nodiscard]] virtual bool has_background_threads() const { return false; }
   /// Starts a background task. Requires has_background_threads().
   virtual void run_in_background(BackgroundComputation&& /*work*/) {}
-  /// Stores a large collection like ShardPorts::store(), but returns in constant time. The shard
-  /// may modify the collection afterwards, and then stores it again. Requires
-  /// has_background_threads().
-  [[nodiscard]] virtual StoreStatus store_collection(
-      const KeyRef& /*key*/, const std::shared_ptr<const types::Collection>& /*all*/,
-      Durability /*durability*/, StoreToken /*token*/) {
-    return StoreStatus::kFailed;
-  }
-  /// Returns true if storage holds collections without encoding them, which makes
-  /// store_collection() cheaper than ShardPorts::amend().
-  [[nodiscard]] virtual bool keeps_collections() const { return false; }
   /// Registers a record that was encoded in the background and is about to be used, so that the
   /// server does not verify or encode it again.
   virtual void adopt_encoded(uint64_t /*key_hash*/, const Value& /*record*/) {}

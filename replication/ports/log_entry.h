@@ -70,13 +70,19 @@ struct KeyEffect {
   /// The delta's context lists the versions that were added or removed.
   Dot through;
   Stamp after = 0;
+  /// For a delta, the locators of the removed elements (see Collection::join()). It may be empty.
+  Value locators = {};
+  /// If the key is paged, the number of versions and dots in `record`, and otherwise 0. Replicas
+  /// decode a record with many in the background.
+  uint64_t versions = 0;
 };
 
 /// The approximate size of the effects in memory and on the wire.
 inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
   size_t total = 0;
   for (const KeyEffect& effect : effects) {
-    total += sizeof(effect) + effect.key.ref().key.size() + effect.record.size();
+    total += sizeof(effect) + effect.key.ref().key.size() + effect.record.size() +
+             effect.locators.size();
   }
   return total;
 }

@@ -54,10 +54,18 @@ void fields(Io& io, Of<Io, LoggedReply>& reply) {
   io.wide(reply.finished_below);
 }
 
+/// Visits the fields that an effect has in the older storage formats 3 and 4.
 template <typename Io>
-void fields(Io& io, Of<Io, KeyEffect>& change) {
+void basic_fields(Io& io, Of<Io, KeyEffect>& change) {
   io(change.key, change.highest, change.through, change.after);
   io.shared(change.record);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, KeyEffect>& change) {
+  basic_fields(io, change);
+  io(change.versions);
+  io.shared(change.locators);
 }
 
 /// Whether the effects are sorted by key hash, with one effect for each key.

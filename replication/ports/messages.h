@@ -5,6 +5,7 @@
 #include <string_view>
 #include <variant>
 
+#include "replication/pages/page_storage.h"
 #include "replication/ports/leader_messages.h"
 #include "replication/ports/operation.h"
 
@@ -140,6 +141,8 @@ struct RangeEntry {
   Digest full_digest = 0;
   /// The size of the key if `record` is a summary or lacks its values. It is never transmitted.
   KeySize full_size = {};
+  /// The pages that the stored record refers to, or 0. It is never transmitted.
+  pages::FileId file = 0;
 
   bool is_omitted() const { return record == kRecordOmitted; }
 };
@@ -195,10 +198,6 @@ struct FetchRange {
   /// `last_slot` and `last_hash` are the inclusive end of the range.
   uint16_t last_slot = kSlotCount - 1;
   uint64_t last_hash = ~uint64_t{0};
-  /// If true, a huge collection may be returned as a short summary instead of with all its
-  /// elements. Storage returns kRecordOmitted for it, and the shard substitutes the summary. The
-  /// flag is never transmitted.
-  bool accepts_summaries = false;
 };
 
 struct FetchRangeReply {

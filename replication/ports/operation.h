@@ -107,6 +107,8 @@ enum class Modification : uint8_t {
   /// Used with kPut to migrate a key. The operation's value is the record from the key's old
   /// location.
   kMigrate,
+  /// Stores a large string in chunks, without changing what clients see. It has no arguments.
+  kSplitString,
 };
 
 /// Bits of Operation::flags.
@@ -247,7 +249,8 @@ enum class OutcomeCode : uint8_t {
   /// The key is locked by a prepared transaction that has lost its coordinator. Nothing was
   /// applied.
   kKeyInDoubt,
-  kLocksLost,  // A transaction lost its locks in every attempt. Nothing was applied.
+  kLocksLost,        // A transaction lost its locks in every attempt. Nothing was applied.
+  kRequestTooLarge,  // The request would exceed `request-memory-limit`. Nothing was applied.
 };
 
 /// The three counts that a quorum can require: responses from any nodes (R or W), responses from

@@ -1,12 +1,15 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
-#include "replication/ports/collection_change.h"
+#include "replication/causal/clock.h"
+#include "replication/pages/page_cache.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/procedure.h"
@@ -63,8 +66,20 @@ class ShardPorts {
   virtual std::string_view encode(const KeyRef& key, const State& state) = 0;
   /// Decodes a record into `state`, which borrows the record's bytes. Returns false if the record
   /// is corrupt or belongs to another key. An empty record is a key that was never written.
-  [[nodiscard]] virtual bool decode(const KeyRef& key, std::string_view record, State* state) = 0;
+  [[nodiscard]] virtual bool decode_stored(const KeyRef& key, std::string_view record,
+                                           State* state) = 0;
+  /// Like decode_stored(), but refuses the head of a paged collection, which has no meaning outside
+  /// the storage engine that holds its pages.
+  [[nodiscard]] bool decode(const KeyRef& key, std::string_view record, State* state) {
+    return decode_stored(key, record, state) &&
+           std::ranges::count(state->siblings, kTypeHead, &Sibling::type) == 0;
+  }
 
+  /// Like decode(), for use in run_page_work(). A driver that has real threads must override it.
+  [[nodiscard]] virtual bool decode_concurrently(const KeyRef& key, std::string_view record,
+                                                 State* state) {
+    return decode(key, record, state);
+  }
   /// Loads the key's latest state without blocking. `state` may borrow bytes that are valid until
   /// the key is next stored.
   [[nodiscard]] virtual LoadStatus try_load(const KeyRef& key, State* state) = 0;
@@ -81,18 +96,18 @@ class ShardPorts {
                                                 Durability durability, StoreToken token) {
     return store(key, encode(key, state), durability, token);
   }
-  /// Applies a delta to a stored large collection. The default implementation rewrites the entire
-  /// record, and requires that try_load() never returns kPending.
-  [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, const CollectionChange& change,
-                                          Durability durability, StoreToken token) {
-    State state;
-    if (try_load(key, &state) != LoadStatus::kLoaded) {
-      return StoreStatus::kFailed;
-    }
-    state.own();
-    change.apply_to(&state);
-    return store(key, encode(key, state), durability, token);
-  }
+  /// Like store(), for the head of a paged collection together with its changed pages.
+  [[nodiscard]] virtual StoreStatus store_paged(const KeyRef& key, const State& head,
+                                                pages::PageWrites writes, Durability durability,
+                                                StoreToken token) = 0;
+  /// Reports that the key's latest write, which may still fail, no longer refers to `file`. This
+  /// only speeds up the removal of its pages: after a crash, for example, no report is made.
+  virtual void release_file(const KeyRef& key, pages::FileId file) = 0;
+  /// Returns the cache through which the shard reads stored pages.
+  virtual pages::PageCache& page_cache() = 0;
+  /// Runs `work` on a background thread, and `then` on the shard's thread afterwards. Most work
+  /// reads a few pages, and must not have to wait for other work that takes seconds.
+  virtual void run_page_work(std::function<void()> work, std::function<void(Now now)> then) = 0;
   /// Returns true if the key's latest write is still pending and could yet fail.
   [[nodiscard]] virtual bool is_storing(const KeyRef& /*key*/) { return false; }
   /// Reads a page of a partition's latest records in (slot, hash, key) order. The result is passed

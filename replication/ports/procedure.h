@@ -22,7 +22,7 @@ class ProcedureKeys {
   [[nodiscard]] virtual bool open(const KeyRef& key) = 0;
   /// Must be called before run(). It returns false while another thread or another leader computes
   /// the operation. The procedure must then return Status::kWaitsForKeys, and continue with the
-  /// same operation when it is resumed.
+  /// same operation when it is resumed. After a true result, it must call run() next.
   [[nodiscard]] virtual bool precompute(const Operation& operation) = 0;
   /// Executes a kRead, kSet, kModify, kPut or kRemove on an open key. The outcome owns its values.
   /// The versions that it reports do not change at commit, so they can be used in the reply. An

@@ -11,6 +11,7 @@ namespace kindred::repair {
 namespace {
 
 constexpr size_t kBootstrapsMax = 8;  // The limit on concurrent bootstraps.
+constexpr size_t kPullsMax = 32;  // The limit on paged collections that a bootstrap pulls at once.
 constexpr uint32_t kBootstrapPageEntriesMax = 256;
 constexpr uint32_t kBootstrapPageBytesMax = 1U << 20;
 constexpr uint64_t kBootstrapPageTimeoutUs = 5'000'000;
@@ -296,6 +297,9 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
                        entropy::BackgroundBudget::kBytesPerKey + bytes);
     merge_entry(reply.partition, *bootstrap, entry, now);
   }
+  for (size_t i = 0; i < kPullsMax; ++i) {
+    pull_next(*bootstrap, now);
+  }
   operation_done(reply.partition, *bootstrap, now);
 }
 
@@ -306,9 +310,10 @@ void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& boots
     return;
   }
   if (entry.is_omitted()) {
-    return catch_up(bootstrap, entry.key, now);
+    bootstrap.to_pull.emplace_back(entry.key);
+    return;
   }
-  State local;
+  core::LocalKeyState local;
   const LoadStatus status = core_.store.load(entry.key, &local);
   if (status == LoadStatus::kLoaded) {
     return merge_into(bootstrap, entry.key, local, entry.record, now);
@@ -317,16 +322,32 @@ void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& boots
     bootstrap.failed = true;
     return;
   }
-  const uint64_t id = next_id();
-  WaitingLoad& load = loads_[id];
-  load.origin = {partition, bootstrap.number};
-  load.key.assign(entry.key);
-  load.record = Value::kept(entry.record);
   ++bootstrap.stores_waiting;
-  core_.ports.load(load.key.ref(), id);
+  const auto then = [this, origin = Origin{partition, bootstrap.number},
+                     record = Value::kept(entry.record)](
+                        LoadStatus loaded, core::KeyLoads::Keys keys,
+                        std::span<core::LocalKeyState> held, Now later) {
+    PartitionBootstrap* waited = find(origin);
+    if (waited == nullptr) {
+      return;
+    }
+    if (loaded == LoadStatus::kLoaded && keys.front().partition == origin.partition) {
+      merge_into(*waited, keys.front(), held.front(), record.bytes(), later);
+    } else {
+      waited->failed = true;
+    }
+    operation_done(origin.partition, *waited, later);
+  };
+  core_.loads.wait({&entry.key, 1}, then);
 }
 
-void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now) {
+void ReplicaBootstrap::pull_next(PartitionBootstrap& bootstrap, Now now) {
+  if (bootstrap.to_pull.empty() || bootstrap.failed || bootstrap.progress.source == 0) {
+    return bootstrap.to_pull.clear();  // An abandoned source is read again from its first key.
+  }
+  const KeyHolder next = std::move(bootstrap.to_pull.back());
+  bootstrap.to_pull.pop_back();
+  const KeyRef key = next.ref();
   ++bootstrap.stores_waiting;
   const Origin origin{key.partition, bootstrap.number};
   catch_ups_.pull(key, bootstrap.progress.source, now,
@@ -341,12 +362,14 @@ void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key
                     waited->failed = waited->failed || !result.ok;
                     waited->is_source_bootstrapped =
                         waited->is_source_bootstrapped && result.counts;
+                    pull_next(*waited, later);
                     operation_done(origin.partition, *waited, later);
                   });
 }
 
 void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,
-                                  const State& local, std::string_view record, Now now) {
+                                  const core::LocalKeyState& local, std::string_view record,
+                                  Now now) {
   State incoming;
   const core::LocalReplica& replica = core_.replicas.at(key.partition);
   if (replica.missed_round != 0 || bootstrap.page_clean < replica.mark.round) {
@@ -362,20 +385,26 @@ void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& k
   }
   core_.topology.drop_flushed(key, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
-  // Skip the key if nothing is new, unless the local state comes from a pending write, which may
-  // still fail. Storing it again makes the bootstrap wait until it is durable.
-  if (includes(local, incoming) && !core_.ports.is_storing(key)) {
-    return;
-  }
-  const State merged = merge(local, incoming);
   const uint64_t id = next_id();
-  const StoreStatus status = core_.store.commit_state(key, core::key_stats(local), merged,
-                                                      core_.config.durability, id, now);
-  if (status == StoreStatus::kFailed) {
-    bootstrap.failed = true;
-  } else if (status == StoreStatus::kPending) {
-    stores_[id] = {key.partition, bootstrap.number};
-    ++bootstrap.stores_waiting;
+  const auto then = std::bind_front(&ReplicaBootstrap::on_merged, this,
+                                    Origin{key.partition, bootstrap.number}, id);
+  ++bootstrap.stores_waiting;
+  const auto updated = core_.updates.merge(
+      key, local, {incoming},
+      {.durability = core_.config.durability, .token = id, .skips_unchanged = true, .then = then},
+      now);
+  if (updated) {
+    then(*updated, now);
+  }
+}
+
+void ReplicaBootstrap::on_merged(Origin origin, uint64_t id, const core::Updated& updated,
+                                 Now now) {
+  if (updated.status == StoreStatus::kPending) {
+    stores_[id] = origin;
+  } else if (PartitionBootstrap* bootstrap = find(origin); bootstrap != nullptr) {
+    bootstrap->failed = bootstrap->failed || updated.status == StoreStatus::kFailed;
+    operation_done(origin.partition, *bootstrap, now);
   }
 }
 
@@ -394,27 +423,6 @@ void ReplicaBootstrap::on_stored(uint64_t id, bool ok, Now now) {
   }
   bootstrap->failed = bootstrap->failed || !ok;
   operation_done(origin.partition, *bootstrap, now);
-}
-
-void ReplicaBootstrap::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  const auto pending = loads_.extract(id);
-  if (pending.empty()) {
-    return;
-  }
-  const WaitingLoad& load = pending.mapped();
-  PartitionBootstrap* bootstrap = find(load.origin);
-  if (bootstrap == nullptr) {
-    return;
-  }
-  const KeyRef key = load.key.ref();
-  if (core_.store.quarantine_if_corrupt(key, status) == LoadStatus::kLoaded) {
-    State local = state;
-    core_.topology.drop_flushed(key, local);
-    merge_into(*bootstrap, key, local, load.record.bytes(), now);
-  } else {
-    bootstrap->failed = true;
-  }
-  operation_done(load.origin.partition, *bootstrap, now);
 }
 
 /// Counts one finished load or write. Once all records of the current batch are merged and stored,

@@ -36,7 +36,6 @@ class ReplicaBootstrap {
   void tick(Now now);
   void on_range_reply(NodeId from, const FetchRangeReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
-  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_down(NodeId peer);
   /// Returns whether any bootstrap is pending, even one that is currently blocked.
   bool active() const {
@@ -65,6 +64,8 @@ class ReplicaBootstrap {
     KeyCursor cursor;  // All keys up to this position have been merged.
     bool page_is_last = false;
     uint32_t stores_waiting = 0;
+    std::vector<KeyHolder>
+        to_pull;          // The paged collections of the batch that have yet to be pulled.
     bool failed = false;  // Whether a key of the current batch of records could not be merged.
     ActorId actor = 0;
     /// The latest tombstone cleanup whose deletions the source had when it read the current batch
@@ -77,11 +78,6 @@ class ReplicaBootstrap {
   struct Origin {
     uint16_t partition = 0;
     uint64_t bootstrap = 0;  // The bootstrap's `number`.
-  };
-  struct WaitingLoad {
-    Origin origin;
-    KeyHolder key;
-    Value record;
   };
 
   struct SourceSet {
@@ -98,9 +94,10 @@ class ReplicaBootstrap {
   void resume(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
   void merge_entry(uint16_t partition, PartitionBootstrap& bootstrap, const RangeEntry& entry,
                    Now now);
-  void catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now);
-  void merge_into(PartitionBootstrap& bootstrap, const KeyRef& key, const State& local,
-                  std::string_view record, Now now);
+  void pull_next(PartitionBootstrap& bootstrap, Now now);
+  void on_merged(Origin origin, uint64_t id, const core::Updated& updated, Now now);
+  void merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,
+                  const core::LocalKeyState& local, std::string_view record, Now now);
   void operation_done(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
   void rewind(PartitionBootstrap& bootstrap);
   uint64_t next_id();
@@ -111,7 +108,6 @@ class ReplicaBootstrap {
   replica::CatchUps& catch_ups_;
   std::map<uint16_t, PartitionBootstrap> bootstraps_;
   std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
-  std::map<uint64_t, WaitingLoad> loads_;
   /// The request id counter, which starts at a different value after each restart.
   uint64_t counter_;
   uint64_t bootstraps_started_ = 0;

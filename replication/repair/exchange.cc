@@ -255,7 +255,6 @@ void Exchanges::read_local_keys(Exchange& exchange) {
   }
   range.entries_max = kOwnEntriesMax;
   range.bytes_max = kOwnBytesMax;
-  range.accepts_summaries = true;
   exchange.is_waiting = true;
   exchange.own_rounds = core_.round_marks.rounds(exchange.result.partition);
   core_.ports.read_range(range, exchange.id);
@@ -384,8 +383,8 @@ void Exchanges::send_state(ExchangedKey& key, Exchange& exchange, std::string_vi
 void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   ExchangedKey* key = keys_.find(reply.id);
   Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
-  if (exchange == nullptr || exchange->result.peer != from || key->is_storing || key->is_sending ||
-      key->is_catching_up) {
+  if (exchange == nullptr || exchange->result.peer != from || key->is_loading || key->is_storing ||
+      key->is_sending || key->is_catching_up) {
     return;
   }
   count_bytes(*exchange, reply.record.size());
@@ -393,18 +392,23 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   if (!usable(from, reply.status) || !reply.has_record || !may_continue(*exchange)) {
     return fail(*exchange);
   }
-  if (reply.record == kRecordOmitted || core_.large_keys.find(key->key.ref()) != nullptr) {
+  if (reply.record == kRecordOmitted) {
     return catch_up(*key, from, now);
   }
   key->clean = reply.rounds.clean;
-  State local;
+  core::LocalKeyState local;
   const LoadStatus status = core_.store.load(key->key.ref(), &local);
   if (status == LoadStatus::kLoaded) {
     return merge_in(*key, *exchange, local, reply.record, now);
   }
   if (status == LoadStatus::kPending) {
     key->record = Value::kept(reply.record);
-    return core_.ports.load(key->key.ref(), key->id);
+    key->is_loading = true;
+    const KeyRef ref = key->key.ref();
+    return core_.loads.wait(
+        {&ref, 1}, [this, id = key->id](LoadStatus loaded, core::KeyLoads::Keys,
+                                        std::span<core::LocalKeyState> held,
+                                        Now later) { on_loaded(id, loaded, held.front(), later); });
   }
   fail(*exchange);
 }
@@ -427,25 +431,28 @@ void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
   catch_ups_.exchange(key.key.ref(), peer, replica::CatchUps::Await::kBothReplicas, now, then);
 }
 
-void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
+void Exchanges::on_loaded(uint64_t id, LoadStatus status, const core::LocalKeyState& held,
+                          Now now) {
   ExchangedKey* key = keys_.find(id);
   Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
   if (exchange == nullptr) {
     return;
   }
-  if (core_.store.quarantine_if_corrupt(key->key.ref(), status) != LoadStatus::kLoaded ||
-      !may_continue(*exchange)) {
+  if (status != LoadStatus::kLoaded || !may_continue(*exchange)) {
     return fail(*exchange);
   }
-  State local = state;
-  core_.topology.drop_flushed(key->key.ref(), local);
+  key->is_loading = false;
   const Value record = std::exchange(key->record, {});
-  merge_in(*key, *exchange, local, record.bytes(), now);
+  merge_in(*key, *exchange, held, record.bytes(), now);
 }
 
 /// Merges the two states, and updates each replica that lacks part of the result.
-void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& local,
+void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const core::LocalKeyState& held,
                          std::string_view record, Now now) {
+  if (held.large != nullptr) {
+    return catch_up(key, exchange.result.peer, now);
+  }
+  const State& local = held.state;
   const KeyRef ref = key.key.ref();
   if (key.clean < core_.round_marks.required_round(ref)) {
     return fail(exchange);
@@ -468,7 +475,7 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& loc
   const bool is_slow = core_.store.is_slow_to_encode(ref, merged);
   const std::string_view bytes = core_.ports.encode(ref, is_slow ? local : merged);
   if (local_needs_update) {
-    const core::KeyStats before = core::key_stats(local);
+    const core::KeyStats before = held.stats();
     core::KeyStats after = core::key_stats(merged);
     const StoreStatus status =
         is_slow

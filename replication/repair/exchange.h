@@ -45,7 +45,6 @@ class Exchanges {
   void on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, Now now);
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now);
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
-  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer);
@@ -91,6 +90,7 @@ class Exchanges {
     KeyHolder key;
     Value record;     // The peer's encoded state.
     Round clean = 0;  // The latest tombstone cleanup whose deletions `record` reflects.
+    bool is_loading = false;
     bool is_storing = false;
     bool is_sending = false;
     bool is_catching_up = false;
@@ -111,8 +111,9 @@ class Exchanges {
   void push(Exchange& exchange, const RangeEntry& entry, Now now);
   void send_state(ExchangedKey& key, Exchange& exchange, std::string_view record,
                   const Rounds& rounds);
-  void merge_in(ExchangedKey& key, Exchange& exchange, const State& local, std::string_view record,
-                Now now);
+  void on_loaded(uint64_t id, LoadStatus status, const core::LocalKeyState& held, Now now);
+  void merge_in(ExchangedKey& key, Exchange& exchange, const core::LocalKeyState& held,
+                std::string_view record, Now now);
   void catch_up(ExchangedKey& key, NodeId peer, Now now);
   void on_key_progress(ExchangedKey& key, Exchange& exchange, Now now);
   void note_transfer_progress(Exchange& exchange, Now now);

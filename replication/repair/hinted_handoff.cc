@@ -193,8 +193,11 @@ bool HintedHandoff::is_being_read(const Target& target, Now now) const {
 /// help, because a retry would take just as long.
 bool HintedHandoff::is_transferring(NodeId target_id, Now now) {
   for (const uint64_t id : items_.ids()) {
+    const KeyRef hint = items_.find(id)->hint.ref();
+    const uint64_t key_until_us =
+        targets_[target_id].page_deadline_us + core::LargeWork::kKeyWorkUsMax;
     const uint64_t progress_us =
-        items_.find(id)->hint.ref().hint_for == target_id ? core_.large.progress_us(id) : 0;
+        hint.hint_for == target_id ? core_.large_work.progress_us(id, hint.hash, key_until_us) : 0;
     if (progress_us != 0 && now.mono_us < progress_us + page_timeout_us()) {
       return true;
     }
@@ -304,30 +307,55 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
     }
   }
   if (std::ranges::find(nodes, core_.self) != nodes.end()) {
-    const ReplicateAck ack = store_here(message, now);
-    target.has_skipped = target.has_skipped || ack.status == AckStatus::kFailed;
-    on_ack(core_.self, ack, now);
+    store_here(message, now);
   }
 }
 
-/// Delivers a hint to the local replica. The status is kFailed if the write cannot be confirmed.
-ReplicateAck HintedHandoff::store_here(const Replicate& message, Now now) {
+/// Delivers a hint to the local replica, and acknowledges it if the key then includes it.
+void HintedHandoff::store_here(const Replicate& message, Now now) {
   Replicate own = message;
   own.id = 0;
   replica_.on_replicate(core_.self, own, now);
-  ReplicateAck ack;
-  ack.id = message.id;
-  ack.status = AckStatus::kFailed;
-  State local;
-  State hinted;
-  if (core_.store.peek(message.key, &local) &&
-      core_.ports.decode(message.key, message.record, &hinted) && includes(local, hinted)) {
-    ack.status = AckStatus::kStored;
-  } else if (message.rounds.clean < core_.round_marks.required_round(message.key)) {
-    ack.status = AckStatus::kUnclean;
-    ack.round = core_.round_marks.required_round(message.key);
+  ReplicateAck refusal{message.id, AckStatus::kFailed};
+  if (message.rounds.clean < core_.round_marks.required_round(message.key)) {
+    refusal.status = AckStatus::kUnclean;
+    refusal.round = core_.round_marks.required_round(message.key);
   }
-  return ack;
+  core_.loads.load_one(
+      message.key, now,
+      [this, refusal, record = Value::kept(message.record)](
+          bool ok, const KeyRef& key, const core::LocalKeyState& local, Now later) {
+        ok ? check_stored(key, local, record, refusal, later) : on_local_ack(refusal, later);
+      });
+}
+
+void HintedHandoff::check_stored(const KeyRef& key, const core::LocalKeyState& local,
+                                 const Value& record, const ReplicateAck& refusal, Now now) {
+  State hinted;
+  if (!core_.ports.decode(key, record.bytes(), &hinted)) {
+    return on_local_ack(refusal, now);
+  }
+  const auto ack = std::make_shared<ReplicateAck>(refusal);
+  if (local.large == nullptr) {
+    ack->status = includes(local.state, hinted) ? AckStatus::kStored : ack->status;
+    return on_local_ack(*ack, now);
+  }
+  hinted.own();
+  core_.page_work.run(
+      key, local.large,
+      [ack, local, state = std::move(hinted)] {
+        if (local.merged_with(state).digest() == local.digest()) {
+          ack->status = AckStatus::kStored;
+        }
+      },
+      [this, ack](bool /*ok*/, Now later) { on_local_ack(*ack, later); }, now);
+}
+
+void HintedHandoff::on_local_ack(const ReplicateAck& ack, Now now) {
+  if (const Item* item = items_.find(ack.id); item != nullptr && ack.status == AckStatus::kFailed) {
+    targets_[item->hint.ref().hint_for].has_skipped = true;
+  }
+  on_ack(core_.self, ack, now);
 }
 
 void HintedHandoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
@@ -354,8 +382,8 @@ void HintedHandoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return received(*item, now);
   }
   if (item->waiting.size() < item->acks_missing) {
-    // The local replica cannot confirm a key that it must first load from disk. That is no reason
-    // to back off, because the next pass finds the key in memory.
+    // The local replica may still be merging the hint. That is no reason to back off, because the
+    // next pass confirms it.
     finish_item(*item, /*has_failed=*/from != core_.self, now);
   }
 }

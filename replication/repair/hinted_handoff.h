@@ -89,7 +89,10 @@ class HintedHandoff {
   bool is_transferring(NodeId target_id, Now now);
   void read_page(NodeId target_id, Target& target, Now now);
   void deliver(Target& target, const RangeEntry& entry, Now now);
-  ReplicateAck store_here(const Replicate& message, Now now);
+  void store_here(const Replicate& message, Now now);
+  void check_stored(const KeyRef& key, const core::LocalKeyState& local, const Value& record,
+                    const ReplicateAck& refusal, Now now);
+  void on_local_ack(const ReplicateAck& ack, Now now);
   void received(Item& item, Now now);
   void verified(Item& item, const State& state, Now now);
   void relabel(Item& item, const State& state, Now now);

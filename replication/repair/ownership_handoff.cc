@@ -124,7 +124,6 @@ void OwnershipHandoff::read_page(uint16_t partition, Handoff& handoff, Now now) 
   FetchRange range = handoff.cursor.range(partition, id);
   range.entries_max = kHandoffPageEntriesMax;
   range.bytes_max = kHandoffPageBytesMax;
-  range.accepts_summaries = true;
   handoff.request = range.id;
   handoff.rounds = core_.round_marks.rounds(partition);
   handoff.has_page = true;

@@ -82,7 +82,6 @@ void Sweep::read(Now now) {
   range.entries_max = kSweepPageEntriesMax;
   range.bytes_max = kSweepPageBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   request_ = range.id;
   core_.ports.read_range(range, range.id);
 }
@@ -104,11 +103,11 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now
     if (has_database(progress.recounted_databases, database)) {
       core_.replicas.at(entry.key.partition)
           .count.of(database)
-          .change(core::KeyStats(), core::key_stats(state), now.cluster_ms);
+          .change(core::KeyStats(), core::key_stats(entry, state), now.cluster_ms);
     }
     return true;
   }
-  return core_.store.commit(entry.key, core::KeyStats(), core::KeyStats(), std::string_view(),
+  return core_.store.commit(entry.key, {.file = entry.file}, core::KeyStats(), std::string_view(),
                             Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 

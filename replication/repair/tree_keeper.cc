@@ -106,7 +106,6 @@ void TreeKeeper::read(Now now) {
   range.entries_max = kBuildPageEntriesMax;
   range.bytes_max = kBuildPageBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   request_ = range.id;
   requested_us_ = now.mono_us;
   tree.building()->begin_page();

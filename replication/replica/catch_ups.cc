@@ -17,6 +17,9 @@ constexpr uint64_t kCatchUpTimeoutUs = 5'000'000;
 constexpr uint32_t kCatchUpTriesMax = 8;
 // After this many pages, a catch-up reports progress so that waiting requests do not time out.
 constexpr uint32_t kFewPages = 8;
+// Received elements stay in memory until the catch-up ends, so only this many catch-ups at a time
+// may transfer more than two full pages.
+constexpr size_t kLongCatchUpsMax = 3;
 
 }  // namespace
 
@@ -31,8 +34,6 @@ void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback 
     run.key.assign(key);
     run.peer = peer;
     run.kind = kind;
-    // Watching the key keeps a huge collection from being evicted.
-    core_.key_changes.watch(key.hash);
     begin(run, now);
   }
 }
@@ -111,9 +112,56 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalK
 void CatchUps::begin_walk(Run& run, core::LocalKeyState& held, Now now) {
   run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
-  run.walk.emplace(held.large != nullptr ? *held.large : types::Collection(kTypeHash),
-                   core_.config.difference_limits);
-  ask(run, now);
+  run.walk.emplace(types::Collection(kTypeHash), core_.config.difference_limits);
+  run.own = held.large;
+  advance_walk(run, nullptr, now);
+}
+
+/// Merges the page, unless it is null, and then continues with the next query or stores the result.
+void CatchUps::advance_walk(Run& run, std::shared_ptr<const types::DifferencePage> page, Now now) {
+  struct Step {
+    types::DifferenceWalk walk;
+    std::string query = {};
+    bool is_valid = true;
+  };
+  const auto step = std::make_shared<Step>(Step{*run.walk});
+  const auto work = [step, received = std::move(page), own = run.own,
+                     limits = core_.config.difference_limits] {
+    // Creating a walk over a stored collection already reads pages.
+    Step next{received == nullptr && own != nullptr ? types::DifferenceWalk(*own, limits)
+                                                    : step->walk};
+    next.is_valid = received == nullptr || next.walk.take(*received);
+    next.query = next.is_valid && !next.walk.is_done() ? next.walk.query() : std::string();
+    *step = std::move(next);
+  };
+  const auto then = [this, &run, step](bool ok, Now later) {
+    if (!ok || !step->is_valid) {
+      core_.metrics.damaged_records_received += ok ? 1 : 0;
+      run.phase = Run::Phase::kFailed;
+      return;
+    }
+    run.walk = std::move(step->walk);
+    run.query = std::move(step->query);
+    run.heard_us = later.mono_us;
+    run.walk->is_done() ? load(run, later, &CatchUps::store) : ask_or_queue(run, later);
+  };
+  run.phase = Run::Phase::kLoading;
+  core_.page_work.run(key_of(run), run.own, work, then, now);
+}
+
+void CatchUps::ask_or_queue(Run& run, Now now) {
+  if (run.is_long || run.result.bytes < 2 * core_.config.difference_limits.bytes_max ||
+      try_become_long(run)) {
+    return ask(run, now);
+  }
+  release_snapshots(run);
+  run.phase = Run::Phase::kQueued;
+}
+
+bool CatchUps::try_become_long(Run& run) {
+  run.is_long = long_runs_ < kLongCatchUpsMax;
+  long_runs_ += run.is_long ? 1 : 0;
+  return run.is_long;
 }
 
 void CatchUps::ask(Run& run, Now now) {
@@ -122,24 +170,22 @@ void CatchUps::ask(Run& run, Now now) {
       run.id,   core_.topology.epoch(key.partition),
       key,      run.kind == Kind::kInvite ? DifferenceStep::kInvite : DifferenceStep::kPage,
       run.page, core_.topology.dead().up_to(key)};
-  const std::string query = run.walk ? run.walk->query() : std::string();
-  fetch.query = query;
+  fetch.query = run.query;
   if (run.kind == Kind::kPull && !run.walk->own().head().never_written()) {
     fetch.known = core_.ports.encode(key, run.walk->own().head());
   }
   run.phase = Run::Phase::kAsking;
   run.due_us = now.mono_us + kAskAgainUs;
-  run.result.bytes += key.key.size() + fetch.known.size() + query.size();
+  run.result.bytes += key.key.size() + fetch.known.size() + run.query.size();
   core_.ports.send(run.peer, fetch);
 }
 
-void CatchUps::release_snapshot(const Run& run) {
-  if (run.walk && run.page > kFewPages) {
-    core_.large_keys.discard(std::make_shared<const types::Collection>(run.walk->merged()));
-  }
+void CatchUps::release_snapshots(Run& run) {
   if (run.walk && core_.topology.is_up(run.peer)) {
     core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferenceStep::kEnd});
   }
+  run.walk.reset();
+  run.own = nullptr;
 }
 
 /// Schedules a restart after a temporary problem, for example if the peer has a different cluster
@@ -148,8 +194,7 @@ void CatchUps::pause(Run& run, Now now) {
   if (++run.tries == kCatchUpTriesMax) {
     return end(run, /*ok=*/false, now);
   }
-  release_snapshot(run);
-  run.walk.reset();
+  release_snapshots(run);
   run.phase = Run::Phase::kPaused;
   run.due_us = now.mono_us + (core::kEpochRetryUs << run.tries) / 2;
 }
@@ -209,18 +254,13 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   if (reply.type != run.walk->own().type() && types::data_type(reply.type).is_collection()) {
     const bool has_asked_for_all = run.walk->own().head().never_written();
     run.walk.emplace(types::Collection(reply.type), core_.config.difference_limits);
+    run.own = nullptr;
     if (!has_asked_for_all) {
-      return ask(run, now);
+      return advance_walk(run, nullptr, now);
     }
   }
-  if (!run.walk->take(page)) {
-    ++core_.metrics.damaged_records_received;
-    return end(run, /*ok=*/false, now);
-  }
-  if (!run.walk->is_done()) {
-    return ask(run, now);
-  }
-  load(run, now, &CatchUps::store);
+  page.listed.own();
+  advance_walk(run, std::make_shared<const types::DifferencePage>(std::move(page)), now);
 }
 
 /// Stores the differences from all pages in one write. If only some were stored, the version vector
@@ -230,66 +270,56 @@ void CatchUps::store(Run& run, core::LocalKeyState& held, Now now) {
     return pause(run, now);
   }
   run.phase = Run::Phase::kStoring;
-  const StoreStatus status =
-      run.walk->is_done() ? store_merged(run, held, now) : store_record(run, held, now);
-  if (run.result.has_new_data && status != StoreStatus::kFailed) {
+  const core::UpdateOptions options{.durability = core_.config.durability,
+                                    .token = run.id,
+                                    .skips_unchanged = true,
+                                    .then = [this, &run](const core::Updated& updated, Now later) {
+                                      on_updated(run, updated, later);
+                                    }};
+  const auto updated = run.walk->is_done() ? store_merged(run, held, options, now)
+                                           : store_record(run, held, options, now);
+  if (updated) {
+    on_updated(run, *updated, now);
+  }
+}
+
+std::optional<core::Updated> CatchUps::store_merged(Run& run, const core::LocalKeyState& held,
+                                                    core::UpdateOptions options, Now now) {
+  const auto change = [merged = run.walk->merged()](const core::LocalKeyState& current) {
+    const bool is_unchanged = current.large != nullptr && current.large->has_same_origin(merged);
+    return is_unchanged ? core::LocalKeyState::of(merged) : current.merged_with(merged);
+  };
+  return core_.updates.update(key_of(run), held, change, std::move(options), now);
+}
+
+/// Merges the full record from a peer on which the key is not paged.
+std::optional<core::Updated> CatchUps::store_record(Run& run, const core::LocalKeyState& held,
+                                                    core::UpdateOptions options, Now now) {
+  State incoming;
+  if (!core_.ports.decode(key_of(run), run.record.bytes(), &incoming)) {
+    return core::Updated{};
+  }
+  if (incoming.never_written()) {
+    run.digest = 0;
+    const Digest own = held.stats().digest;
+    return core::Updated{.status = StoreStatus::kDone, .before = own, .after = own};
+  }
+  return core_.updates.merge(key_of(run), held, {incoming, run.record.bytes()}, std::move(options),
+                             now);
+}
+
+void CatchUps::on_updated(Run& run, const core::Updated& updated, Now now) {
+  if (updated.is_outdated) {
+    return pause(run, now);
+  }
+  run.result.has_new_data = updated.after != updated.before;
+  run.result.is_ahead = updated.after != run.digest;
+  if (run.result.has_new_data && updated.status != StoreStatus::kFailed) {
     core_.notifications.note_arrival(key_of(run), 0, now);
   }
-  if (status != StoreStatus::kPending) {
-    end(run, status == StoreStatus::kDone, now);
+  if (updated.status != StoreStatus::kPending) {
+    end(run, updated.status == StoreStatus::kDone, now);
   }
-}
-
-/// Stores the merged collection if it has changed. An unchanged one is stored too if an earlier
-/// write of the key is still pending, because that write could fail.
-StoreStatus CatchUps::store_merged(Run& run, core::LocalKeyState& held, Now now) {
-  const KeyRef key = key_of(run);
-  const Durability durability = core_.config.durability;
-  const Digest before = held.digest();
-  const auto is_needed = [&](Digest after) {
-    run.result.has_new_data = after != before;
-    run.result.is_ahead = after != run.digest;
-    return run.result.has_new_data || core_.ports.is_storing(key);
-  };
-  types::Collection merged = run.walk->merged();
-  if (held.large != nullptr && held.large->type() == merged.type()) {
-    if (before != run.walk->own().digest()) {
-      types::merge_into(&merged, *held.large);
-    }
-    return is_needed(merged.digest())
-               ? core_.store.commit_collection(key, *held.large, merged, durability, run.id, now)
-               : StoreStatus::kDone;
-  }
-  const core::KeyStats stats = held.stats();
-  held.take_full_state();
-  if (merged.can_merge(held.state)) {
-    types::merge_into(&merged, held.state);
-    return is_needed(merged.digest())
-               ? core_.store.commit_huge(key, stats, merged, durability, run.id, now)
-               : StoreStatus::kDone;
-  }
-  const State after = merge(held.state, merged.full_state());
-  return is_needed(digest(after))
-             ? core_.store.commit_state(key, stats, after, durability, run.id, now)
-             : StoreStatus::kDone;
-}
-
-/// Merges the full record from a peer on which the key is not a large collection.
-StoreStatus CatchUps::store_record(Run& run, core::LocalKeyState& held, Now now) {
-  const KeyRef key = key_of(run);
-  Replica::Incoming incoming;
-  if (!core_.ports.decode(key, run.record.bytes(), &incoming.state)) {
-    return StoreStatus::kFailed;
-  }
-  if (incoming.state.never_written()) {
-    run.result.is_ahead = !held.state.never_written();
-    return StoreStatus::kDone;
-  }
-  run.result.has_new_data = !includes(held.state, incoming.state);
-  run.result.is_ahead = !includes_context(incoming.state.context, held.state.context) ||
-                        (!run.result.has_new_data && held.digest() != run.digest);
-  return replica_.merge_in(key, held, incoming, run.record.bytes(), core_.config.durability, run.id,
-                           now);
 }
 
 void CatchUps::on_stored(uint64_t id, bool ok, Now now) {
@@ -307,19 +337,18 @@ void CatchUps::on_stored(uint64_t id, bool ok, Now now) {
 }
 
 void CatchUps::end(Run& run, bool ok, Now now) {
-  release_snapshot(run);
+  release_snapshots(run);
+  long_runs_ -= std::exchange(run.is_long, false) ? 1 : 0;
   CaughtUp result = std::exchange(run.result, {});
   result.ok = ok;
-  core_.metrics.catch_ups += ok && run.walk ? 1 : 0;
+  core_.metrics.catch_ups += ok && run.kind == Kind::kPull ? 1 : 0;
   core_.metrics.catch_up_bytes += result.bytes;
   const std::vector<Callback> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
   if (run.waiting.empty()) {
     by_id_.erase(run.id);
-    core_.key_changes.unwatch(run.key.hash());
     runs_.erase(Name(run.key.ref().key, run.peer, run.kind));
   } else {
     run.tries = 0;
-    run.walk.reset();
     begin(run, now);
   }
   for (const Callback& then : waited) {
@@ -336,8 +365,15 @@ void CatchUps::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kFailed || !core_.topology.is_up(run.peer)) {
     return end(run, /*ok=*/false, now);
   }
+  if (run.phase == Run::Phase::kQueued && try_become_long(run)) {
+    return begin(run, now);
+  }
   if (now.mono_us < run.due_us) {
     return;
+  }
+  if (run.phase == Run::Phase::kQueued) {
+    run.due_us = now.mono_us + kAskAgainUs;
+    return core_.large.note_progress(run.key.hash());
   }
   if (run.phase == Run::Phase::kPaused) {
     return begin(run, now);

@@ -70,9 +70,10 @@ class CatchUps {
   };
   struct Run {
     enum class Phase : uint8_t {
-      kPaused,  // The catch-up restarts at `due_us`.
-      kLoading,
-      kAsking,  // A request is outstanding, and is resent at `due_us`.
+      kPaused,   // The catch-up restarts at `due_us`.
+      kQueued,   // The catch-up is long, and restarts when another long one has ended.
+      kLoading,  // The key is being loaded, or a page is being compared.
+      kAsking,   // A request is outstanding, and is resent at `due_us`.
       kStoring,
       kFailed,  // The catch-up ends at the next tick.
     };
@@ -86,7 +87,11 @@ class CatchUps {
     uint64_t due_us = 0;
     uint64_t heard_us = 0;
     Preconditions preconditions;
+    /// Whether the catch-up is one of the few that may hold many received elements in memory.
+    bool is_long = false;
+    core::SharedCollection own;  // The local snapshot, or null if the key is not paged here.
     std::optional<types::DifferenceWalk> walk;
+    std::string query;  // The walk's next query.
     Digest digest = 0;  // The digest of the peer's snapshot.
     Value record;       // The peer's full record, if the key is not a large collection on the peer.
     CaughtUp result;
@@ -99,14 +104,20 @@ class CatchUps {
   void begin(Run& run, Now now);
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalKeyState&, Now));
   void begin_walk(Run& run, core::LocalKeyState& held, Now now);
+  void advance_walk(Run& run, std::shared_ptr<const types::DifferencePage> page, Now now);
+  void ask_or_queue(Run& run, Now now);
+  bool try_become_long(Run& run);
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);
   void store(Run& run, core::LocalKeyState& held, Now now);
-  StoreStatus store_merged(Run& run, core::LocalKeyState& held, Now now);
-  StoreStatus store_record(Run& run, core::LocalKeyState& held, Now now);
+  std::optional<core::Updated> store_merged(Run& run, const core::LocalKeyState& held,
+                                            core::UpdateOptions options, Now now);
+  std::optional<core::Updated> store_record(Run& run, const core::LocalKeyState& held,
+                                            core::UpdateOptions options, Now now);
+  void on_updated(Run& run, const core::Updated& updated, Now now);
   void end(Run& run, bool ok, Now now);
-  void release_snapshot(const Run& run);
+  void release_snapshots(Run& run);
   void check_timers(Run& run, Now now);
   Run* find(uint64_t id);
   KeyRef key_of(const Run& run) const { return core_.topology.with_partition(run.key.ref()); }
@@ -117,6 +128,7 @@ class CatchUps {
   Replica& replica_;
   core::KeyLoads& loads_;
   uint64_t counter_;
+  size_t long_runs_ = 0;
   std::map<Name, Run> runs_;
   std::map<uint64_t, Run*> by_id_;
 };

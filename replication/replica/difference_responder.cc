@@ -103,33 +103,57 @@ void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& messa
   }
   reply.type = held.large->type();
   Served& served = served_[{from, message.id}];
-  served.snapshot = *held.large;
+  served.snapshot = held.large;
   served.reply = reply;
   answer(from, message, served, now);
 }
 
 void DifferenceResponder::answer(NodeId from, const DifferenceFetch& message, Served& served,
                                  Now now) {
+  if (served.is_answering) {
+    return;
+  }
   served.asked_us = now.mono_us;
   State known;
-  const auto page = core_.ports.decode(message.key, message.known, &known)
-                        ? types::answer_difference(*served.snapshot, known.context, message.query,
-                                                   core_.config.difference_limits)
-                        : std::nullopt;
-  if (!page) {
+  if (!core_.ports.decode(message.key, message.known, &known)) {
     ++core_.metrics.damaged_records_received;
     return send_status(from, message, FetchStatus::kFailed);
   }
-  DifferenceReply reply = served.reply;
-  reply.page = message.page;
-  reply.verdicts = page->verdicts;
-  reply.record = core_.ports.encode(message.key, page->listed);
-  core_.ports.send(from, reply);
+  served.is_answering = true;
+  served.reply.page = message.page;
+  const auto page = std::make_shared<std::optional<types::DifferencePage>>();
+  core_.page_work.run(
+      message.key, served.snapshot,
+      [page, snapshot = served.snapshot, context = std::move(known.context),
+       query = std::string(message.query), limits = core_.config.difference_limits] {
+        *page = types::answer_difference(*snapshot, context, query, limits);
+      },
+      [this, page, from, reply = served.reply, key = KeyHolder(message.key)](bool ok, Now later) {
+        core_.metrics.damaged_records_received += ok && !page->has_value() ? 1 : 0;
+        send_page(from, reply, key.ref(), *page, later);
+      },
+      now);
+}
+
+void DifferenceResponder::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
+                                    const std::optional<types::DifferencePage>& page, Now now) {
+  if (const auto served = served_.find({to, reply.id}); served != served_.end()) {
+    served->second.is_answering = false;
+    served->second.asked_us = now.mono_us;
+  }
+  if (page) {
+    reply.verdicts = page->verdicts;
+    reply.record = core_.ports.encode(key, page->listed);
+  } else {
+    reply.status = FetchStatus::kFailed;
+  }
+  core_.ports.send(to, reply);
 }
 
 void DifferenceResponder::tick(Now now) {
   std::erase_if(served_, [now](const auto& one) {
-    return one.second.snapshot && now.mono_us >= one.second.asked_us + kSnapshotKeptUs;
+    return one.second.snapshot && !one.second.is_answering &&
+           now.mono_us >= one.second.asked_us + kSnapshotKeptUs;
   });
 }
 

@@ -24,10 +24,11 @@ class DifferenceResponder {
  private:
   using Requester = std::pair<NodeId, MessageId>;
   struct Served {
-    /// The snapshot, or nullopt while the request waits for a load or a catch-up.
-    std::optional<types::Collection> snapshot;
-    DifferenceReply reply;  // The reply fields that are the same for every page.
+    /// The snapshot, or null while the request waits for a load or a catch-up.
+    core::SharedCollection snapshot;
+    DifferenceReply reply;  // The reply to the latest request, without its contents.
     uint64_t asked_us = 0;
+    bool is_answering = false;  // Repeated requests are ignored while a page is being computed.
   };
 
   /// Returns kOk if the local replica can serve the request, and otherwise the reason why not.
@@ -36,6 +37,8 @@ class DifferenceResponder {
   void answer_first(NodeId from, const DifferenceFetch& message, const core::LocalKeyState& held,
                     Now now);
   void answer(NodeId from, const DifferenceFetch& message, Served& served, Now now);
+  void send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
+                 const std::optional<types::DifferencePage>& page, Now now);
   void send_status(NodeId to, const DifferenceFetch& message, FetchStatus status);
 
   core::ShardCore& core_;

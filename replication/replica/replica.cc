@@ -109,13 +109,8 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   if (table_.size() >= kTasksMax) {
     return refuse(from, message, AckStatus::kOverloaded);
   }
-  if (types::Collection* large = core_.large_keys.find(message.key); large != nullptr) {
-    core::LocalKeyState cached{large->head(), large};
-    return apply(from, message, cached, now);
-  }
   core::LocalKeyState held;
-  const LoadStatus status = is_hint ? core_.store.load_hint(message.key, &held.state)
-                                    : core_.store.load(message.key, &held.state);
+  const LoadStatus status = core_.store.load(message.key, &held);
   if (status == LoadStatus::kLoaded) {
     return is_hint ? apply_hint(from, message, held.state, now) : apply(from, message, held, now);
   }
@@ -144,7 +139,17 @@ void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
   task.replicate.key = task.key.ref();
   task.replicate.record = task.record.bytes();
   loading_bytes_ += loading_bytes_of(task);
-  core_.ports.load(message.key, task.id);
+  load(task);
+}
+
+void Replica::load(Task& task) {
+  const KeyRef key = task.key.ref();
+  core_.loads.wait({&key, 1}, [this, &task](LoadStatus status, core::KeyLoads::Keys,
+                                            std::span<core::LocalKeyState> held, Now now) {
+    loading_bytes_ -= loading_bytes_of(task);
+    on_loaded(task, status, held.front(), now);
+    table_.free(task);
+  });
 }
 
 /// Refuses a state that predates the latest tombstone cleanup round, because it could bring deleted
@@ -209,38 +214,6 @@ bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* 
   return false;
 }
 
-StoreStatus Replica::merge_in(const KeyRef& key, core::LocalKeyState& held,
-                              const Incoming& incoming, std::string_view record,
-                              Durability durability, StoreToken token, Now now) {
-  durability = durability_of(durability);
-  if (held.large != nullptr && held.large->is_replaced_by(incoming.state)) {
-    return core_.store.commit_state(key, held.stats(), merge(held.state, incoming.state),
-                                    durability, token, now);
-  }
-  if (held.large != nullptr && held.large->can_merge(incoming.state)) {
-    types::Collection merged = *held.large;
-    types::merge_into(&merged, incoming.state);
-    return core_.store.commit_collection(key, *held.large, std::move(merged), durability, token,
-                                         now);
-  }
-  held.take_full_state();
-  const core::KeyStats before = core::key_stats(held.state);
-  if (includes(held.state, incoming.state)) {
-    // Nothing is new, but store the state again to guarantee the requested durability.
-    return core_.store.commit_state(key, before, held.state, durability, token, now);
-  }
-  if (includes(incoming.state, held.state)) {
-    // The received state is the merge result, so its record can be stored without encoding it
-    // again.
-    return incoming.is_changed
-               ? core_.store.commit_state(key, before, incoming.state, durability, token, now)
-               : core_.store.commit(key, before, core::key_stats(incoming.state), record,
-                                    durability, token, now);
-  }
-  return core_.store.commit_state(key, before, merge(held.state, incoming.state), durability, token,
-                                  now);
-}
-
 void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now) {
   KINDRED_ASSERT(message.epoch == core_.topology.epoch(message.key.partition),
                  "A replica accepts a write only if it has the sender's list of replicas.");
@@ -248,23 +221,48 @@ void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& 
   if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
   }
-  ReplicateAck ack = ack_of(message, held.highest_dot());
-  ack.status = stored_status(message.key.partition);
-  core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
-  if (message.id == 0 && held.large == nullptr && includes(held.state, incoming.state)) {
-    return;  // The state has nothing new, and the sender wants no acknowledgement.
-  }
-  if (core_.notifications.wants_late && !includes(held.state, incoming.state)) {
-    core_.notifications.note_arrival(message.key,
-                                     message.is_repair ? 0 : incoming.state.highest_stamp(), now);
-  }
   Task& task = make_task(Task::Kind::kStoring, from);
-  const StoreStatus status =
-      merge_in(message.key, held, incoming, message.record, message.durability, task.id, now);
-  if (status == StoreStatus::kPending) {
-    task.key.assign(message.key);
+  task.key.assign(message.key);
+  task.ack = ack_of(message, {});
+  task.written = incoming.state.highest_stamp();
+  task.is_repair = message.is_repair;
+  describe_key(task, held);
+  const auto updated = core_.updates.merge(
+      message.key, held,
+      {incoming.state, incoming.is_changed ? std::string_view() : message.record},
+      {.durability = durability_of(message.durability),
+       .token = task.id,
+       // An acknowledgement guarantees durability, even if the state has nothing new.
+       .skips_unchanged = message.id == 0,
+       .may_store =
+           [this, &task](const core::LocalKeyState& current) {
+             describe_key(task, current);
+             return true;
+           },
+       .then = [this, &task](const core::Updated& result,
+                             Now later) { on_merged(task, result, later); }},
+      now);
+  if (updated) {
+    on_merged(task, *updated, now);
   }
-  end_store(task, status, ack);
+}
+
+/// Fills in the part of an acknowledgement that describes the key just before the write.
+void Replica::describe_key(Task& task, const core::LocalKeyState& held) const {
+  task.ack = {task.ack.id, stored_status(task.key.partition()), task.ack.durability,
+              held.highest_dot()};
+  core_.logs->annotate(task.key.ref(), task.written, &task.ack);
+}
+
+void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
+  if (updated.is_outdated) {
+    // The sender retries, and then learns what has changed.
+    return end_store(task, StoreStatus::kDone, {.id = task.ack.id, .status = AckStatus::kBehind});
+  }
+  if (updated.before != updated.after) {
+    core_.notifications.note_arrival(task.key.ref(), task.is_repair ? 0 : task.written, now);
+  }
+  end_store(task, updated.status, task.ack);
 }
 
 /// Merges a received hint with the existing hint for the same target. `held` must still include
@@ -332,48 +330,27 @@ void Replica::on_stored(uint64_t id, bool ok) {
   end_store(*task, StoreStatus::kDone, task->ack);
 }
 
-void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  Task* task = table_.find(id);
-  if (task == nullptr) {
-    return;
-  }
-  loading_bytes_ -= loading_bytes_of(*task);
-  status = core_.store.quarantine_if_corrupt(task->key.ref(), status);
-  const bool is_hint = task->key.ref().hint_for != 0;
-  State held = state;
-  if (!is_hint) {
-    core_.topology.drop_flushed(task->key.ref(), held);
-  }
-  const bool is_fetch = task->kind == Task::Kind::kFetch;
+void Replica::on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held, Now now) {
+  const bool is_hint = task.key.ref().hint_for != 0;
+  const bool is_fetch = task.kind == Task::Kind::kFetch;
   const auto agreed = is_hint ? Agreement::kSame
-                              : agreement(task->from, task->key.partition(),
-                                          is_fetch ? task->fetch.epoch : task->replicate.epoch);
+                              : agreement(task.from, task.key.partition(),
+                                          is_fetch ? task.fetch.epoch : task.replicate.epoch);
   if (is_fetch) {
     if (agreed != Agreement::kSame) {
-      fail_fetch(task->from, task->fetch.id, fetch_status(agreed));
+      fail_fetch(task.from, task.fetch.id, fetch_status(agreed));
     } else if (status == LoadStatus::kLoaded) {
-      answer_fetch(task->from, task->fetch, held);
+      answer_fetch(task.from, task.fetch, held);
     } else {
-      fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
+      fail_fetch(task.from, task.fetch.id, FetchStatus::kFailed);
     }
   } else if (agreed != Agreement::kSame) {
-    refuse(task->from, task->replicate, ack_status(agreed));
+    refuse(task.from, task.replicate, ack_status(agreed));
   } else if (status != LoadStatus::kLoaded) {
-    refuse(task->from, task->replicate, AckStatus::kFailed);
-  } else if (!refuse_unclean(task->from, task->replicate)) {
-    core::LocalKeyState loaded{std::move(held)};
-    is_hint ? apply_hint(task->from, task->replicate, loaded.state, now)
-            : apply(task->from, task->replicate, loaded, now);
-  }
-  table_.free(*task);
-}
-
-void Replica::on_large_loaded(uint64_t id, Now now) {
-  if (Task* task = table_.find(id); task != nullptr) {
-    loading_bytes_ -= loading_bytes_of(*task);
-    task->kind == Task::Kind::kFetch ? read_replica(task->from, task->fetch)
-                                     : on_replicate(task->from, task->replicate, now);
-    table_.free(*task);
+    refuse(task.from, task.replicate, AckStatus::kFailed);
+  } else if (!refuse_unclean(task.from, task.replicate)) {
+    is_hint ? apply_hint(task.from, task.replicate, held.state, now)
+            : apply(task.from, task.replicate, held, now);
   }
 }
 
@@ -467,21 +444,16 @@ void Replica::read_replica(NodeId from, const Fetch& message) {
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
   }
-  if (const types::Collection* large = core_.large_keys.find(message.key);
-      large != nullptr && (!message.full_state || message.unless_large) &&
-      !core_.store.is_stranded(message.key)) {
-    return answer_from_large(from, message, *large);
-  }
-  State state;
-  const LoadStatus status = core_.store.load(message.key, &state);
+  core::LocalKeyState held;
+  const LoadStatus status = core_.store.load(message.key, &held);
   if (status == LoadStatus::kLoaded) {
-    return answer_fetch(from, message, state);
+    return answer_fetch(from, message, held);
   }
   if (status != LoadStatus::kPending) {
     return fail_fetch(from, message.id, FetchStatus::kFailed);
   }
-  if (const Task* task = begin_fetch(from, message)) {
-    core_.ports.load(message.key, task->id);
+  if (Task* task = begin_fetch(from, message)) {
+    load(*task);
   }
 }
 
@@ -506,21 +478,68 @@ void Replica::answer_from_large(NodeId from, const Fetch& message, const types::
   core_.ports.send(from, reply);
 }
 
-void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
-  if (core_.store.is_stranded(message.key)) {
-    State complete = state;
+void Replica::answer_fetch(NodeId from, const Fetch& message, const core::LocalKeyState& held) {
+  const bool is_stranded = core_.store.is_stranded(message.key);
+  if (held.large != nullptr) {
+    return is_stranded || (message.full_state && !message.unless_large)
+               ? answer_in_full(from, message, held.large)
+               : answer_from_large(from, message, *held.large);
+  }
+  if (is_stranded) {
+    State complete = held.state;
     core_.logs->merge_stranded(message.key, &complete);
     return send_state(from, message, complete, begin_reply(message));
   }
-  if (state.siblings.size() >= core_.config.large_elements_min &&
-      (!message.full_state || message.unless_large)) {
-    // Cache the collection, or every read would load all of it.
-    if (const types::Collection* large = core_.store.cache_if_large(message.key, state);
-        large != nullptr) {
-      return answer_from_large(from, message, *large);
-    }
+  send_state(from, message, held.state, begin_reply(message));
+}
+
+/// Answers a fetch that needs all elements of a paged collection.
+void Replica::answer_in_full(NodeId from, const Fetch& message,
+                             const core::SharedCollection& large) {
+  Task* task = begin_fetch(from, message);
+  if (task == nullptr) {
+    return;
   }
-  send_state(from, message, state, begin_reply(message));
+  core_.key_changes.watch(message.key.hash);
+  const auto state = std::make_shared<State>();
+  const auto then = [this, task, state, reply = begin_reply(message),
+                     was_stranded = core_.store.is_stranded(message.key),
+                     changes = core_.key_changes.count(message.key.hash)](bool ok, Now) {
+    const KeyRef key = task->key.ref();
+    const bool has_changed = changes != core_.key_changes.count(key.hash);
+    core_.key_changes.unwatch(key.hash);
+    // Log entries that were applied meanwhile are neither in the snapshot nor stranded any more.
+    if (!ok || (was_stranded && (has_changed || !core_.logs->merge_stranded(key, state.get())))) {
+      fail_fetch(task->from, reply.id, FetchStatus::kFailed);
+      return table_.free(*task);
+    }
+    send_large_state(*task, state, reply);
+  };
+  core_.page_work.run_later(
+      message.key, large, [state, large] { *state = large->full_state(); }, then);
+}
+
+/// Like send_state(), but encodes the state in the background if necessary. Frees the task.
+void Replica::send_large_state(Task& task, const std::shared_ptr<State>& state, FetchReply reply) {
+  const size_t bytes = value_bytes(*state) + state->siblings.size() * sizeof(Sibling);
+  if (!task.fetch.full_state || bytes < kBackgroundBytesMin ||
+      !core_.large.has_background_threads()) {
+    send_state(task.from, task.fetch, *state, reply);
+    return table_.free(task);
+  }
+  const uint64_t key_hash = task.key.hash();
+  const auto record = std::make_shared<Value>();
+  const auto encode = [key_hash, state, record](const auto& make_record) {
+    *record = make_record(key_hash, std::exchange(*state, {}));
+  };
+  const auto send = [this, &task, record, reply](Now) mutable {
+    core_.large.adopt_encoded(task.key.hash(), *record);
+    reply.has_record = true;
+    reply.record = record->bytes();
+    core_.ports.send(task.from, reply);
+    table_.free(task);
+  };
+  core_.large.run_in_background({key_hash, bytes, encode, send});
 }
 
 void Replica::send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply) {
@@ -613,7 +632,6 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   }
   Task& task = make_task(Task::Kind::kRange, from);
   task.range = message;
-  task.range.accepts_summaries = true;
   task.log = log;
   task.rounds = core_.round_marks.rounds(message.partition);
   task.record = Value::copied(message.after_key);

@@ -21,14 +21,11 @@ class Replica {
   /// split.
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
-  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
-  /// Called instead of on_loaded() if the key is now a large collection in memory.
-  void on_large_loaded(uint64_t id, Now now);
   void on_hints_read(uint64_t id, LoadStatus status, const State& state);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
 
-  // The following checks and merge functions are shared with other components of the shard.
+  // The following checks are shared with other components of the shard.
 
   enum class Agreement : uint8_t { kSame, kStale, kBehind, kNotHeld };
   /// Checks whether the local replica may serve a peer's request. `theirs` is the sender's version
@@ -45,11 +42,6 @@ class Replica {
   /// for refusing it.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
-  /// Merges a received state with the local state `held` and stores the result, or only the changes
-  /// for a large collection. `record` is the encoding in which `incoming` arrived.
-  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, core::LocalKeyState& held,
-                                     const Incoming& incoming, std::string_view record,
-                                     Durability durability, StoreToken token, Now now);
 
  private:
   /// The maximum number of tasks waiting for storage. Further requests are answered with
@@ -70,6 +62,8 @@ class Replica {
     Rounds rounds;    // For a range read, the tombstone cleanup progress when it was requested.
     LogPosition log;  // For a range read, the log position to return in FetchRangeReply::log.
     ReplicateAck ack;
+    Stamp written = 0;  // For a write, its highest timestamp.
+    bool is_repair = false;
 
     void release_buffers() { record = Value{}; }
   };
@@ -81,6 +75,10 @@ class Replica {
     acknowledge(from, {.id = message.id, .status = status});
   }
   void apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now);
+  void load(Task& task);
+  void on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held, Now now);
+  void describe_key(Task& task, const core::LocalKeyState& held) const;
+  void on_merged(Task& task, const core::Updated& updated, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
   static size_t loading_bytes_of(const Task& task);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
@@ -97,7 +95,9 @@ class Replica {
   FetchReply begin_reply(const Fetch& message) const;
   void answer_from_large(NodeId from, const Fetch& message, const types::Collection& large);
   void send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply);
-  void answer_fetch(NodeId from, const Fetch& message, const State& state);
+  void answer_fetch(NodeId from, const Fetch& message, const core::LocalKeyState& held);
+  void answer_in_full(NodeId from, const Fetch& message, const core::SharedCollection& large);
+  void send_large_state(Task& task, const std::shared_ptr<State>& state, FetchReply reply);
   /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded
   /// and returns null.
   Task* begin_fetch(NodeId from, const Fetch& message);

@@ -88,7 +88,6 @@ void TreeResponder::on_key_digests_fetch(NodeId from, const KeyDigestsFetch& mes
   range.entries_max = std::clamp<uint32_t>(message.entries_max, 1, kAnswerPageEntriesMax);
   range.bytes_max = kAnswerPageBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   core_.ports.read_range(range, reading.id);
 }
 

@@ -6,6 +6,8 @@
 
 #include "replication/atomic/commit/participant.h"
 
+#include "replication/core/store/scanned_records.h"
+
 namespace kindred::shard {
 namespace {
 
@@ -21,15 +23,14 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
-      loads_(core_),
       replica_(core_),
-      catch_ups_(core_, replica_, loads_),
-      difference_responder_(core_, replica_, loads_, catch_ups_),
-      leadership_(core_, loads_, replica_, catch_ups_,
+      catch_ups_(core_, replica_, core_.loads),
+      difference_responder_(core_, replica_, core_.loads, catch_ups_),
+      leadership_(core_, core_.loads, replica_, catch_ups_,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
                     anti_entropy_.exchange(partition, peer, now, std::move(done));
                   }),
-      coordinator_(core_, replica_, loads_, catch_ups_, leadership_),
+      coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_),
       bootstrap_(core_, catch_ups_),
       ownership_handoff_(core_, catch_ups_, coordinator_),
       hinted_handoff_(core_, replica_),
@@ -39,7 +40,7 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
       tree_responder_(core_),
       anti_entropy_(core_, catch_ups_),
       reaper_(core_),
-      waits_(core_, loads_),
+      waits_(core_, core_.loads),
       expiry_(core_) {}
 
 void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
@@ -84,13 +85,13 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
     expiry_.on_flush(databases, now);
     core_.replicas.size_ranking().drop_databases(databases);
     core_.replicas.size_ranking().expect_scan();  // All trees are about to be rebuilt.
-    flush_large_keys(now);
+    core_.key_changes.note_all();
   }
   if (any_changed && !is_first) {
     core_.ports.replicas_changed();
   }
   if (has_split) {
-    loads_.on_new_partitions();
+    core_.loads.on_new_partitions();
     coordinator_.on_new_partitions();
     replica_.on_new_partitions();
   }
@@ -166,6 +167,7 @@ void Shard::set_storage(StorageFault storage_fault) {
     core_.replicas.at(static_cast<uint16_t>(p)).tree.invalidate();
   }
   core_.replicas.may_need_tree_rebuild = true;
+  core_.key_changes.note_all();
 }
 
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
@@ -215,7 +217,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
                  Now now) {
   const KeyRef key =
       core_.topology.has_layers() ? core_.topology.with_partition(stored_key) : stored_key;
-  core_.large_keys.drop(key);
+  core_.key_changes.note(key.hash);
   if (key.is_internal()) {
     ++core_.metrics.storage_failures;  // stored() reports the failure to the waiting component.
     return;
@@ -235,53 +237,38 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
     core_.round_marks.reset_after_loss(key.partition);
   }
   if (shown != nullptr) {
-    State before = lost;
-    State after = *shown;
-    core_.topology.drop_flushed(key, before);
-    core_.topology.drop_flushed(key, after);
-    core_.replicas.note_change(key, core::key_stats(before), core::key_stats(after),
-                               now.cluster_ms);
-    core_.expiries.note_change(key, core::key_stats(before), core::key_stats(after),
-                               now.cluster_ms);
+    revert_counts(key, lost, *shown, now);
   }
+}
+
+void Shard::revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now) {
+  core::LocalKeyState before{lost};
+  core::LocalKeyState after{shown};
+  if (core_.store.open(key, &before) == LoadStatus::kLoaded &&
+      core_.store.open(key, &after) == LoadStatus::kLoaded) {
+    core_.replicas.note_change(key, before.stats(), after.stats(), now.cluster_ms);
+    core_.expiries.note_change(key, before.stats(), after.stats(), now.cluster_ms);
+    return;
+  }
+  // The head of a collection does not tell what a flush has left of it.
+  core_.replicas.at(key.partition).tree.invalidate();
+  core_.replicas.may_need_tree_rebuild = true;
+  sweep_.recount_keys(key.partition);
 }
 
 void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now now) {
   switch (core::TableId::kind_of(token)) {
     case core::IdKind::kLoad:
-      return loads_.on_loaded(token, status, state, now);
-    case core::IdKind::kReplica:
-      return replica_.on_loaded(token, status, state, now);
-    case core::IdKind::kBootstrap:
-      return bootstrap_.on_loaded(token, status, state, now);
+      return core_.loads.on_loaded(token, status, state, now);
+    case core::IdKind::kPageWork:
+      return core_.page_work.on_loaded(token, status, state, now);
     case core::IdKind::kHandoff:
       return hinted_handoff_.on_loaded(token, status, state, now);
     case core::IdKind::kHintRead:
       return hints_read(token, status, state, now);
-    case core::IdKind::kReap:
-    case core::IdKind::kRoundVote:
-      return reaper_.on_loaded(token, status, state, now);
-    case core::IdKind::kExchangedKey:
-      return anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
-        exchanges.on_loaded(token, status, state, now);
-      });
     default:
       return;  // The other components never load keys directly.
   }
-}
-
-/// Quarantines any corrupt records in a page, which makes their replicas bootstrap again. Returns
-/// false if there were any, because the page is then incomplete.
-bool Shard::all_readable(std::span<const RangeEntry> entries) {
-  bool all = true;
-  for (const RangeEntry& entry : entries) {
-    State state;
-    if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      all = false;
-      core_.store.quarantine(entry.key);
-    }
-  }
-  return all;
 }
 
 void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, Now now) {
@@ -290,7 +277,7 @@ void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, 
     return;
   }
   if (core::TableId::kind_of(done->requester) == core::IdKind::kLoad) {
-    loads_.on_hints_read(std::move(*done), now);
+    core_.loads.on_hints_read(std::move(*done), now);
   } else {
     replica_.on_hints_read(done->requester, done->status, done->hints.state);
   }
@@ -330,13 +317,15 @@ void Shard::found_corrupt(const KeyRef& key) {
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
-  if (std::ranges::any_of(entries, &RangeEntry::is_omitted)) {
-    return ok ? fill_in_summary(token, entries, done, now) : range_read(token, ok, {}, done, now);
-  }
-  if (!all_readable(entries)) {
-    ok = false;
-    entries = {};
-  }
+  core::ScannedRecords::convert(
+      core_, entries, now,
+      [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
+        pass_range(token, ok && are_readable, converted, done, later);
+      });
+}
+
+void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
+                       Now now) {
   switch (core::TableId::kind_of(token)) {
     case core::IdKind::kReplica:
       return replica_.on_range_read(token, ok, entries, done);
@@ -368,7 +357,8 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
 void Shard::tick(Now now) {
   core_.now_ms = now.cluster_ms;
   core_.budget.tick(now.mono_us);
-  core_.store.trim_large_keys();
+  core_.page_work.tick(now);
+  core_.updates.tick(now);
   catch_ups_.tick(now);
   difference_responder_.tick(now);
   leadership_.tick(now);
@@ -415,8 +405,8 @@ bool Shard::needs_tick() const {
          bootstrap_.active() || ownership_handoff_.active() || sweep_.active() ||
          hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
          resync_.active() || waits_.active() || catch_ups_.active() ||
-         difference_responder_.active() || core_.large_keys.needs_maintenance() ||
-         (core_.topology.has_cluster() && reaper_.active());
+         difference_responder_.active() || core_.page_work.active() ||
+         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -443,9 +433,20 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     core_.hints.stored(key, core::HintMark{}, core::hint_mark(key, state));
     return true;
   }
-  State current = state;
-  core_.topology.drop_flushed(key, current);
-  if (current.never_written()) {
+  core::LocalKeyState current{state};
+  const LoadStatus status = core_.store.open(key, &current);
+  const auto drop_flushed = [&] {
+    current = current.without_flushed(core_.topology.dead().up_to(key));
+  };
+  // No requests run yet, so this thread may wait for the disk.
+  if (status == LoadStatus::kCorrupt ||
+      (status == LoadStatus::kPending &&
+       pages::run_blocking(drop_flushed) != pages::PageStatus::kOk)) {
+    // The rebuild reads the key again, and quarantines it if it is corrupt.
+    note_found(key.partition).tree.invalidate();
+    core_.replicas.may_need_tree_rebuild = true;
+  }
+  if (current.state.never_written()) {
     sweep_.add(key.partition);
     return false;
   }
@@ -453,7 +454,7 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
   if (replica.tree.tree().keys() == 0) {
     replica.tree.deepen(core_.replicas.tree_level_max());
   }
-  const core::KeyStats mark = core::key_stats(current);
+  const core::KeyStats mark = current.stats();
   replica.count.of(database_of(key.key)).change(core::KeyStats{}, mark, now.cluster_ms);
   replica.tree.change({key.slot, key.hash}, 0, mark.digest);
   core_.replicas.size_ranking().note(key, mark, now.cluster_ms);
@@ -593,97 +594,6 @@ void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
   anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
     exchanges.on_key_digests_reply(from, message, now);
   });
-}
-
-void Shard::set_long_load(uint64_t key_hash, bool is_under_way, Now now) {
-  core_.large_work.set_loading(key_hash, is_under_way);
-  if (is_under_way) {
-    coordinator_.on_long_load(now);
-  }
-}
-
-bool Shard::keep_large(const KeyRef& key, const core::LargeKeys::Shared& collection) {
-  const Stamp dead_up_to = core_.topology.dead().up_to(key);
-  if (core_.large_keys.find(key) == nullptr && collection->by_dot().at(0)->dot.stamp > dead_up_to) {
-    core_.large_keys.add(key, *collection);
-  } else {
-    core_.large_keys.discard(collection);
-  }
-  return collection->head().highest_stamp() > dead_up_to;
-}
-
-/// Drops the collections affected by FLUSHALL or FLUSHDB from the cache. Those that were deleted
-/// entirely are also erased from storage now, because erasing them later would require loading them
-/// again.
-void Shard::flush_large_keys(Now now) {
-  std::vector<KeyHolder> dead;
-  core_.large_keys.drop_if([&](const KeyRef& key, const State& summary) {
-    const Stamp dead_up_to = core_.topology.dead().up_to(key);
-    if (summary.highest_stamp() <= dead_up_to) {
-      dead.emplace_back(key);
-    }
-    return !summary.is_newer_than(dead_up_to);
-  });
-  for (const KeyHolder& key : dead) {
-    if (core_.store.commit(key.ref(), {}, {}, {}, Durability::kMemory, 0, now) ==
-        StoreStatus::kFailed) {
-      return;  // The background sweep will erase the remaining keys.
-    }
-  }
-}
-
-bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
-  const types::Collection* large = core_.large_keys.find(key);
-  if (large == nullptr) {
-    return false;
-  }
-  if (core::TableId::kind_of(token) == core::IdKind::kReplica) {
-    replica_.on_large_loaded(token, now);
-  } else {
-    const bool reads_cache = core::TableId::kind_of(token) == core::IdKind::kLoad;
-    loaded(token, LoadStatus::kLoaded, reads_cache ? State() : large->full_state(), now);
-  }
-  return true;
-}
-
-/// Handles a page in which storage has omitted a huge collection. Replaces the first such record
-/// with a summary of the collection, loading the key if necessary, and passes the page to
-/// range_read() again.
-void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entries, bool done,
-                            Now now) {
-  std::vector<RangeEntry> page(entries.begin(), entries.end());
-  std::vector<Value> kept;  // Owns the bytes that the page's entries point to.
-  for (RangeEntry& entry : page) {
-    entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
-    entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();
-  }
-  RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_omitted);
-  const KeyRef key = first.key;
-  if (const core::LargeKeys::Summary* known = core_.large_keys.find_summary(key);
-      known != nullptr) {
-    first.record = kept.emplace_back(core_.store.encode_owned(key, known->state)).bytes();
-    first.full_digest = std::max<Digest>(known->digest, 1);
-    first.full_size = known->size;
-    return range_read(token, /*ok=*/true, page, done, now);
-  }
-  loads_.load(
-      {&key, 1}, now,
-      [this, token, done, page = std::move(page), kept = std::move(kept),
-       layers = core_.topology.partitions().layers()](LoadStatus status, core::KeyLoads::Keys,
-                                                      std::span<core::LocalKeyState> held,
-                                                      Now later) mutable {
-        if (status != LoadStatus::kLoaded || layers != core_.topology.partitions().layers()) {
-          return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
-        }
-        RangeEntry& entry = *std::ranges::find_if(page, &RangeEntry::is_omitted);
-        const auto& [state, large] = held.front();
-        kept.push_back(
-            core_.store.encode_owned(entry.key, large != nullptr ? large->summary() : state));
-        entry.record = kept.back().bytes();
-        entry.full_digest = large != nullptr ? core::key_stats(*large).digest : 0;
-        entry.full_size = large != nullptr ? large->key_size() : KeySize();
-        range_read(token, /*ok=*/true, page, done, later);
-      });
 }
 
 void Shard::seal() {

@@ -253,21 +253,11 @@ class Shard {
   /// the shard handles its next event.
   const coordinator::Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
   size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
-  /// Reports that the storage engine has started or finished loading a huge collection.
-  void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
-  /// Caches a collection that a background thread has loaded, unless FLUSHALL or FLUSHDB has
-  /// deleted some of its elements. Returns false if the flush deleted all of them, in which case
-  /// the caller may pass the key's state to loaded() without its elements.
-  [[nodiscard]] bool keep_large(const KeyRef& key, const core::LargeKeys::Shared& collection);
-  /// Completes a load from the cache of large collections, which may be newer than storage. Returns
-  /// false if the key is not cached, in which case the caller must use loaded().
-  [[nodiscard]] bool loaded_in_memory(StoreToken token, const KeyRef& key, Now now);
   /// Returns the current value of the shard's hybrid logical clock. All later writes get higher
   /// timestamps.
   Stamp highest_stamp() const { return core_.clock.highest(); }
 
  private:
-  bool all_readable(std::span<const RangeEntry> entries);
   void receive_one(NodeId from, const ReplicateAck& message, Now now);
   void receive_one(NodeId from, const RoundCall& message, Now now);
   void receive_one(NodeId from, const FetchReply& message, Now now);
@@ -275,15 +265,15 @@ class Shard {
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
   void receive_one(NodeId from, const TreeReply& message, Now now);
   void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
-  void fill_in_summary(StoreToken token, std::span<const RangeEntry> entries, bool done, Now now);
-  void flush_large_keys(Now now);
+  void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
+  void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
+                  Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   void split_replicas(uint32_t known_before);
   core::LocalReplica& note_found(uint16_t partition);
 
   core::ShardCore core_;
-  core::KeyLoads loads_;
   replica::Replica replica_;
   replica::CatchUps catch_ups_;
   replica::DifferenceResponder difference_responder_;

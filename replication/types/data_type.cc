@@ -4,7 +4,7 @@
 #include <array>
 
 #include "replication/base/assert.h"
-#include "replication/types/collections/collection.h"
+#include "replication/pages/varints.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/type_table.h"
 
@@ -65,14 +65,10 @@ std::string_view DataType::event_name(const ElementRequest& request) const {
   return found == traits_.event_names.end() ? std::string_view() : found->second;
 }
 
-bool DataType::sorts_before(const Sibling& a, const Sibling& b) const {
-  return NameOrder::sorts_before(a, b);
-}
-
-bool DataType::has_version(const Collection& all, const Sibling& element) const {
-  bool found = false;
-  all.visit_versions(decode(element).name, [&found](const Sibling&) { found = true; });
-  return found;
+std::string DataType::name_key(std::string_view name) const {
+  std::string key;
+  pages::put_sortable(&key, scan_hash(name));
+  return key;
 }
 
 }  // namespace kindred::types

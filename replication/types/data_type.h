@@ -41,11 +41,11 @@ struct TypeTraits {
   bool has_scores = false;
   /// Whether DGET, DPUT and DDEL can address one element with their FIELD option.
   bool has_fields = false;
-  /// Whether a large collection needs a sorted index. See DataType::position_key().
-  bool is_ordered = false;
   /// Whether clients see the elements as one string. See DataType::as_string().
   bool appears_as_string = false;
   size_t elements_max = kElementsMax;
+  /// The OBJECT ENCODING of a key that is too large for the compact encodings of Redis.
+  std::string_view encoding = "hashtable";
 
   /// Returns how many items an element takes in a request or reply.
   size_t items_per_element() const { return has_values ? 2 : 1; }
@@ -109,7 +109,7 @@ class DataType {
   virtual std::string_view event_name(const ElementRequest& request) const;
   /// Returns the OBJECT ENCODING that Redis 7.0 would report with its default settings.
   virtual std::string_view object_encoding(const State&, uint64_t /*now_ms*/) const {
-    return "hashtable";
+    return traits_.encoding;
   }
   /// Converts a value that a client gave to DPUT FIELD into an element's value, in place.
   virtual OutcomeCode parse_value(std::string* /*value*/) const { return OutcomeCode::kOk; }
@@ -119,24 +119,29 @@ class DataType {
   // Large collections (docs/design/large-collections.md).
 
   /// Answers a read directly from the indexes, or returns nullopt to use select() and read().
-  virtual std::optional<Outcome> read_indexed(const ElementRequest&, const Collection&) const {
+  virtual std::optional<Outcome> read_indexed(const ElementRequest&, const Collection&,
+                                              uint64_t /*now_ms*/) const {
     return std::nullopt;
   }
   /// Selects the elements that read() or write() needs for a request. Returns false to pass them
   /// the entire collection, which is always correct but takes O(N).
   virtual bool select(const ElementRequest&, CollectionSubset*) const { return false; }
-  /// Returns whether the element belongs in the sorted index.
-  virtual bool has_position(const Sibling&) const { return traits_.is_ordered; }
-  /// The sorted index orders elements by this number, and uses sorts_before() to break ties.
-  virtual uint64_t position_key(const Sibling&) const { return 0; }
-  /// By default, this orders elements by name, and the versions of one name from newest to oldest.
-  virtual bool sorts_before(const Sibling& a, const Sibling& b) const;
-  /// Returns whether `a` and `b` are versions of one element. By default, their names decide.
+  /// Returns the sort key of an element in Collection::primary(). All versions of an element have
+  /// the same key, and different elements rarely do. Keys are stored, so they must never change.
+  virtual std::string primary_key(const Sibling& element) const {
+    return name_key(decode(element).name);
+  }
+  /// Returns the primary key of the element with this name. The default is its scan_hash().
+  virtual std::string name_key(std::string_view name) const;
+  /// Returns the element's unique sort key in Collection::secondary(), or an empty string to leave
+  /// it out of that index.
+  virtual std::string secondary_key(const Sibling&) const { return {}; }
+  /// Returns whether clients count the element. A stream's consumer groups do not count.
+  virtual bool is_counted(const Sibling&) const { return true; }
+  /// Returns whether `a` and `b`, which have the same primary key, are versions of one element.
   virtual bool is_same_element(const Sibling& a, const Sibling& b) const {
     return decode(a).name == decode(b).name;
   }
-  /// Returns whether the indexes of `all` hold a version of the element.
-  virtual bool has_version(const Collection& all, const Sibling& element) const;
 
  protected:
   ~DataType() = default;

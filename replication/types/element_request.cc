@@ -20,6 +20,9 @@ std::string encode_request(const ElementRequest& request) {
   for (const std::string_view argument : request.arguments) {
     put_bytes(&bytes, argument);
   }
+  if (!request.writes()) {
+    put(&bytes, request.reply_bytes_max);
+  }
   return bytes;
 }
 
@@ -35,6 +38,9 @@ bool decode_request(std::string_view bytes, ElementRequest* request) {
   request->arguments.clear();
   for (uint32_t i = 0; i < count && decoder.ok(); ++i) {
     request->arguments.push_back(decoder.take_bytes());
+  }
+  if (!request->writes()) {
+    decoder.read(&request->reply_bytes_max);
   }
   return is_marked && decoder.ok() && decoder.at_end() &&
          data_type(request->type).accepts(request->what);

@@ -35,11 +35,12 @@ struct ElementRequest {
     // argument, only so that the reply can mention it.
     kEntries = 13,  // Returns the entries between two ids, at most `integer` unless that is 0.
     kExistence,     // Checks that the stream exists, and also the group if one is given.
-    /// XINFO. Returns the stream's metadata, its consumer groups, its first `integer` entries (all
-    /// if `integer` is 0) and its last entry.
+    /// XINFO. Returns a StreamReport with the StreamDetail in `cursor`, the first `integer` entries
+    /// (all if `integer` is 0) and the last entry.
     kStreamParts,
     kPendingEntries,  // XPENDING. Takes the key, the group and an optional PendingRange.
     kGeoSearch = 24,  // Takes a GeoSearch. See `run_geo_search()`.
+    kLengths = 30,    // Like kFind, but returns the length of each value, in decimal.
     // Writes.
     kPut = 32,     // Sets the given elements and returns how many are new.
     kPutIfAbsent,  // HSETNX. Takes a name and a value.
@@ -95,6 +96,9 @@ struct ElementRequest {
   int64_t integer = 0;
   uint64_t cursor = 0;  // A scan cursor, random seed, index or option bits, depending on `what`.
   std::vector<std::string_view> arguments = {};
+  /// A read whose arguments multiply its result fails with kRequestTooLarge instead of using more
+  /// memory than this, not counting its largest element. Writes ignore the field.
+  uint64_t reply_bytes_max = uint64_t{64} << 20;
 
   bool writes() const { return what >= What::kPut; }
   /// Returns whether the request is a DPUT or DDEL on a field.

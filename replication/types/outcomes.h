@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <utility>
 
+#include <string>
 #include "replication/ports/operation.h"
 
 namespace kindred::types {
@@ -37,6 +38,13 @@ namespace kindred::types {
 }
 [[nodiscard]] inline Outcome value_outcome(std::string_view bytes) {
   return value_outcome(Value::copied(bytes));
+}
+
+/// Returns the answer to StringQuery::What::kSize.
+[[nodiscard]] inline Outcome size_outcome(size_t elements, uint64_t bytes) {
+  Outcome outcome = value_outcome(std::to_string(bytes));
+  outcome.integer = static_cast<int64_t>(elements);
+  return outcome;
 }
 
 /// Returns an error that reports how many concurrent versions are allowed and how many were found.

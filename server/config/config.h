@@ -113,6 +113,7 @@ struct Config {
   uint64_t memory_budget_bytes = 0;
   uint32_t maxclients = 10000;
   uint64_t proto_max_bulk_len_bytes = 512ULL << 20;
+  uint64_t request_memory_limit_bytes = 0;  // 0 derives the limit from the memory budget.
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;

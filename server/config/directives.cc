@@ -395,6 +395,10 @@ constexpr Directive kDirectives[] = {
     {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce,
      "Maximum size of a value or argument, up to 1022mb.",
      {set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>}},
+    {"request-memory-limit", "SIZE", "0", kRuntime, kOnce,
+     "Maximum size of the replies, intermediate results, queued commands and uncommitted writes of one command, script "
+     "or transaction, not counting its largest single value. A larger request fails and changes nothing. Use 0 for a "
+     "quarter of memory-budget, up to 512mb.", kSize<&Config::request_memory_limit_bytes, 0>},
     {"client-query-buffer-limit", "SIZE", "1gb", kRuntime, kOnce,
      "Maximum unprocessed input per client. This covers an incomplete request and commands that are waiting because "
      "the client is not reading its replies.", kSize<&Config::client_query_buffer_limit_bytes, 1 << 20>},

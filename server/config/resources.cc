@@ -19,7 +19,7 @@ struct MemoryShare {
   std::string_view name;
   uint64_t MemoryPlan::*part;
   uint64_t percent;
-  uint64_t bytes_max = UINT64_MAX;  // Any excess goes to the cached collections.
+  uint64_t bytes_max = UINT64_MAX;  // Any excess goes to the page cache of large collections.
 };
 
 /// The shares of the budget after kProgramBytes. The other quarter is for client buffers.
@@ -95,6 +95,8 @@ MemoryPlan memory_plan(const Config& config) {
   MemoryPlan plan = divide_budget(config);
   const ClientMemoryDirective& clients = config.client_memory;
   plan.clients = clients.percent != 0 ? plan.budget / 100 * clients.percent : clients.bytes;
+  plan.one_request = config.request_memory_limit_bytes != 0 ? config.request_memory_limit_bytes
+                                                            : std::min(plan.budget / 4, 512 * kMiB);
   if (config.storage_engine != "rocksdb") {
     plan.write_buffer = plan.read_cache = plan.memtables = plan.block_cache = 0;
     return plan;

@@ -27,7 +27,8 @@ struct MemoryPlan {
   uint64_t storage_queue = 0;
   uint64_t peer_queues = 0;
   uint64_t collections = 0;
-  uint64_t clients = 0;  // 0 means no limit.
+  uint64_t clients = 0;      // 0 means no limit.
+  uint64_t one_request = 0;  // The effective request-memory-limit.
 
   /// Returns the name and size of each part, for INFO.
   std::vector<std::pair<std::string_view, uint64_t>> parts() const;

@@ -195,6 +195,17 @@ void persistence_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "disk_free_bytes", metrics.disk_free_bytes);
   line(out, "disk_total_bytes", metrics.disk_total_bytes);
   line(out, "storage_failed_writes", metrics.sum.failed_writes);
+  line(out, "page_cache_hits", metrics.sum.pages.hits);
+  line(out, "page_cache_misses", metrics.sum.pages.misses);
+  line(out, "page_cache_bytes", metrics.sum.pages.cached_bytes);
+  line(out, "data_read_elements",
+       metrics.sum.shard.loaded_elements + metrics.sum.pages.used_elements);
+  line(out, "data_read_bytes", metrics.sum.shard.loaded_bytes + metrics.sum.pages.used_bytes);
+  line(out, "data_written_elements",
+       metrics.sum.shard.stored_elements + metrics.sum.pages.written_elements);
+  line(out, "data_written_bytes", metrics.sum.shard.stored_bytes + metrics.sum.pages.written_bytes);
+  line(out, "pages_written", metrics.sum.pages.written);
+  line(out, "reclaimed_collections", metrics.sum.reclaimed_collections);
   line(out, "storage_status", storage_word(metrics.storage_fault));
   line(out, "storage_error", metrics.storage_error);
 }

@@ -22,6 +22,10 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.transaction_restarts += other.shard.transaction_restarts;
   shard.prepared_transactions += other.shard.prepared_transactions;
   shard.in_doubt_transactions += other.shard.in_doubt_transactions;
+  shard.loaded_elements += other.shard.loaded_elements;
+  shard.loaded_bytes += other.shard.loaded_bytes;
+  shard.stored_elements += other.shard.stored_elements;
+  shard.stored_bytes += other.shard.stored_bytes;
   shard.catch_ups += other.shard.catch_ups;
   shard.catch_up_bytes += other.shard.catch_up_bytes;
   shard.read_repairs += other.shard.read_repairs;
@@ -78,6 +82,15 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   filling_copies += other.filling_copies;
   whole_copies += other.whole_copies;
   failed_writes += other.failed_writes;
+  pages.hits += other.pages.hits;
+  pages.misses += other.pages.misses;
+  pages.cached_bytes += other.pages.cached_bytes;
+  pages.used_elements += other.pages.used_elements;
+  pages.used_bytes += other.pages.used_bytes;
+  pages.written_elements += other.pages.written_elements;
+  pages.written_bytes += other.pages.written_bytes;
+  pages.written += other.pages.written;
+  reclaimed_collections += other.reclaimed_collections;
   engine.records += other.engine.records;
   engine.data_bytes += other.engine.data_bytes;
   engine.memory_bytes += other.engine.memory_bytes;

@@ -75,6 +75,8 @@ struct WorkerMetrics {
   uint64_t whole_copies = 0;
   uint64_t tree_bytes = 0;
   uint64_t failed_writes = 0;
+  kindred::pages::PageMetrics pages;
+  uint64_t reclaimed_collections = 0;
   plugins::EngineStats engine;
   /// Sorted hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
   /// the node count a channel once even if several workers have subscribers to it.

@@ -1,7 +1,7 @@
 #include "server/restore/checkpoint.h"
 
 #include "protocol/record/record.h"
-#include "server/storage/split/split_records.h"
+#include "server/storage/layout.h"
 
 namespace kindred::restore {
 
@@ -9,17 +9,17 @@ std::unique_ptr<Checkpoint> Checkpoint::open(const std::string& directory,
                                              CheckpointMetadata metadata,
                                              const plugins::Registry& engines,
                                              const EngineSettings& settings, std::string* error) {
-  plugins::OpenedEngine opened = engines.open(
-      metadata.engine, {.dir = directory + "/data-" + metadata.engine, .settings = settings});
-  if (opened.status.ok()) {
-    opened = storage::SplitRecords::open(std::move(opened.engine));
-  }
+  plugins::OpenedEngine opened = storage::open_current_layout(
+      engines, metadata.engine,
+      {.dir = directory + "/data-" + metadata.engine, .settings = settings},
+      [](const std::string&) {});
   std::unique_ptr<Checkpoint> checkpoint(new Checkpoint(std::move(metadata)));
   if (!opened.status.ok()) {
     *error = checkpoint->unreadable(opened.status.text());
     return nullptr;
   }
   checkpoint->engine_ = std::move(opened.engine);
+  checkpoint->collections_.emplace(*checkpoint->engine_);
   return checkpoint;
 }
 
@@ -32,7 +32,7 @@ std::string Checkpoint::for_each(const record::StoredKeyRange& range,
         KeyRef key;
         State state;
         is_intact = record::decode_stored_key(stored, partitions, &key) &&
-                    record::decode_record(key, bytes, &state);
+                    record::decode_record(key, bytes, &state) && collections_->verify(state);
         if (is_intact) {
           visit(key, state);
         }

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "plugins/api/registry.h"
 #include "protocol/record/key.h"
 #include "server/restore/parts.h"
+#include "server/storage/paged/offline_collections.h"
 
 namespace kindred::restore {
 
@@ -28,12 +30,13 @@ class Checkpoint {
   NodeId node() const { return metadata_.record.node_id; }
   const membership::ClusterConfig& config() const { return *metadata_.record.cluster_config; }
   plugins::Engine& engine() { return *engine_; }
+  storage::OfflineCollections& collections() { return *collections_; }
 
   /// Calls `visit` with each record in `range`, and fails at the first damaged one. The arguments
   /// are valid only during the call.
   [[nodiscard]] std::string for_each(const record::StoredKeyRange& range,
                                      const std::function<void(const KeyRef&, const State&)>& visit);
-  /// Verifies the checksum of every record.
+  /// Verifies the checksum of every record and page.
   [[nodiscard]] std::string verify();
   /// Returns the error message for a failed read of this checkpoint.
   std::string unreadable(const std::string& why) const;
@@ -43,6 +46,7 @@ class Checkpoint {
 
   CheckpointMetadata metadata_;
   std::unique_ptr<plugins::Engine> engine_;
+  std::optional<storage::OfflineCollections> collections_;
 };
 
 using Checkpoints = std::vector<std::unique_ptr<Checkpoint>>;

@@ -104,7 +104,8 @@ std::string MergedKeys::merge_stored(const std::string& position, State* merged)
     KeyRef key;
     State state;
     if (!record::decode_stored_key(cursor.stored_key(), partitions_, &key) ||
-        !record::decode_record(key, cursor.bytes(), &state)) {
+        !record::decode_record(key, cursor.bytes(), &state) ||
+        !cursor.checkpoint().collections().expand(&state)) {
       return cursor.checkpoint().unreadable("a record has a wrong checksum");
     }
     const Round enforced = enforced_rounds_[key.partition];

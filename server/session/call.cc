@@ -2,6 +2,7 @@
 
 #include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
+#include "server/session/transactions/key_access.h"
 
 namespace kindred::session {
 
@@ -48,6 +49,9 @@ void Call::no_reply() {
 bool Call::failed(const Outcome& outcome) {
   if (outcome.code == OutcomeCode::kOk) {
     return false;
+  }
+  if (outcome.code == OutcomeCode::kRequestTooLarge && session_.internal_.is_in_procedure) {
+    session_.internal_.owner->keys()->refuse_as_too_large();
   }
   const ReplySlot& own = slot();
   const bool writes = own.spec->has(commands::CommandFlag::kWrite);
@@ -109,6 +113,40 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
     session_.last_write().note_submitted(operation.key, parts(part));
   }
   send(operation, part);
+}
+
+void Call::compute(size_t bytes, std::function<void()> job, std::function<void(Call&)> next) {
+  if (bytes > kInlineBytesMax) {
+    slot().after_compute = std::move(next);
+    return run_in_background(std::move(job));
+  }
+  job();
+  pace(bytes, std::move(next));
+}
+
+void Call::pace(size_t bytes, std::function<void(Call&)> next) {
+  slot().computed_bytes += bytes;
+  if (slot().computed_bytes <= kInlineBytesMax) {
+    return next(*this);
+  }
+  slot().computed_bytes = 0;
+  slot().after_compute = std::move(next);
+  yield_task();
+}
+
+RequestMemory Call::memory() {
+  return session_.internal_.is_in_procedure ? session_.internal_.owner->keys()->memory()
+                                            : RequestMemory();
+}
+
+bool Call::lacks_memory(const RequestMemory& account) {
+  return account.exceeds(memory_limit()) && failed(failure(OutcomeCode::kRequestTooLarge));
+}
+
+bool Call::lacks_memory_for(uint64_t bytes) {
+  RequestMemory account = memory();
+  account.add(bytes);
+  return lacks_memory(account);
 }
 
 }  // namespace kindred::session

@@ -8,6 +8,7 @@
 
 #include "replication/types/string/string_change.h"
 #include "server/session/hub.h"
+#include "server/session/request_memory.h"
 #include "server/session/session.h"
 #include "server/session/task.h"
 
@@ -92,14 +93,33 @@ class Call {
   /// Yields to other clients. The task's number_done() is called in the next event loop iteration.
   void yield_task() { session_.wake_task(sequence_); }
   uint32_t sequence() const { return sequence_; }
-  /// Returns whether the command may hand work to a background thread and wait for it. It may not
-  /// if a Lua script called it, or if a CommandRunner is running it non-atomically.
+  /// Returns false if a Lua script called the command, or if a CommandRunner is running it
+  /// non-atomically. Such a command should avoid waits that are optional.
   bool may_wait() {
     return !session_.is_internal() ||
            (session_.internal().is_in_procedure && !session_.internal().is_lua_call);
   }
-  /// Runs `job` on a background thread and then calls the task's number_done(). Requires
-  /// may_wait().
+
+  /// The most data that a command processes on the event loop in one piece.
+  static constexpr size_t kInlineBytesMax = size_t{128} << 10;
+  /// Runs `job`, which processes about `bytes` of data, and then calls `next`. A large job runs on
+  /// a background thread and may outlive the command, so it must own its data. After many small
+  /// jobs, the command yields to other clients. No operation of the command may be in flight.
+  void compute(size_t bytes, std::function<void()> job, std::function<void(Call&)> next);
+  /// Like compute(), for a small amount of work that the command has already done.
+  void pace(size_t bytes, std::function<void(Call&)> next);
+
+  /// Returns what the enclosing script or transaction has used so far. The command adds its own
+  /// needs.
+  RequestMemory memory();
+  size_t memory_limit() { return hub().settings().request_memory_bytes_max; }
+  /// If the account is over the limit, writes an error reply, rolls back any enclosing script or
+  /// transaction, and returns true. The command itself must not have written yet.
+  [[nodiscard]] bool lacks_memory(const RequestMemory& account);
+  /// Like lacks_memory(), for a command that needs this many bytes in total.
+  [[nodiscard]] bool lacks_memory_for(uint64_t bytes);
+
+  /// Runs `job` on a background thread and then calls the task's number_done().
   void run_in_background(std::function<void()> job) {
     session_.count_request();
     service().run_in_background(token(0), std::move(job));

@@ -155,7 +155,12 @@ void SessionHub::number_done(ClientToken token, uint64_t number) {
   if (token >= colocation::kFirstRouterToken) [[unlikely]] {
     return gateway_.router().migrator().answered(token, Outcome());
   }
-  dispatch_to_task(token, &Task::number_done, number);
+  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
+    session.continue_command(parts, [&](Call& call, ReplySlot& slot) {
+      const auto next = std::exchange(slot.after_compute, nullptr);
+      next ? next(call) : slot.task->number_done(call, number);
+    });
+  });
 }
 
 void SessionHub::keys_done(ClientToken token, std::vector<std::string>&& keys) {

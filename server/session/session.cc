@@ -306,12 +306,17 @@ void Session::reject(const commands::CommandSpec* spec, std::string_view text) {
   flush_ready();
 }
 
-/// Queues a command for EXEC. The queue is limited by client-query-buffer-limit.
+/// Queues a command for EXEC. The queue is limited by client-query-buffer-limit and
+/// request-memory-limit.
 void Session::queue(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
-  if (!transaction_.broken() && transaction_.queued_bytes() + Transaction::bytes_of(args) > limit) {
+  const size_t bytes = Transaction::bytes_of(args);
+  const bool is_buffer_full = transaction_.queued_bytes() + bytes > limit;
+  if (!transaction_.broken() && (is_buffer_full || transaction_.memory_with(bytes).exceeds(
+                                                       hub_.settings().request_memory_bytes_max))) {
     transaction_.discard_and_fail();
-    reject(&spec, commands::error_text::kTransactionTooLarge);
+    reject(&spec,
+           is_buffer_full ? commands::error_text::kTransactionTooLarge : kRequestTooLargeError);
     return;
   }
   transaction_.queue(spec, args);

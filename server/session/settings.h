@@ -19,6 +19,8 @@ struct OutputLimit {
 /// worker's thread.
 struct SessionSettings {
   resp::RequestLimits request_limits;
+  /// The effective request-memory-limit. See RequestMemory.
+  size_t request_memory_bytes_max = size_t{256} << 20;
   /// The delay that each consecutive wrong password adds, up to ten times this value. 0 disables
   /// the delay.
   uint32_t login_delay_ms = 0;

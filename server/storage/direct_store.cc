@@ -1,11 +1,11 @@
 #include "server/storage/direct_store.h"
 
-#include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "replication/types/collections/collection.h"
 
 #include <algorithm>
+#include "server/storage/paged/page_batches.h"
 
 namespace kindred::storage {
 
@@ -13,9 +13,7 @@ namespace kindred::storage {
 /// buffer that this node gave it, because those bytes are known to be valid.
 LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
   if (record.size() < kLargeValueBytes) [[likely]] {
-    return record::decode_record(key, record, state) ? LoadStatus::kLoaded
-           : collections_.contains(stored_key_)      ? LoadStatus::kPending
-                                                     : LoadStatus::kCorrupt;
+    return record::decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
   }
   if (Value held = Value::traced(record); held.is_owned()) {
     large_records_.add({key.hash, std::move(held)});
@@ -23,27 +21,56 @@ LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* 
   return large_records_.decode(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
-bool DirectStore::is_being_encoded(std::string_view stored_key) const {
-  return std::ranges::any_of(pending_encodes_, [stored_key](const auto& one) {
+bool DirectStore::has_pending_write(std::string_view stored_key) const {
+  return std::ranges::any_of(pending_writes_, [stored_key](const auto& one) {
     return one.first == stored_key && !one.second->is_replaced;
   });
 }
 
 bool DirectStore::is_storing(const KeyRef& key) {
   record::encode_stored_key(key, &stored_key_);
-  return is_being_encoded(stored_key_);
+  return has_pending_write(stored_key_);
 }
 
-/// Marks the background writes of `stored_key_` as superseded by a newer write.
-void DirectStore::supersede_pending_encodes() {
-  for (auto& [stored_key, pending] : pending_encodes_) {
-    pending->is_replaced = pending->is_replaced || stored_key == stored_key_;
+/// Marks the pending writes of `stored_key_` as superseded by a newer write. A paged write is
+/// superseded only if the newer one `is_stored`, because its pages invalidate the previous head.
+void DirectStore::supersede_pending_writes(bool is_stored) {
+  for (auto& [stored_key, pending] : pending_writes_) {
+    if (stored_key == stored_key_ && (is_stored || !pending->pages)) {
+      pending->is_replaced = true;
+    }
   }
+}
+
+/// If `status` says that the engine is full, erases garbage. Returns true if there was any.
+bool DirectStore::frees_space(const plugins::Status& status) {
+  if (status.code != plugins::StatusCode::kNoSpace || !collector_.has_work()) {
+    return false;
+  }
+  const uint64_t before = collector_.erased_files();
+  collector_.begin_round();
+  while (!collector_.is_round_done()) {
+    if (!collector_.erase_some().ok()) {
+      return false;
+    }
+  }
+  return collector_.erased_files() != before;
+}
+
+bool DirectStore::apply_batch() {
+  plugins::Status status;
+  do {
+    status = engine_.apply(batch_, plugins::Durability::kAsync);
+  } while (frees_space(status));
+  if (batch_.payload_bytes() > 2 * kPageBatchBytes) {
+    batch_ = plugins::WriteBatch();
+  }
+  return status.ok();
 }
 
 LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
   record::encode_stored_key(key, &stored_key_);
-  if (is_being_encoded(stored_key_)) [[unlikely]] {
+  if (has_pending_write(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
@@ -68,44 +95,17 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
     batch_.clear();
     batch_.remove(stored_key_);
   }
-  const plugins::Status status = record.empty()
-                                     ? engine_.apply(batch_, plugins::Durability::kNone)
-                                     : engine_.put(stored_key_, record, plugins::Durability::kNone);
+  plugins::Status status;
+  do {
+    status = record.empty() ? engine_.apply(batch_, plugins::Durability::kAsync)
+                            : engine_.put(stored_key_, record, plugins::Durability::kAsync);
+  } while (!status.ok() && frees_space(status));
   if (!status.ok()) {
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
-  supersede_pending_encodes();
-  if (!collections_.empty()) [[unlikely]] {
-    collections_.erase(stored_key_);
-  }
+  supersede_pending_writes(/*is_stored=*/true);
   return StoreStatus::kDone;
-}
-
-StoreStatus DirectStore::store_collection(
-    const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
-    Durability durability, StoreToken token) {
-  if (!keeps_collections_) {
-    return StateStore::store_unencoded(key, collection->full_state(), durability, token);
-  }
-  record::encode_stored_key(key, &stored_key_);
-  if (const auto kept = collections_.find(stored_key_); kept != collections_.end()) {
-    kept->second = collection;
-    supersede_pending_encodes();
-    return StoreStatus::kDone;
-  }
-  const StoreStatus status = store(key, kRecordOmitted, durability, token);
-  if (status == StoreStatus::kDone) {
-    collections_.emplace(stored_key_, collection);
-  }
-  return status;
-}
-
-void DirectStore::add_own_metrics(plugins::EngineStats* stats) const {
-  for (const auto& [stored_key, collection] : collections_) {
-    stats->data_bytes += collection->value_bytes();
-    stats->memory_bytes += collection->memory_bytes();
-  }
 }
 
 /// The engine can keep a record without copying it only if the record has a memory block to itself.
@@ -127,11 +127,11 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
     return StateStore::store_unencoded(key, state, durability, token);
   }
   record::encode_stored_key(key, &stored_key_);
-  supersede_pending_encodes();
+  supersede_pending_writes(/*is_stored=*/false);
   const auto pending =
-      std::make_shared<PendingEncode>(PendingEncode{state, token, ++last_encode_, {}});
+      std::make_shared<PendingWrite>(PendingWrite{state, token, ++last_write_, {}});
   pending->state.own();
-  pending_encodes_.emplace_back(stored_key_, pending);
+  pending_writes_.emplace_back(stored_key_, pending);
   run_in_background_(
       [pending, hash = key.hash] {
         KeyRef hash_only;
@@ -145,90 +145,144 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
   return StoreStatus::kPending;
 }
 
-StoreStatus DirectStore::amend(const KeyRef& key, std::string_view change, Durability, StoreToken) {
+StoreStatus DirectStore::store_paged(const KeyRef& key, std::string_view head,
+                                     pages::PageWrites writes, Durability, StoreToken token) {
   record::encode_stored_key(key, &stored_key_);
-  if (!engine_.put(record::change_key(stored_key_), change, plugins::Durability::kNone).ok()) {
+  if (writes.is_new_file ? page_bytes(writes) > kPageBatchBytes : has_pending_write(stored_key_)) {
+    const auto pending = std::make_shared<PendingWrite>(
+        PendingWrite{State(), token, ++last_write_, Value::copied(head)});
+    pending->is_encoded = true;
+    pending->pages = std::move(writes);
+    pending_writes_.emplace_back(stored_key_, pending);
+    wake_();
+    return StoreStatus::kPending;
+  }
+  batch_.clear();
+  add_pages(stored_key_, writes, &batch_);
+  batch_.put(stored_key_, head);
+  if (!apply_batch()) {
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
+  supersede_pending_writes(/*is_stored=*/true);
   return StoreStatus::kDone;
 }
 
+void DirectStore::release_file(const KeyRef&, pages::FileId file) {
+  if (pending_writes_.empty()) {
+    collector_.suspect(file);
+  } else {
+    pending_writes_.back().second->released.push_back(file);
+  }
+}
+
+void DirectStore::collect_pages() {
+  collector_.begin_round();
+}
+
 void DirectStore::read_range(const FetchRange& range, StoreToken token) {
-  ranges_.push_back({token, RangeRead(range), last_encode_});
+  ranges_.push_back({token, RangeRead(range), last_write_});
 }
 
 void DirectStore::quarantine(const KeyRef& key) {
   record::encode_stored_key(key, &stored_key_);
-  collections_.erase(stored_key_);
   std::string damaged;
   batch_.clear();
   if (engine_.get(stored_key_, &damaged).ok()) {
     batch_.put(quarantine_key(stored_key_), damaged);
   }
   batch_.remove(stored_key_);
-  if (!engine_.apply(batch_, plugins::Durability::kNone).ok()) {
+  if (!apply_batch()) {
     ++failed_writes_;
+    return;
   }
+  supersede_pending_writes(/*is_stored=*/true);
+  release_file(key, PageCollector::kUnknownFile);
 }
 
 /// Writes are applied immediately, so there is nothing to submit. This call, made once per event
-/// loop iteration, is used to erase a few leftover elements of deleted collections.
+/// loop iteration, is used to erase a few pages of deleted collections.
 void DirectStore::flush() {
-  constexpr size_t kSweptPerIteration = 256;
   large_records_.clear();
-  if (split_ != nullptr && split_->has_garbage() && split_->sweep(kSweptPerIteration) > 0)
-      [[unlikely]] {
+  if (!collector_.is_round_done()) [[unlikely]] {
+    failed_writes_ += collector_.erase_some().ok() ? 0 : 1;
     wake_();
   }
 }
 
 bool DirectStore::deliver(StoreClient& client) {
-  const bool has_stored = deliver_encoded(client);
+  const bool has_stored = deliver_writes(client);
   const bool has_loaded = !loads_.empty() && deliver_loads(client);
   const bool has_read = (!ranges_.empty() || !checking_.empty()) && deliver_ranges(client);
   return has_stored || has_loaded || has_read;
 }
 
-bool DirectStore::deliver_encoded(StoreClient& client) {
+/// Passes a pending write to the engine. Returns false if more pages remain for a later iteration.
+/// The pages of a superseded write are stored too, because a snapshot may still need them.
+bool DirectStore::write_pending(const std::string& stored_key, PendingWrite& pending) {
+  if (pending.has_failed) {
+    return true;
+  }
+  if (!pending.pages) {
+    pending.has_failed =
+        !pending.is_replaced &&
+        !engine_.put(stored_key, pending.record.bytes(), plugins::Durability::kAsync).ok();
+    return true;
+  }
+  batch_.clear();
+  pending.next_page = add_pages(stored_key, *pending.pages, &batch_, pending.next_page,
+                                pending.pages->is_new_file ? kPageBatchBytes : SIZE_MAX);
+  const bool is_last = pending.next_page == pending.pages->pages.size();
+  if (is_last && !pending.is_replaced) {
+    batch_.put(stored_key, pending.record.bytes());
+  }
+  pending.has_failed = !apply_batch();
+  return is_last || pending.has_failed;
+}
+
+void DirectStore::fail_pending(const std::string& stored_key, const PendingWrite& pending,
+                               StoreClient& client) {
+  ++failed_writes_;
+  if (pending.pages) {
+    collector_.suspect(pending.pages->file);
+  }
+  const auto next = std::ranges::find_if(pending_writes_,
+                                         [&](const auto& one) { return one.first == stored_key; });
+  if (next != pending_writes_.end() && next->second->pages && !next->second->pages->is_new_file) {
+    next->second->has_failed = true;
+  }
+  KeyRef key;
+  State head;
+  if (pending.is_replaced || !record::decode_stored_key(stored_key, partitions_, &key)) {
+    return;
+  }
+  const bool is_head = pending.pages && record::decode_record(key, pending.record.bytes(), &head);
+  State current;
+  const bool is_current_known = try_load(key, &current) == LoadStatus::kLoaded;
+  current.own();
+  client.lost(key, /*was_acknowledged=*/false, is_head ? head : pending.state,
+              is_current_known ? &current : nullptr);
+}
+
+bool DirectStore::deliver_writes(StoreClient& client) {
   bool has_delivered = false;
-  while (!pending_encodes_.empty() && pending_encodes_.front().second->is_encoded) {
-    const auto [stored_key, pending] = std::move(pending_encodes_.front());
-    pending_encodes_.pop_front();
-    const bool ok =
-        pending->is_replaced ||
-        engine_.put(stored_key, pending->record.bytes(), plugins::Durability::kNone).ok();
-    if (ok && !pending->is_replaced) {
-      collections_.erase(stored_key);
+  while (!pending_writes_.empty() && pending_writes_.front().second->is_encoded) {
+    const auto [stored_key, pending] = pending_writes_.front();
+    if (!write_pending(stored_key, *pending)) {
+      wake_();
+      break;
     }
-    if (KeyRef key; !ok && record::decode_stored_key(stored_key, partitions_, &key)) {
-      ++failed_writes_;
-      State current;
-      const bool is_current_known = try_load(key, &current) == LoadStatus::kLoaded;
-      current.own();
-      client.lost(key, /*was_acknowledged=*/false, pending->state,
-                  is_current_known ? &current : nullptr);
+    pending_writes_.pop_front();
+    for (const pages::FileId file : pending->released) {
+      collector_.suspect(file);
     }
-    client.stored(pending->token, ok);
+    if (pending->has_failed) {
+      fail_pending(stored_key, *pending, client);
+    }
+    client.stored(pending->token, pending->is_replaced || !pending->has_failed);
     has_delivered = true;
   }
   return has_delivered;
-}
-
-/// Completes a load with a large collection that is kept in memory. Returns false if `collections_`
-/// has no entry for `stored_key_`.
-bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
-  const auto kept = collections_.find(stored_key_);
-  if (kept == collections_.end()) {
-    return false;
-  }
-  const auto collection = std::make_shared<const types::Collection>(*kept->second);
-  const bool is_live = client.loaded_collection(load.key, collection);
-  if (!client.loaded_in_memory(load.token, load.key)) {
-    client.loaded(load.token, LoadStatus::kLoaded,
-                  is_live ? collection->full_state() : collection->head());
-  }
-  return true;
 }
 
 bool DirectStore::deliver_loads(StoreClient& client) {
@@ -236,14 +290,11 @@ bool DirectStore::deliver_loads(StoreClient& client) {
   for (Load& load : std::exchange(loads_, {})) {
     load.key.key = load.key_bytes;
     record::encode_stored_key(load.key, &stored_key_);
-    if (is_being_encoded(stored_key_)) {
+    if (has_pending_write(stored_key_)) {
       loads_.push_back(std::move(load));
       continue;
     }
     has_delivered = true;
-    if (deliver_collection(load, client)) {
-      continue;
-    }
     std::string record;
     State state;
     LoadStatus result = try_load(load.key, &state);
@@ -276,16 +327,10 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
     has_delivered = true;
   }
   bool pauses = false;
-  const auto record_of = [this](std::string_view stored_key, std::string* record) {
-    if (const auto kept = collections_.find(std::string(stored_key)); kept != collections_.end()) {
-      record::encode_record(record::key_with_hash(stored_key), kept->second->full_state(), record);
-    }
-  };
   for (auto& [token, range, after] : std::exchange(ranges_, {})) {
     // A range read must see all earlier writes.
-    const bool waits =
-        !pending_encodes_.empty() && pending_encodes_.front().second->number <= after;
-    if (waits || !range.advance(engine_, partitions_, record_of)) {
+    const bool waits = !pending_writes_.empty() && pending_writes_.front().second->number <= after;
+    if (waits || !range.advance(engine_, partitions_)) {
       ranges_.push_back({token, std::move(range), after});
       pauses = pauses || !waits;
       continue;

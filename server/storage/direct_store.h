@@ -6,14 +6,13 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include <optional>
 #include "plugins/api/engine.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/range_scan.h"
-#include "server/storage/split/split_records.h"
 #include "server/storage/state_store.h"
 
 namespace kindred::storage {
@@ -31,7 +30,10 @@ class DirectStore final : public StateStore {
   /// empty, that work runs inline.
   DirectStore(plugins::Engine& engine, std::function<void()> wake,
               RunInBackground run_in_background = {})
-      : engine_(engine), wake_(std::move(wake)), run_in_background_(std::move(run_in_background)) {}
+      : StateStore(engine),
+        engine_(engine),
+        wake_(std::move(wake)),
+        run_in_background_(std::move(run_in_background)) {}
 
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
@@ -42,20 +44,14 @@ class DirectStore final : public StateStore {
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
-  [[nodiscard]] StoreStatus store_collection(
-      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
-      Durability durability, StoreToken token) override;
-  [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
-                                  StoreToken token) override;
+  [[nodiscard]] StoreStatus store_paged(const KeyRef& key, std::string_view head,
+                                        pages::PageWrites writes, Durability durability,
+                                        StoreToken token) override;
+  void release_file(const KeyRef& key, pages::FileId file) override;
+  void collect_pages() override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
-  /// Makes the store keep large collections as objects shared with the shard, without serializing
-  /// them. The engine stores only a one-byte marker (`kRecordOmitted`) under each such key. The
-  /// data would not survive a restart, so use this only with in-memory engines.
-  void keep_collections() { keeps_collections_ = true; }
-  bool keeps_collections() const override { return keeps_collections_; }
-  void add_own_metrics(plugins::EngineStats* stats) const override;
   void flush() override;
   bool deliver(StoreClient& client) override;
   void stop() override { pinned_.reset(); }
@@ -67,22 +63,26 @@ class DirectStore final : public StateStore {
     std::string key_bytes;
   };
 
-  /// A write whose record is being encoded in the background. Loads of its key and range reads wait
-  /// for it.
-  struct PendingEncode {
+  /// A write whose record is being encoded in the background, or whose pages are written over
+  /// several event loop iterations. Loads of its key and range reads wait for it.
+  struct PendingWrite {
     State state;
     StoreToken token = 0;
     uint64_t number = 0;
     Value record;  // Only the background thread may access this until `is_encoded` is set.
     bool is_encoded = false;
     bool is_replaced = false;  // True if a later write has superseded this one.
+    std::optional<pages::PageWrites> pages = {};
+    size_t next_page = 0;
+    bool has_failed = false;  // True if the pages, or a write that they build on, were rejected.
+    std::vector<pages::FileId> released = {};  // Files to collect after this write.
   };
   struct Range {
     StoreToken token;
     RangeRead read;
     /// The sequence number of the last background write that began before this read. The read waits
     /// for that write.
-    uint64_t last_encode;
+    uint64_t last_write;
   };
   struct PendingVerification {
     StoreToken token = 0;
@@ -91,28 +91,28 @@ class DirectStore final : public StateStore {
   };
 
   [[nodiscard]] LoadStatus read(const KeyRef& key, std::string_view record, State* state);
-  bool is_being_encoded(std::string_view stored_key) const;
-  void supersede_pending_encodes();
-  bool deliver_encoded(StoreClient& client);
+  bool has_pending_write(std::string_view stored_key) const;
+  void supersede_pending_writes(bool is_stored);
+  [[nodiscard]] bool apply_batch();
+  [[nodiscard]] bool frees_space(const plugins::Status& status);
+  [[nodiscard]] bool write_pending(const std::string& stored_key, PendingWrite& pending);
+  void fail_pending(const std::string& stored_key, const PendingWrite& pending,
+                    StoreClient& client);
+  bool deliver_writes(StoreClient& client);
   bool deliver_loads(StoreClient& client);
-  [[nodiscard]] bool deliver_collection(const Load& load, StoreClient& client);
   bool deliver_ranges(StoreClient& client);
   void deliver_range(StoreToken token, const RangeContent& content, StoreClient& client);
 
   plugins::Engine& engine_;
-  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
   const RunInBackground run_in_background_;
   /// Background writes and their engine keys, oldest first.
-  std::list<std::pair<std::string, std::shared_ptr<PendingEncode>>> pending_encodes_;
+  std::list<std::pair<std::string, std::shared_ptr<PendingWrite>>> pending_writes_;
   std::list<std::shared_ptr<PendingVerification>> checking_;
-  bool keeps_collections_ = false;
-  /// The large collections held in memory, by engine key.
-  std::unordered_map<std::string, std::shared_ptr<const types::Collection>> collections_;
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;
-  uint64_t last_encode_ = 0;
+  uint64_t last_write_ = 0;
   std::vector<Range> ranges_;  // Range reads that deliver() has yet to complete.
   std::vector<Load> loads_;
   std::vector<RangeEntry> entries_;

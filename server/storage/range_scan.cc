@@ -4,7 +4,7 @@
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
-#include "server/storage/split/split_records.h"
+#include "replication/types/collections/stored_collection.h"
 
 namespace kindred::storage {
 
@@ -14,17 +14,14 @@ constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
 // The key prefix for corrupt records of tombstone cleanup state and of partition logs.
 constexpr char kQuarantinedMark = '\x7d';
-// A collection that is returned only as the marker `kRecordOmitted` counts as this many bytes of
-// the page. This keeps the number of markers per page small, because the receiver may have to load
-// each of those collections.
-constexpr size_t kOmittedRecordBytes = 64 << 10;
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
 // Strips the values from a record, for readers that need only keys and metadata. A corrupt record
-// is returned unchanged, so that the reader detects the corruption.
+// is returned unchanged, so that the reader detects the corruption. So is the head of a paged
+// collection, whose value is metadata.
 std::string without_values(const KeyRef& key, std::string_view record, KeySize* full_size) {
   State state;
-  if (!record::decode_record(key, record, &state)) {
+  if (!record::decode_record(key, record, &state) || types::StoredCollection::is_head(state)) {
     return std::string(record);
   }
   *full_size = key_size(state);
@@ -62,8 +59,7 @@ void RangeContent::entries(const KeyPartitions& partitions, record::LargeRecords
 
 void RangeRead::add(std::string_view stored_key, std::string_view record,
                     const KeyPartitions& partitions) {
-  content_bytes_ +=
-      stored_key.size() + (record == kRecordOmitted ? kOmittedRecordBytes : record.size());
+  content_bytes_ += stored_key.size() + record.size();
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
@@ -91,8 +87,7 @@ void RangeContent::check_large() {
   }
 }
 
-bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions,
-                        const RecordOf& record_of) {
+bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions) {
   FetchRange range = range_;
   range.after_key = after_key_;
   content_.partition = range.partition;
@@ -119,10 +114,6 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
       }
       return !pauses;
     }
-    if (record == kRecordOmitted && !range.accepts_summaries && record_of) {
-      record_of(stored_key, &bare);
-      record = bare;
-    }
     is_full = !content_.pieces.empty() &&
               (content_.pieces.size() >= range.entries_max ||
                content_bytes_ + stored_key.size() + record.size() > range.bytes_max);
@@ -138,9 +129,7 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
     content_.pieces.back().full_size = full_size;
     return true;
   };
-  auto* const split = range.accepts_summaries ? dynamic_cast<SplitRecords*>(&engine) : nullptr;
-  content_.status = split != nullptr ? split->scan_without_huge(begin, bounds.end, visit)
-                                     : engine.scan(begin, bounds.end, visit);
+  content_.status = engine.scan(begin, bounds.end, visit);
   content_.done = content_.status.ok() && !is_full && !pauses;
   return !pauses || !content_.status.ok();
 }

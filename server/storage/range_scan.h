@@ -58,13 +58,9 @@ class RangeRead {
 
   explicit RangeRead(const FetchRange& request) : range_(request), after_key_(request.after_key) {}
 
-  /// Serializes a large collection that is kept in memory outside the engine. It is called for keys
-  /// under which the engine stores only the marker `kRecordOmitted`.
-  using RecordOf = std::function<void(std::string_view stored_key, std::string* record)>;
   /// Continues the read on any thread that may use the engine. Returns false if it paused and must
   /// be called again.
-  [[nodiscard]] bool advance(plugins::Engine& engine, const KeyPartitions& partitions,
-                             const RecordOf& record_of = nullptr);
+  [[nodiscard]] bool advance(plugins::Engine& engine, const KeyPartitions& partitions);
   /// Returns the result once the read has finished.
   RangeContent take_content() { return std::move(content_); }
 

@@ -4,9 +4,13 @@
 #include <filesystem>
 #include <system_error>
 
-#include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
+#include "protocol/record/page_record.h"
+#include "protocol/record/record.h"
 #include "replication/ring/slot.h"
+#include "replication/types/collections/stored_collection.h"
+#include "server/storage/layout.h"
+#include "server/storage/paged/offline_collections.h"
 
 namespace kindred::storage {
 
@@ -46,10 +50,11 @@ class EngineCopier {
   void copy(const record::StoredKeyRange& range) {
     const plugins::Status status = from_.scan(
         range.begin, range.end, [this](std::string_view stored_key, std::string_view record) {
-          batch_.put(stored_key, record);
-          ++salvage_.records;
-          if (batch_.payload_bytes() > kBatchBytesMax) {
-            write(plugins::Durability::kAsync);
+          if (copy_pages(stored_key, record)) {
+            put(stored_key, record);
+            ++salvage_.records;
+          } else {
+            ++salvage_.ranges_lost;
           }
           return salvage_.error.empty();
         });
@@ -64,6 +69,37 @@ class EngineCopier {
   }
 
  private:
+  /// Copies the pages that a record refers to, if any. Returns false if some are unreadable. The
+  /// record must then be dropped too, or other replicas would take the key for intact.
+  bool copy_pages(std::string_view stored_key, std::string_view bytes) {
+    State head;
+    if (!record::decode_record(record::key_with_hash(stored_key), bytes, &head) ||
+        !types::StoredCollection::is_head(head)) {
+      return true;
+    }
+    if (!collections_.verify(head)) {
+      return false;
+    }
+    const pages::FileId file = types::StoredCollection::file_of(head);
+    const std::string owner_key = record::page_owner_key(file);
+    std::string owner;
+    record::encode_page_row(owner_key, stored_key, &owner);
+    put(owner_key, owner);
+    const record::StoredKeyRange range = record::pages_range(file);
+    const auto copy_row = [this](std::string_view key, std::string_view row) {
+      put(key, row);
+      return salvage_.error.empty();
+    };
+    return from_.scan(range.begin, range.end, copy_row).ok();
+  }
+
+  void put(std::string_view key, std::string_view value) {
+    batch_.put(key, value);
+    if (batch_.payload_bytes() > kBatchBytesMax) {
+      write(plugins::Durability::kAsync);
+    }
+  }
+
   void write(plugins::Durability durability) {
     const plugins::Status status = to_.apply(batch_, durability);
     if (!status.ok() && salvage_.error.empty()) {
@@ -75,6 +111,7 @@ class EngineCopier {
   plugins::Engine& from_;
   plugins::Engine& to_;
   Salvage& salvage_;
+  OfflineCollections collections_{from_};
   plugins::WriteBatch batch_;
 };
 
@@ -85,7 +122,7 @@ void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvag
   }
   for (const record::StoredKeyRange& range :
        {record::all_hints_range(), record::all_round_marks_range(), record::all_log_records_range(),
-        record::all_elements_range()}) {
+        record::kind_range(record::StoredKind::kElement)}) {
     if (salvage->error.empty()) {
       copier.copy(range);
     }
@@ -99,6 +136,7 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
                        const plugins::OpenOptions& options) {
   Salvage salvage;
   plugins::OpenOptions target = options;
+  target.host_layout = kHostLayout;
   target.dir = salvaged_dir(options.dir);
   std::error_code failure;
   fs::remove_all(target.dir, failure);
@@ -108,6 +146,7 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
     return salvage;
   }
   plugins::OpenOptions source = options;
+  source.host_layout = kHostLayout;
   source.salvages = true;
   // Bypass Registry::open(), because the ENGINE identity file may itself be corrupt.
   plugins::OpenedEngine from = registry.find(engine)->open(source);

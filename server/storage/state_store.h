@@ -10,6 +10,8 @@
 #include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
+#include "server/storage/paged/engine_page_reader.h"
+#include "server/storage/paged/page_collector.h"
 #include "server/storage/queue_meter.h"
 
 namespace kindred::storage {
@@ -27,17 +29,6 @@ class StoreClient {
   virtual void lost(const KeyRef& key, bool was_acknowledged, const State& lost,
                     const State* current) = 0;
   virtual void loaded(StoreToken token, LoadStatus status, const State& state) = 0;
-  /// Lets the client complete a load from its own cached collection. If this returns false,
-  /// loaded() is called instead.
-  virtual bool loaded_in_memory(StoreToken /*token*/, const KeyRef& /*key*/) { return false; }
-  /// Reports that a slow load of a huge collection has started, or has ended if `elements` is 0.
-  virtual void loads_huge(uint64_t /*key_hash*/, uint64_t /*elements*/) {}
-  /// Passes a loaded collection to the client before the waiting loads complete. Returns false if
-  /// the collection is no longer live, in which case those loads need only its metadata.
-  virtual bool loaded_collection(const KeyRef& /*key*/,
-                                 const std::shared_ptr<const types::Collection>& /*all*/) {
-    return true;
-  }
   virtual void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                           bool done) = 0;
   /// Reports a new reason why the engine rejects writes, or kNone when it has recovered. `text` is
@@ -59,6 +50,8 @@ inline LoadStatus failed_load(const plugins::Status& status) {
 /// from deliver().
 class StateStore {
  public:
+  explicit StateStore(plugins::Engine& engine)
+      : page_reader_(engine), collector_(engine, *page_cache_) {}
   virtual ~StateStore() = default;
 
   [[nodiscard]] virtual LoadStatus try_load(const KeyRef& key, State* state) = 0;
@@ -77,18 +70,17 @@ class StateStore {
                                                     Durability durability, StoreToken token) {
     return store_owned(key, Value::kept(large_records_.encode(key, state)), durability, token);
   }
-  /// Like store(), but takes a large collection as an in-memory object. See
-  /// LargeRecordPorts::store_collection().
-  [[nodiscard]] virtual StoreStatus store_collection(
-      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
-      Durability durability, StoreToken token) = 0;
-  virtual bool keeps_collections() const { return false; }
-  /// Adds data that the store holds outside the engine to `stats`.
-  virtual void add_own_metrics(plugins::EngineStats* /*stats*/) const {}
-  /// Applies a change from encode_collection_change() to an existing collection. The engine must be
-  /// wrapped in SplitRecords.
-  [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,
-                                          Durability durability, StoreToken token) = 0;
+  /// Like store(), but for the head record of a paged collection, which is stored atomically with
+  /// its
+  /// changed pages. If it fails later, StoreClient::lost() is always called.
+  [[nodiscard]] virtual StoreStatus store_paged(const KeyRef& key, std::string_view head,
+                                                pages::PageWrites writes, Durability durability,
+                                                StoreToken token) = 0;
+  /// Reports that the key's latest write, which was made since the last flush(), has replaced the
+  /// head of `file`. The file's pages are erased later.
+  virtual void release_file(const KeyRef& key, pages::FileId file) = 0;
+  /// Starts a round of collector(), unless one is running.
+  virtual void collect_pages() = 0;
   [[nodiscard]] virtual bool is_storing(const KeyRef& /*key*/) { return false; }
   virtual void read_range(const FetchRange& range, StoreToken token) = 0;
   virtual void quarantine(const KeyRef& key) = 0;
@@ -123,11 +115,19 @@ class StateStore {
   record::LargeRecords& large_records() { return large_records_; }
   /// Returns the number of writes that the engine rejected. The count is final after stop().
   uint64_t failed_writes() const { return failed_writes_; }
+  /// Returns the cache of this store's pages. Its capacity is 0 until the owner sets it.
+  pages::PageCache& page_cache() { return *page_cache_; }
+  PageCollector& collector() { return collector_; }
+
   QueueMeter& queue() { return queue_; }
   /// Returns the meter for the part of queue() that other nodes sent to this node's replicas.
   QueueMeter& replica_queue() { return replica_queue_; }
 
  protected:
+  EnginePageReader page_reader_;
+  const std::shared_ptr<pages::PageCache> page_cache_ =
+      std::make_shared<pages::PageCache>(page_reader_, 0);
+  PageCollector collector_;
   KeyPartitions partitions_;
   record::LargeRecords large_records_;
   uint64_t failed_writes_ = 0;

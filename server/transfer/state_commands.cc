@@ -7,6 +7,7 @@
 #include "protocol/rdb/payload.h"
 #include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
+#include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::transfer {
@@ -100,6 +101,9 @@ Command collection_command(std::string_view name, const Sibling& shown, State st
 
 Command recreate_command(std::string_view name, const State& state,
                          const RecreateOptions& options) {
+  if (types::shows_chunks(state, options.now_ms)) {
+    return recreate_command(name, types::join_chunks(state), options);
+  }
   if (const std::optional<Sibling> shown = types::collection_of(state, options.now_ms)) {
     return collection_command(name, *shown, state, options);
   }

@@ -62,9 +62,10 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
         std::max(metrics.output_bytes_max, session.replies().pending_bytes());
   });
   metrics.failed_writes = worker.store().failed_writes();
+  metrics.pages = worker.store().page_cache().metrics();
+  metrics.reclaimed_collections = worker.store().collector().erased_files();
   if (worker.engine().capabilities().thread_bound || worker.index() == 0) {
     metrics.engine = worker.engine().stats();
-    worker.store().add_own_metrics(&metrics.engine);
   }
   if (!worker.driver()) {
     return metrics;
@@ -102,8 +103,7 @@ session::RingMetrics ring_metrics_of(Worker& worker) {
   if (worker.engine().capabilities().thread_bound || worker.index() == 0) {
     // Some engines report a data size of 0 until they first flush to disk. Use their memory usage
     // in that case.
-    plugins::EngineStats stats = worker.engine().stats();
-    worker.store().add_own_metrics(&stats);
+    const plugins::EngineStats stats = worker.engine().stats();
     metrics.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
   }
   if (!worker.driver()) {

@@ -46,6 +46,7 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   settings.slow_log_us = config.slowlog_log_slower_than_us;
   settings.slow_log_length_max = config.slowlog_max_len;
   settings.tracks_hot_keys = config.hotkeys_tracking;
+  settings.request_memory_bytes_max = memory.one_request;
   settings.request_timeout_ms = config.request_timeout_ms;
   settings.sloppy_quorum = config.sloppy_quorum;
   settings.strict_pipeline_order = config.strict_pipeline_order;
@@ -78,9 +79,6 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.siblings_max = config.max_siblings;
   shard.value_bytes_max = config.proto_max_bulk_len_bytes;
   const config::MemoryPlan memory = config::memory_plan(config);
-  shard.large_bytes_max =
-      std::min<uint64_t>(shard.large_bytes_max, memory.collections / worker_count / 2);
-  shard.huge_bytes_max = memory.collections / worker_count - shard.large_bytes_max;
   shard.tree_bytes_max = memory.merkle_trees;
   shard.expiry_bytes_max = memory.expiry_index / worker_count;
   shard.loading_bytes_max = memory.storage_queue;

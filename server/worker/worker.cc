@@ -22,15 +22,8 @@ std::unique_ptr<storage::StateStore> make_store(
     std::function<void()> wake, storage::DirectStore::RunInBackground run_in_background) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
-    auto store = std::make_unique<storage::DirectStore>(engine, std::move(wake),
-                                                        std::move(run_in_background));
-    // With the memory engine, large collections can stay outside the engine, which avoids
-    // serializing them. They would then escape the engine's size limit (its only setting), so do
-    // this only if no limit is set.
-    if (config.storage_engine == "memory" && config.engine_settings.empty()) {
-      store->keep_collections();
-    }
-    return store;
+    return std::make_unique<storage::DirectStore>(engine, std::move(wake),
+                                                  std::move(run_in_background));
   }
   return std::make_unique<storage::ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
                                                   syncs_all(config, capabilities), held);

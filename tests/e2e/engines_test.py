@@ -18,6 +18,9 @@ class EnginesTest(unittest.TestCase):
             values = {f"key-{number}": f"{number}".encode() for number in range(500)}
             values["k" * 3000] = b"of a long key"
             client.mset(values)
+            members = {b"%d" % number for number in range(2000)}
+            client.sadd("paged", *members)
+            client.srem("paged", members.pop())
             client.set("gone", "1")
             client.delete("gone")
             client.execute_command("DPUT", "versioned", "", "one")
@@ -26,11 +29,12 @@ class EnginesTest(unittest.TestCase):
             def check():
                 client = redis.Redis(port=cluster.ports[0])
                 self.assertEqual(client.mget(list(values)), list(values.values()))
+                self.assertEqual(client.smembers("paged"), members)
                 self.assertIsNone(client.get("gone"))
                 self.assertEqual(sorted(client.execute_command("DGET", "versioned")[1]),
                                  [b"one", b"two"])
                 self.assertEqual(set(client.scan_iter(count=50)),
-                                 {key.encode() for key in values} | {b"versioned"})
+                                 {key.encode() for key in values} | {b"versioned", b"paged"})
 
             check()
             self.assertEqual(cluster.stop(), [0])

@@ -89,6 +89,7 @@ class StoredDataTest(unittest.TestCase):
                 (self.folder / node.name).replace(node.data)
         self.start_and_compare(cluster)
         for node in cluster.nodes:
+            self.assertIn("host-layout 2", (node.data / f"data-{engine}" / "ENGINE").read_text())
             self.assertEqual(write_atomically(node), write_atomically(self.reference))
         self.assertEqual(cluster.stop(), [0, 0, 0])
         self.start_and_compare(cluster)

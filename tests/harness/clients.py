@@ -17,7 +17,7 @@ def connect(node, **options):
 def connect_to(host, port, **options):
     """Returns a client that never repeats a request, which redis-py 6 would do by default."""
     options.setdefault("retry", Retry(NoBackoff(), 0))
-    return redis.Redis(host, port, decode_responses=True, socket_timeout=TIMEOUT_S, **options)
+    return redis.Redis(host, port, **{"decode_responses": True, "socket_timeout": TIMEOUT_S, **options})
 
 
 def race(*functions):

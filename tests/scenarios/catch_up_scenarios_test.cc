@@ -27,6 +27,11 @@ std::string member(int64_t number) {
 class CatchUp : public testing::Test {
  protected:
   CatchUp() {
+    core::ShardConfig config;
+    config.loop_work_max = 1'000'000;  // Only tests that make pages cold get deferred updates.
+    for (NodeId node = 1; node <= 4; ++node) {
+      shard(node).set_config(config);
+    }
     world_.settle();
     EXPECT_EQ(run(1, on_members(What::kPut, 0, kMembers)), kMembers);
     world_.pass_ms(1000);
@@ -114,7 +119,9 @@ class CatchUp : public testing::Test {
     world_.observe = nullptr;
     ASSERT_TRUE(is_sent);
   }
-  State stored(NodeId node) {
+  State stored(NodeId node) { return world_.peer(node).expanded(record_at(node)); }
+  pages::FileId file_at(NodeId node) { return types::StoredCollection::file_of(record_at(node)); }
+  State record_at(NodeId node) {
     State state;
     EXPECT_EQ(world_.peer(node).try_load(key_, &state), LoadStatus::kLoaded);
     state.own();
@@ -132,6 +139,16 @@ class CatchUp : public testing::Test {
     state.siblings.erase(state.siblings.begin() + static_cast<int64_t>(place));
     state.context.raise(77, state.highest_stamp() + 1);
     bring(node, state);
+  }
+  /// Makes the node defer all work that reads pages until Peer::resume_page_work().
+  void stall(NodeId node) {
+    exchange_test::Peer& peer = world_.peer(node);
+    peer.page_cache().set_capacity(0);
+    peer.are_pages_cold = peer.stalls_page_work = true;
+  }
+  void resume(NodeId node) {
+    world_.peer(node).resume_page_work();
+    world_.pass_ms(100);
   }
   shard::Shard& shard(NodeId node) { return world_.peer(node).shard(); }
 
@@ -286,7 +303,7 @@ TEST_F(CatchUp, DoesNotUndoAConcurrentFlush) {
   submit(1, on_members(What::kCount));
   run_to_page<DifferenceReply>(0);  // This is the only page.
   world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
-  world_.deliver_all();
+  world_.pass_ms(100);
   EXPECT_TRUE(stored(1).never_written());
   EXPECT_EQ(run(1, on_members(What::kCount)), 0);
 }
@@ -327,6 +344,113 @@ TEST_F(CatchUp, WatchTransfersOnlyAFingerprint) {
   EXPECT_EQ(types::version_fingerprint(outcome(4, submit(4, watch)), 0),
             types::version_fingerprint(stored(2), 0));
   EXPECT_LT(world_.bytes, kFewBytes);
+}
+
+TEST_F(CatchUp, WorksOnColdPages) {
+  leave_behind(3);
+  for (NodeId node = 1; node <= 3; ++node) {
+    stall(node);
+    resume(node);
+  }
+  EXPECT_TRUE(world_.repair(1).ok);
+  EXPECT_TRUE(stored(1) == stored(3));
+}
+
+TEST_F(CatchUp, DeferredUpdatesBuildOnEachOther) {
+  stall(1);
+  remove_at(1, 7);
+  remove_at(1, 8);
+  EXPECT_EQ(std::ssize(stored(1).siblings), kMembers);
+  resume(1);
+  EXPECT_EQ(std::ssize(stored(1).siblings), kMembers - 2);
+}
+
+TEST_F(CatchUp, DeferredUpdateDoesNotUndoASet) {
+  stall(1);
+  remove_at(1, 7);
+  Operation set = modify(Modification::kNone);
+  set.kind = OpKind::kSet;
+  set.value = Value::copied("string");
+  const ClientToken token = submit(1, set);
+  world_.deliver_all();
+  resume(1);
+  outcome(1, token);
+  EXPECT_EQ(stored(1).siblings.size(), 1U);
+}
+
+TEST_F(CatchUp, DeferredUpdateDoesNotUndoAFlush) {
+  const pages::FileId file = file_at(1);
+  stall(1);
+  remove_at(1, 7);
+  world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
+  world_.pass_ms(100);
+  resume(1);
+  EXPECT_TRUE(stored(1).never_written());
+  EXPECT_TRUE(world_.peer(1).released_files.contains(file));
+}
+
+TEST_F(CatchUp, FlushKeepsOnlyNewerElements) {
+  const Stamp flush_stamp = stamp_at_ms(world_.now.cluster_ms);
+  run(1, on_members(What::kPut, kMembers, 300));
+  world_.install(flush_stamp);
+  EXPECT_EQ(scan().size(), 1U);
+  EXPECT_EQ(run(1, on_members(What::kCount)), 300);
+  EXPECT_EQ(stored(3).siblings.size(), 300U);
+  EXPECT_EQ(world_.repair(1).keys_compared, 0U);
+}
+
+TEST_F(CatchUp, ShrunkenCollectionIsPackedAgain) {
+  const pages::FileId file = file_at(3);
+  run(1, on_members(What::kRemove, 3, kMembers));
+  EXPECT_EQ(record_at(3).siblings.size(), 3U);
+  EXPECT_TRUE(world_.peer(3).released_files.contains(file));
+}
+
+TEST_F(CatchUp, LargePackedRecordIsPagedWhenFound) {
+  world_.peer(3).hold(key_, stored(3), world_.now);
+  world_.restart(3);
+  world_.pass_ms(100);
+  EXPECT_NE(file_at(3), 0U);
+  EXPECT_TRUE(stored(3) == stored(1));
+}
+
+TEST_F(CatchUp, HeadFromAPeerIsRefused) {
+  bring(1, record_at(2));
+  EXPECT_EQ(shard(1).metrics().damaged_records_received, 1U);
+  EXPECT_TRUE(stored(1) == stored(2));
+}
+
+TEST_F(CatchUp, MissingPageIsRestoredFromTheOtherReplicas) {
+  stall(3);
+  remove_at(3, 7);
+  world_.peer(3).files[file_at(3)].contents.erase(2);
+  resume(3);
+  world_.pass_ms(1000);
+  EXPECT_EQ(shard(3).metrics().quarantined_records, 1U);
+  EXPECT_TRUE(stored(3) == stored(1));
+}
+
+TEST_F(CatchUp, FailedPageReadIsNotCorruption) {
+  stall(3);
+  remove_at(3, 7);
+  world_.peer(3).fails_page_reads = true;
+  resume(3);
+  EXPECT_EQ(shard(3).metrics().quarantined_records, 0U);
+  EXPECT_TRUE(stored(3) == stored(1));
+}
+
+TEST_F(CatchUp, BootstrapPullsMoreKeysThanItRunsAtOnce) {
+  for (uint64_t number = 1; number <= 50; ++number) {
+    Operation add = on_members(What::kPut, 0, number % 10 == 0 ? 4000 : 50);
+    add.key = world_.key(number);
+    run(1, add);
+  }
+  world_.peer(3).engine().clear();
+  world_.initial_replica_state = core::ReplicaState::kBootstrapping;
+  world_.restart(3);
+  world_.pass_ms(2000);
+  EXPECT_TRUE(shard(3).transfers().empty());
+  EXPECT_EQ(world_.peer(3).tree().root(), world_.peer(1).tree().root());
 }
 
 TEST_F(CatchUp, DeleteDoesNotListTheElements) {

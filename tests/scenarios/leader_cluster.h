@@ -148,7 +148,7 @@ class LeaderCluster : public testing::Test {
     State state;
     EXPECT_EQ(world_.peer(node).try_load(keys_[key], &state), LoadStatus::kLoaded);
     state.own();
-    return state;
+    return world_.peer(node).expanded(state);
   }
 
   /// Delivers the messages that are in flight. Returns false if there were none.

@@ -1,4 +1,5 @@
 // GET and SET on a partition that has a leader (docs/design/leader.md).
+#include "replication/types/collections/stored_collection.h"
 #include "tests/scenarios/leader_cluster.h"
 
 namespace kindred::leader_test {
@@ -208,6 +209,107 @@ TEST_F(PlainRequests, ForwardedSetThatWasReadIsNotRepeated) {
   take_down(1);
   EXPECT_EQ(await(write).code, OutcomeCode::kNoQuorumWrite);
   EXPECT_EQ(read(2), "11");
+}
+
+/// Plain requests on a string that the leader stores in chunks (docs/design/large-strings.md).
+class SplitStrings : public LeaderCluster {
+ protected:
+  SplitStrings() {
+    core::ShardConfig config;
+    config.paging.chunk_bytes = 4;
+    configure(config);
+    run(1, set(value_));
+    pass_ms(10);
+  }
+
+  void append(NodeId node, std::string_view tail) {
+    run(node, modify(Modification::kAppend, tail));
+    pass_ms(10);
+  }
+  void check_existence(NodeId node, int times) {
+    Operation exists = get();
+    exists.flags = op_flag::kWithoutValues;
+    for (int i = 0; i < times; ++i) {
+      run(node, exists);
+    }
+    pass_ms(100);
+  }
+  /// Cuts node 3 off and executes the operation there alone.
+  void run_in_minority(Operation operation) {
+    take_down(3);
+    operation.quorum.r = operation.quorum.w = 1;
+    run(3, operation);
+    pass_ms(10);
+  }
+  void expect_after_healing(const std::string& value) {
+    heal();
+    Operation read_all = get();
+    read_all.quorum.r = 3;
+    for (NodeId node = 1; node <= kNodes; ++node) {
+      EXPECT_EQ(shown(run(node, read_all).state), value) << node;
+    }
+  }
+  bool is_split(NodeId node) { return chunk_header(stored(node)) != nullptr; }
+
+  const std::string value_ = std::string(40, 'v');
+};
+
+TEST_F(SplitStrings, OnlyRepeatedPartialReadsCauseASplit) {
+  for (int round = 0; round < 3; ++round) {
+    check_existence(2, atomic::StringSplitter::kReadsBeforeSplit - 1);
+    EXPECT_EQ(read(2), value_);
+  }
+  EXPECT_FALSE(is_split(2));
+  check_existence(2, atomic::StringSplitter::kReadsBeforeSplit);
+  EXPECT_TRUE(is_split(1) && is_split(2) && is_split(3));
+  expect_after_healing(value_);
+}
+
+TEST_F(SplitStrings, ASplitForReadsKeepsAnUnseenSet) {
+  run_in_minority(set("new"));
+  check_existence(2, atomic::StringSplitter::kReadsBeforeSplit);
+  EXPECT_TRUE(is_split(2));
+  expect_after_healing("new");
+}
+
+TEST_F(SplitStrings, ASetInTheMinorityReplacesAllChunks) {
+  append(1, "a");
+  run_in_minority(set("new"));
+  append(1, "b");
+  expect_after_healing("new");
+  append(1, "c");
+  EXPECT_EQ(read(3), "newc");
+}
+
+TEST_F(SplitStrings, ADeletionInTheMinorityLeavesNoPart) {
+  append(1, "a");
+  run_in_minority(modify(Modification::kDelete));
+  append(1, "b");
+  expect_after_healing("nil");
+  append(1, "c");
+  EXPECT_EQ(read(3), "c");
+}
+
+TEST_F(SplitStrings, ATtlFromTheMinorityAppliesToLaterEdits) {
+  append(1, "a");
+  Operation expire = modify(Modification::kExpire);
+  expire.expire_at_ms = world_.now.cluster_ms + 5000;
+  run_in_minority(expire);
+  append(1, "b");
+  expect_after_healing(value_ + "ab");
+  pass_ms(5000);
+  expect_after_healing("nil");
+}
+
+TEST_F(SplitStrings, AReplicaThatMissedTheSplitCatchesUp) {
+  take_down(3);
+  append(1, "a");
+  pass_ms(5000);
+  heal();
+  append(1, "b");
+  take_down(1);
+  append(3, "c");
+  expect_after_healing(value_ + "abc");
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ enum class FrameKind : uint8_t {
 
 /// The version of the protocol between nodes. Every frame header carries it, so nodes with
 /// different versions reject each other at the first frame of a connection.
-inline constexpr uint8_t kProtocolVersion = 5;
+inline constexpr uint8_t kProtocolVersion = 6;
 inline constexpr size_t kFrameHeaderBytes = 48;
 /// The maximum payload size. It leaves room for the largest client value (proto-max-bulk-len)
 /// together with its key and the key's concurrent versions.

@@ -116,6 +116,9 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
   if (!is_ready) {
     return std::nullopt;
   }
+  if (staged_->error() || (encoder_ && encoder_->has_failed())) {
+    return refuse(term_.load_failure());
+  }
   if (kind == Kind::kValidate) {
     staged_->commit_reads();
     phase_ = Phase::kEnded;

@@ -19,6 +19,9 @@ StagedTransaction::~StagedTransaction() {
   for (const auto& [name, key] : keys_) {
     if (key.shared != nullptr) {
       key.shared->is_open = false;
+      if (background_ && background_->has_failed()) {
+        term_.working_set.release_later(*key.shared);
+      }
     }
   }
 }
@@ -32,14 +35,16 @@ bool StagedTransaction::poll(Now now) {
     open(key.ref());
   }
   return requested_.empty() && now.mono_us >= waits_until_us_ &&
-         (!precomputed_ || precomputed_->is_done());
+         (!background_ || background_->is_done());
 }
 
 std::optional<Outcome> StagedTransaction::error() const {
   if (const OutcomeCode code = locks_.wait_error(); code != OutcomeCode::kOk) {
     return failure(code);
   }
-  return has_failed_ ? std::optional(term_.load_failure()) : std::nullopt;
+  return has_failed_ || (background_ && background_->has_failed())
+             ? std::optional(term_.load_failure())
+             : std::nullopt;
 }
 
 bool StagedTransaction::open(const KeyRef& key) {
@@ -128,21 +133,27 @@ bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey&
 }
 
 bool StagedTransaction::precompute(const Operation& operation) {
-  const OpenKey& key = opened(operation.key);
-  if (awaits_expiry(operation, key)) {
-    return false;
+  OpenKey& key = opened(operation.key);
+  if (background_) {
+    if (background_->is_done() && !background_->has_failed()) {
+      result_ = background_->take(&key.own);
+      background_.reset();
+    }
+  } else if (!result_ && !awaits_expiry(operation, key)) {
+    const types::StagingContext staging = staging_for(key);
+    result_ = try_operation(term_, operation, staging, &key.own);
+    if (!result_) {
+      background_.emplace(term_, operation, staging, key.own);
+    }
   }
-  if (!precomputed_ && is_large_operation(term_.core, operation, key.own)) {
-    precomputed_.emplace(term_.context, term_.partition(), operation, key.own, staging_for(key));
-  }
-  return !precomputed_ || precomputed_->is_done();
+  return result_.has_value();
 }
 
 Outcome StagedTransaction::run(const Operation& operation) {
+  KINDRED_ASSERT(result_.has_value(), "A procedure precomputes each operation.");
   OpenKey& key = opened(operation.key);
-  Outcome outcome =
-      precomputed_ ? precomputed_->take(&key.own) : key.own.run(operation, staging_for(key));
-  precomputed_.reset();
+  Outcome outcome = std::move(*result_);
+  result_.reset();
   ++operations_;
   if (key.expired_ms > time_.now_ms) {
     // Remove the versions that expired after the transaction started but before the key was locked.
@@ -171,7 +182,8 @@ size_t StagedTransaction::written_bytes() const {
   for (const auto& [name, key] : keys_) {
     if (key.is_written) {
       const size_t held = key.own.value_bytes();
-      bytes += key.own.is_large() ? std::min(key.argument_bytes, held) : held;
+      bytes +=
+          key.own.is_large() && key.base.is_large() ? std::min(key.argument_bytes, held) : held;
     }
   }
   return bytes;
@@ -181,8 +193,7 @@ std::vector<KeyChange> StagedTransaction::changes(bool of_copies) const {
   std::vector<KeyChange> changes;
   for (const auto& [name, key] : keys_) {
     if (key.is_written && (key.shared == nullptr) == of_copies) {
-      changes.push_back(
-          {key.name, key.own.effect_since(key.base, key.above.actor), key.own.highest_dot()});
+      changes.push_back({key.name, key.own, key.base, key.above.actor});
     }
   }
   return changes;

@@ -6,7 +6,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "replication/atomic/execution/large_operation.h"
+#include "replication/atomic/execution/background_operation.h"
 #include "replication/atomic/execution/term_state.h"
 
 namespace kindred::atomic {
@@ -26,7 +26,7 @@ class StagedTransaction {
   /// resumes. Returns true if all keys are ready and no operation is still waiting or running in
   /// the background.
   [[nodiscard]] bool poll(Now now);
-  /// Returns the error, if any, that prevents a requested key from being locked or loaded.
+  /// Returns the error, if any, that prevents a requested key from being locked or read.
   std::optional<Outcome> error() const;
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
@@ -47,6 +47,7 @@ class StagedTransaction {
   Outcome run(const Operation& operation);
   uint64_t fingerprint(const KeyRef& name);
 
+  bool is_computing() const { return background_.has_value(); }
   size_t operations() const { return operations_; }
   /// An estimate of the bytes that the writes add to log entries.
   size_t written_bytes() const;
@@ -88,8 +89,9 @@ class StagedTransaction {
   /// OpenKey::name.
   std::unordered_map<std::string_view, OpenKey> keys_;
   std::vector<KeyHolder> requested_;
-  /// The background computation, if any, whose result the next run() returns.
-  std::optional<LargeOperation> precomputed_;
+  std::optional<BackgroundOperation> background_;
+  /// The result of the operation that precompute() has executed, until run() returns it.
+  std::optional<Outcome> result_;
   size_t operations_ = 0;
   bool has_failed_ = false;
 };

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "replication/atomic/log/log_context.h"
@@ -11,12 +12,14 @@ namespace kindred::atomic {
 /// A change to one key, before it is encoded as a KeyEffect for the log.
 struct KeyChange {
   KeyRef key;
-  types::StagedEffect effect;
-  Dot highest;
+  types::StagedKey current;
+  /// The earlier state that the replicas hold, or nullopt to send them the full state.
+  std::optional<types::StagedKey> base;
+  ActorId actor = 0;  // The writer of all changes since `base`.
 };
 
-/// Encodes changes to keys for a log entry. Large changes are encoded on a background thread, and
-/// the partition is scheduled to run again when they are ready.
+/// Computes and encodes the effects of changes for a log entry. If that needs the disk or takes
+/// long, it happens in the background, and the partition is scheduled to run afterwards.
 class EffectEncoder {
  public:
   /// Starts encoding. The key names in `changes` are copied, so they need not outlive this call.
@@ -24,7 +27,9 @@ class EffectEncoder {
   EffectEncoder(const EffectEncoder&) = delete;
   EffectEncoder& operator=(const EffectEncoder&) = delete;
 
-  bool is_done() const { return is_done_; }
+  bool is_done() const { return pending_ == 0; }
+  /// Returns true if a page could not be read. The encoder will then never be done.
+  bool has_failed() const { return has_failed_; }
   /// Returns the encoded changes in the order in which they were given. Requires is_done().
   std::vector<KeyEffect> take();
 
@@ -36,11 +41,18 @@ class EffectEncoder {
     Value record = {};
   };
 
-  void encode_in_background(LogContext& context, uint16_t partition,
-                            std::vector<LargeEffect> effects, size_t bytes);
+  void compute_later(size_t index, KeyChange change);
+  void encode(size_t index, types::StagedEffect effect, bool is_paged);
+  void encode_large_effects();
+  void finish_job();
 
+  LogContext& context_;
+  const uint16_t partition_;
   std::vector<KeyEffect> effects_;
-  bool is_done_ = true;
+  std::vector<LargeEffect> large_;  // The effects that wait for encode_large_effects().
+  size_t bytes_ = 0;                // The size of the effects computed so far.
+  size_t pending_ = 0;              // The number of background jobs that have not succeeded yet.
+  bool has_failed_ = false;
   CallbackGuard guard_;
 };
 

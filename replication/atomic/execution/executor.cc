@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
+#include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 #include "replication/types/outcome_bytes.h"
 
@@ -18,6 +19,12 @@ constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
 
 size_t reply_bytes_of(const Outcome& outcome) {
   return outcome.value.size() + value_bytes(outcome.state);
+}
+
+/// Returns false for small writes to a collection, which cannot exceed the size limits.
+bool may_be_oversized(const Operation& operation) {
+  return operation.value.size() >= kLargeValueBytes ||
+         operation.modification != Modification::kElements;
 }
 
 /// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
@@ -136,6 +143,7 @@ void Executor::run(LogIndex relog_through, Now now) {
   if (!queue_.empty() || !concurrent_.empty()) {
     term_.working_set.merge_partition(now);
   }
+  term_.working_set.release_applied();
   participants_.run(relog_through, now);
   run_concurrent(now);
   run_queue(now);
@@ -147,6 +155,7 @@ void Executor::run_concurrent(Now now) {
     Request& request = **next;
     const bool is_executed = request.message.step != nullptr ? run_step(request, now)
                              : request.run != nullptr        ? run_procedure(request, now)
+                             : request.background            ? finish_background(request, now)
                                                              : run_operation(request, now);
     next = is_executed ? concurrent_.erase(next) : std::next(next);
   }
@@ -272,11 +281,15 @@ bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
       return key.prepared.has_value();
     }
   }
+  return !acquire_lock(request, key, now);
+}
+
+bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
   if (request.lock == nullptr) {
     request.lock = std::make_unique<LockOwner>(term_.context, term_.partition(),
                                                term_.age_for(request.message, now));
   }
-  return !request.lock->acquire(key.lock);
+  return request.lock->acquire(key.lock);
 }
 
 bool Executor::run_operation(Request& request, Now now) {
@@ -299,43 +312,44 @@ bool Executor::run_operation(Request& request, Now now) {
   if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
     return complete(request, term_.load_failure());
   }
-  if (is_atomic && purpose == ExecuteRequest::Purpose::kExecute &&
-      is_large_operation(term_.core, operation, key.current)) {
-    request.procedure = std::make_unique<SingleOperation>(operation);
-    return run_procedure(request, now);
-  }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
-    // Advance the leader's clock to the time at which the read was sent, so that a key that the
-    // sending node saw as expired is expired here too.
-    const types::MutationTime time =
-        term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
-    return complete(request, key.current.run(operation, term_.staging_for(operation.key, time)));
+    return run_read(request, key, now);
   }
-  if (purpose != ExecuteRequest::Purpose::kExecute) {
-    return complete(request, order_plain_write(request, key, now));
+  return purpose == ExecuteRequest::Purpose::kExecute ? run_write(request, operation, key, 0, now)
+                                                      : order_plain_write(request, key, now);
+}
+
+/// A read that continues in the background needs no lock, because it works on a snapshot.
+bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
+  const Operation& operation = request.operation();
+  // Advance the leader's clock to the time at which the read was sent, so that a key that the
+  // sending node saw as expired is expired here too.
+  const types::StagingContext staging = term_.staging_for(
+      operation.key, term_.advance_time(now, stamp_unix_ms(request.message.id.sequence)));
+  if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &key.current)) {
+    return complete(request, std::move(outcome));
   }
-  if (is_atomic) {
-    term_.working_set.note_read(key);
-  }
-  return complete(request, write(operation, key, 0, now));
+  request.lock.reset();
+  request.is_concurrent = true;
+  request.background.emplace(term_, operation, staging, key.current);
+  return false;
 }
 
 /// Confirms or repeats a write that bypassed the log, so that it is ordered with the atomic
 /// commands on its key. The write has already taken effect if an atomic command has read it. For a
 /// confirmation, it is also enough that the write is the key's latest.
-std::optional<Outcome> Executor::order_plain_write(const Request& request, WorkingKey& key,
-                                                   Now now) {
+bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
   const Dot& dot = request.message.dot;
   Outcome outcome;
   outcome.dot = dot;
   outcome.applied = term_.working_set.has_observed(dot);
   if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
     outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
-    return outcome;
+    return complete(request, std::move(outcome));
   }
   if (outcome.applied) {
-    return outcome;
+    return complete(request, std::move(outcome));
   }
   // If the dot has no actor, the SET's exact version is unknown, and `dot.stamp` is only an upper
   // bound on its timestamp.
@@ -346,42 +360,92 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
   if (!is_safe) {
     // Repeating the SET might apply it twice, so report that nothing was written.
     outcome.dot = {};
-    return outcome;
+    return complete(request, std::move(outcome));
   }
   Operation set = request.operation();
   const Stamp above = std::max(dot.stamp, static_cast<Stamp>(std::exchange(set.integer, 0)));
-  return write(set, key, above, now);
+  return run_write(request, set, key, above, now);
 }
 
-Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above, Now now) {
-  KINDRED_ASSERT(!key.is_open, "Only a transaction writes the keys that it has opened.");
-  core::ShardCore& core = term_.core;
+bool Executor::run_write(Request& request, const Operation& operation, WorkingKey& key, Stamp above,
+                         Now now) {
+  KINDRED_ASSERT(!key.is_open, "Only the holder of its lock writes an open key.");
   types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
+  // A key that is already in the batch is changed in place, unless the write may have to be undone.
+  const bool needs_snapshot = !key.is_in_batch || may_be_oversized(operation);
+  types::StagedKey changed = needs_snapshot ? key.current : std::move(key.current);
+  if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &changed)) {
+    return complete(request,
+                    accept_write(operation, key, std::move(changed), std::move(*outcome), now));
+  }
+  key.current = std::move(changed);
+  const bool is_locked = acquire_lock(request, key, now);
+  KINDRED_ASSERT(is_locked, "A write runs only while no other request has locked its key.");
+  key.is_open = request.is_concurrent = true;
+  request.background.emplace(term_, operation, staging, key.current);
+  return false;
+}
+
+bool Executor::finish_background(Request& request, Now now) {
+  const Operation& operation = request.operation();
+  if (!request.background->is_done()) {
+    if (operation.modification == Modification::kElements &&
+        operation.value.size() >= kLargeRecordBytes) {
+      term_.core.large.note_progress(kVeryLargeProgressId);
+    }
+    return false;
+  }
+  const bool writes = operation.kind != OpKind::kRead;
+  WorkingKey& key = term_.working_set.get(operation.key);
+  if (writes) {
+    key.is_open = false;
+    term_.wake();  // Reads that wait for the key to be reloaded are not in the lock's queue.
+  }
+  if (request.background->has_failed()) {
+    term_.working_set.release_later(key);
+    return complete(request, term_.load_failure());
+  }
+  types::StagedKey changed;
+  Outcome outcome = request.background->take(&changed);
+  return complete(request,
+                  writes ? accept_write(operation, key, std::move(changed), std::move(outcome), now)
+                         : std::move(outcome));
+}
+
+/// Adds an executed write to the batch and returns its outcome. If the result is too large to
+/// store, it discards `changed` and returns an error.
+Outcome Executor::accept_write(const Operation& operation, WorkingKey& key,
+                               types::StagedKey changed, Outcome outcome, Now now) {
+  if (operation.kind == OpKind::kModify) {
+    term_.working_set.note_read(key);
+  }
   term_.working_set.note_write(key);
-  // Take a snapshot so that an oversized write can be undone. Small writes to a collection skip
-  // this cost, because they cannot exceed the size limits.
-  const bool may_be_large = operation.value.size() >= kLargeValueBytes ||
-                            operation.modification != Modification::kElements;
-  const types::StagedKey before = may_be_large ? key.current : types::StagedKey();
-  Outcome outcome = key.current.run(operation, staging);
-  if (outcome.dot.is_zero()) {
-    return outcome;
+  if (!outcome.dot.is_zero()) {
+    const size_t bytes =
+        may_be_oversized(operation) && !(changed.is_large() && key.current.is_large())
+            ? changed.value_bytes()
+            : operation.value.size();
+    if (const OutcomeCode error = term_.working_set.size_error(bytes); error != OutcomeCode::kOk) {
+      return failure(error);
+    }
+    term_.batch.bytes += bytes;
+    term_.core.clock.observe(now.cluster_ms, outcome.dot.stamp);
   }
-  const size_t bytes =
-      may_be_large && !key.current.is_large() ? key.current.value_bytes() : operation.value.size();
-  if (const OutcomeCode error = term_.working_set.size_error(bytes); error != OutcomeCode::kOk) {
-    key.current = before;
-    return failure(error);
-  }
-  term_.batch.bytes += bytes;
-  core.clock.observe(now.cluster_ms, outcome.dot.stamp);
+  key.current = std::move(changed);
   return outcome;
+}
+
+bool Executor::runs_long_operation(Now now) const {
+  const auto has_started = [](const Request* request) {
+    return request->background || request->run != nullptr;
+  };
+  return std::ranges::any_of(concurrent_, has_started) &&
+         now.mono_us < term_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
 }
 
 bool Executor::run_procedure(Request& request, Now now) {
   if (request.run == nullptr) {
-    request.lock.reset();
     request.run =
         std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure), now);
     ++term_.core.metrics.leader_requests;
@@ -437,6 +501,7 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
   request.run.reset();
+  request.background.reset();
   request.lock.reset();
   if (outcome) {
     term_.batch.bytes += reply_bytes_of(*outcome);

@@ -9,14 +9,15 @@
 
 #include "replication/atomic/commit/decisions.h"
 #include "replication/atomic/commit/participants.h"
+#include "replication/atomic/execution/background_operation.h"
 #include "replication/atomic/execution/procedure_run.h"
 #include "replication/atomic/execution/term_state.h"
 
 namespace kindred::atomic {
 
 /// Executes the requests of one partition at its leader, and collects their writes into batches
-/// that become log entries. Requests run one at a time. A request that waits for a lock or for
-/// another partition lets later ones pass, and its key locks isolate it from them.
+/// that become log entries. Requests run one at a time. A request that waits for a lock, for the
+/// disk or for another partition lets later ones pass, and its key locks isolate it from them.
 ///
 /// An Executor lives for one leader term. The Leader replicates the batches and decides when to
 /// reply.
@@ -63,6 +64,9 @@ class Executor {
   /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
   bool runs_procedure() const { return running_ != nullptr; }
+  /// Returns true if a request may be doing slow work in the background, which a new leader would
+  /// have to repeat.
+  bool runs_long_operation(Now now) const;
   /// Returns true if any procedure has started and has not been answered yet.
   bool has_started_procedures() const;
   /// Returns the commit decisions in progress, or null until run() has restored those of earlier
@@ -89,15 +93,15 @@ class Executor {
     Check check = Check::kNotStarted;
     /// True once the request history has been searched for an earlier execution.
     bool is_new = false;
-    /// True if the request has had to wait for a lock or another partition, and so moves from
-    /// `queue_` to `concurrent_`.
+    /// True if the request has had to wait for a lock, the disk or another partition, and so moves
+    /// from `queue_` to `concurrent_`.
     bool is_concurrent = false;
     /// The decoded script or transaction. `run` takes it over when execution starts.
     std::unique_ptr<Procedure> procedure;
     std::unique_ptr<ProcedureRun> run;
-    /// Queues a single-key operation for the key's lock. It is null unless the key was already
-    /// locked.
+    /// The lock of a single-key operation that found its key locked or writes in the background.
     std::unique_ptr<LockOwner> lock;
+    std::optional<BackgroundOperation> background;
     std::shared_ptr<const StepReply> step_reply;
     size_t loaded_keys = 0;  // How many of the request's declared keys have been loaded.
     /// The result to send, or null if it is unknown whether an earlier attempt was executed.
@@ -115,6 +119,11 @@ class Executor {
   [[nodiscard]] bool try_execute(Request& request, Now now);
   [[nodiscard]] bool answer_from_history(Request& request);
   [[nodiscard]] bool run_operation(Request& request, Now now);
+  [[nodiscard]] bool run_read(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] bool order_plain_write(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] bool run_write(Request& request, const Operation& operation, WorkingKey& key,
+                               Stamp above, Now now);
+  [[nodiscard]] bool finish_background(Request& request, Now now);
   [[nodiscard]] bool run_procedure(Request& request, Now now);
   [[nodiscard]] bool run_step(Request& request, Now now);
   bool complete(Request& request, std::optional<Outcome> outcome);
@@ -123,8 +132,9 @@ class Executor {
   [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
   StepResult answer_inquiry(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
-  std::optional<Outcome> order_plain_write(const Request& request, WorkingKey& key, Now now);
-  Outcome write(const Operation& operation, WorkingKey& key, Stamp above, Now now);
+  [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
+  Outcome accept_write(const Operation& operation, WorkingKey& key, types::StagedKey changed,
+                       Outcome outcome, Now now);
   void reply(const Request& request, ExecuteReply::Status status);
 
   TermState term_;
@@ -134,7 +144,7 @@ class Executor {
   std::map<RequestId, Request> requests_;  // All unanswered requests.
   std::list<Request*> queue_;
   /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
-  /// requests that wait for a lock or another partition.
+  /// requests that wait for a lock, a background thread or another partition.
   std::list<Request*> concurrent_;
   /// Blocked clients' retries that are waiting for release(), indexed by ticket.
   std::map<uint64_t, RequestId> held_;

@@ -264,8 +264,9 @@ void Leader::tick(Now now) {
   }
   executor_->tick(now);
   // After a failed handover, serve requests for a while before pausing for the next attempt.
-  if (is_established() && !executor_->runs_procedure() && !executor_->working_set().is_sealing() &&
-      !followers_.is_transferring(now) && now.mono_us >= paused_until_us_ + handover_pause_us()) {
+  if (is_established() && !executor_->runs_procedure() && !executor_->runs_long_operation(now) &&
+      !executor_->working_set().is_sealing() && !followers_.is_transferring(now) &&
+      now.mono_us >= paused_until_us_ + handover_pause_us()) {
     if (const NodeId successor = followers_.take_successor(now); successor != 0) {
       successor_ = successor;
       paused_until_us_ = now.mono_us + handover_pause_us();
@@ -288,6 +289,9 @@ bool Leader::can_continue(Now now) const {
        executor_->working_set().actor() != core::log_actor_of(core.replicas.at(partition).actor))) {
     return false;
   }
+  if (executor_ && executor_->working_set().has_failed()) {
+    return false;
+  }
   const uint64_t waited_us = now.mono_us - progress_us_;
   return waited_us < context_.request_timeout_us() / 4 || !awaits_majority() ||
          followers_.is_reachable();
@@ -299,13 +303,14 @@ bool Leader::is_progressing(Now now) const {
     // fail one after another with a full timeout each.
     return false;
   }
+  const bool has_large_work =
+      now.mono_us < context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
   if (awaits_majority() || is_log_full() || !is_established()) {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
-           (log_.is_applying() && !context_.core.large_work.long_loads().empty());
+           (log_.is_applying() && has_large_work);
   }
   return context_.pause || executor_->runs_procedure() || executor_->awaits_transactions() ||
-         now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
-         now.mono_us < context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
+         now.mono_us < progress_us_ + context_.request_timeout_us() / 5 || has_large_work;
 }
 
 bool Leader::is_idle() const {

@@ -33,6 +33,8 @@ class ProcedureAttempt final : private ProcedureKeys {
   /// Runs the attempt until it finishes or has to wait. Call it again only if it returned kWaiting.
   [[nodiscard]] Progress advance(Decisions& decisions, Now now);
   Outcome& outcome() { return outcome_; }
+  /// Returns true while one of the operations runs in the background.
+  bool is_computing() const { return staged_.is_computing(); }
   LockOwner& locks() { return locks_; }
   /// Returns the keys that the procedure uses in other partitions, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }

@@ -19,7 +19,8 @@ ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
 }
 
 bool ProcedureRun::is_concurrent() {
-  return !attempt_ || attempt_->remote() != nullptr || attempt_->locks().has_waited();
+  return !attempt_ || attempt_->remote() != nullptr || attempt_->locks().has_waited() ||
+         attempt_->is_computing();
 }
 
 std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
@@ -29,11 +30,8 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
       return std::nullopt;
     }
     const Operation& operation = request_.operation->operation;
-    attempt_.emplace(term_, request_,
-                     operation.modification == Modification::kProcedure
-                         ? term_.core.ports.make_procedure(operation)
-                         : std::make_unique<SingleOperation>(operation),
-                     age_, was_wounded_);
+    attempt_.emplace(term_, request_, term_.core.ports.make_procedure(operation), age_,
+                     was_wounded_);
   }
   const Progress progress = attempt_->advance(decisions, now);
   if (progress == Progress::kWaiting) {

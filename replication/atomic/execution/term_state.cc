@@ -34,7 +34,7 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.limits = {core.config.value_bytes_max, core.config.siblings_max};
   staging.keyspace = core.topology.keyspace_of(key.key);
   staging.resolve = &resolve_;
-  staging.large_elements_min = core.config.large_elements_min;
+  staging.paging = core.config.paging;
   staging.actor = working_set.actor();
   staging.stamp_above = std::max(
       {core.clock.highest(), stamp_at_ms(time.now_ms), core.round_marks.stamp_floor(partition())});

@@ -14,6 +14,7 @@ namespace kindred::atomic {
 struct OpenBatch {
   size_t operations = 0;
   size_t bytes = 0;
+  size_t work = 0;  // The work done on the event loop, in the units of pages::charge_work().
   std::vector<PrepareRecord> prepared;
   std::vector<TransactionId> resolved;
   std::vector<KeyEffect> committed;  // The writes of those transactions in `resolved` that commit.
@@ -25,7 +26,10 @@ struct OpenBatch {
   bool is_full() const {
     constexpr size_t kOperationsMax = 2048;
     constexpr size_t kBytesTarget = size_t{512} << 10;
-    return operations >= kOperationsMax || bytes >= kBytesTarget;
+    constexpr size_t kWorkMax = 32 * pages::kEventLoopWorkMax;
+    // Unfinished procedures add work too, but a batch without requests is never closed.
+    return operations >= kOperationsMax || bytes >= kBytesTarget ||
+           (operations > 0 && work >= kWorkMax);
   }
   bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
 };

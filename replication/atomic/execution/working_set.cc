@@ -13,9 +13,15 @@ namespace {
 /// If a majority may lack a key that a command reads, a key up to this size is included in the log
 /// entry. A larger key is reconciled with the replicas beforehand.
 constexpr uint64_t kLoggedKeyBytesMax = 4096;
+/// Writes to a paged collection pause when the leader has changed this much of it in memory.
+constexpr size_t kUnsavedBytesMax = size_t{1} << 20;
 constexpr uint64_t kEvictionIntervalUs = 100'000;
 constexpr size_t kKeysPerQueuedRequest = 16;
 constexpr uint64_t kMergeRetryUs = 200'000;
+
+size_t unsaved_bytes_of(const WorkingKey& key) {
+  return key.current.is_large() ? key.current.collection()->unsaved_bytes() : 0;
+}
 
 /// Returns true if the log entry must include the key, because it has changed or a majority may
 /// lack the state that was read.
@@ -58,6 +64,12 @@ WorkingKey& WorkingSet::get(const KeyRef& name) {
 bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
   if (key.phase == WorkingKey::Phase::kUnloaded) {
     merges_missing_ == 0 ? load(key, now) : check_and_load(key, now);
+  } else if (key.phase == WorkingKey::Phase::kReleased) {
+    load(key, now);
+  }
+  if (use == Use::kAtomic && unsaved_bytes_of(key) > kUnsavedBytesMax &&
+      has_unapplied_effects(key)) {
+    return false;  // A key that is always busy would otherwise never be released.
   }
   const bool may_reload = !key.is_open && !has_unapplied_effects(key);
   if (key.phase == WorkingKey::Phase::kReady && key.is_stale) {
@@ -82,6 +94,23 @@ void WorkingSet::unload(WorkingKey& key) const {
     key.phase = WorkingKey::Phase::kUnloaded;
     key.current = {};
   }
+}
+
+void WorkingSet::release_later(WorkingKey& key) {
+  if (!std::exchange(key.awaits_release, true)) {
+    to_release_.push_back(&key);
+  }
+}
+
+void WorkingSet::release_applied() {
+  for (WorkingKey* key : to_release_) {
+    key->awaits_release = key->is_open || has_unapplied_effects(*key);
+    if (!key->awaits_release && key->phase == WorkingKey::Phase::kReady && !key->is_unsure) {
+      key->phase = WorkingKey::Phase::kReleased;
+      key->current = {};
+    }
+  }
+  std::erase_if(to_release_, [](const WorkingKey* key) { return !key->awaits_release; });
 }
 
 void WorkingSet::check(const KeyRef& key, KeyChecks::Callback then, Now now) {
@@ -139,7 +168,7 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) const {
   key.is_unsure = is_foreign && !is_at_majority;
   key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
   held.state.own();
-  key.current = held.large != nullptr ? types::StagedKey(*held.large)
+  key.current = held.large != nullptr ? types::StagedKey(held.large)
                                       : types::StagedKey(std::move(held.state));
   key.phase = WorkingKey::Phase::kReady;
 }
@@ -197,10 +226,8 @@ bool WorkingSet::encode_effects() {
   changes.reserve(batch_.size());
   for (const WorkingKey* key : batch_) {
     if (needs_effect(*key)) {
-      changes.push_back({key->name.ref(),
-                         key->is_unsure ? types::StagedEffect{key->current.full_state(), {}, 0}
-                                        : key->current.effect_since(key->base, actor_),
-                         key->current.highest_dot()});
+      changes.push_back({key->name.ref(), key->current,
+                         key->is_unsure ? std::nullopt : std::optional(key->base), actor_});
     }
   }
   return encoder_.emplace(context_, log_.partition(), std::move(changes)).is_done();
@@ -215,6 +242,9 @@ void WorkingSet::seal(LogEntry* entry) {
     key->logged_in = needs_effect(*key) ? entry->position.index : key->logged_in;
     key->base = {};
     key->is_in_batch = key->is_unsure = false;
+    if (unsaved_bytes_of(*key) > 0) {
+      release_later(*key);
+    }
   }
   batch_.clear();
 }
@@ -257,7 +287,7 @@ void WorkingSet::tick(Now now, size_t queued) {
     if (key.phase == WorkingKey::Phase::kFailed && key.checked_us != now.mono_us) {
       key.phase = WorkingKey::Phase::kUnloaded;
     }
-    const bool is_kept = std::exchange(key.was_used, false) || keeps_all ||
+    const bool is_kept = std::exchange(key.was_used, false) || keeps_all || key.awaits_release ||
                          key.lock.holder != nullptr || key.phase == WorkingKey::Phase::kLoading ||
                          key.phase == WorkingKey::Phase::kFailed || has_unapplied_effects(key);
     one = is_kept ? std::next(one) : keys_.erase(one);

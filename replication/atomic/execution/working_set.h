@@ -17,7 +17,13 @@ namespace kindred::atomic {
 
 /// A key that a leader holds in memory while it executes requests on it.
 struct WorkingKey {
-  enum class Phase : uint8_t { kUnloaded, kLoading, kReady, kFailed };
+  enum class Phase : uint8_t {
+    kUnloaded,
+    kReleased,  // The state was dropped to save memory, and local storage has all of it.
+    kLoading,
+    kReady,
+    kFailed,
+  };
 
   KeyHolder name;
   Phase phase = Phase::kUnloaded;
@@ -38,8 +44,9 @@ struct WorkingKey {
   bool is_unsure = false;  // True if the loaded state may not be stored on a majority of replicas.
   /// True if the key was reconciled with a majority just before it was loaded.
   bool is_checked = false;
-  bool is_open = false;  // True while the lock holder is working on a snapshot of the key.
-  bool was_used = true;  // True if the key was used since the last eviction pass.
+  bool is_open = false;         // True while the lock holder is working on a snapshot of the key.
+  bool awaits_release = false;  // True while the key is listed for release_applied().
+  bool was_used = true;         // True if the key was used since the last eviction pass.
 
   bool may_be_written() const { return is_in_batch || is_open || prepared; }
 };
@@ -69,6 +76,11 @@ class WorkingSet {
   /// Discards the key's cached state, so that its next use reloads it. Call it after a prepared
   /// transaction's write has been applied to storage, which bypasses this cache.
   void unload(WorkingKey& key) const;
+  /// Drops the written paged collections whose writes have all been applied. Their next use opens
+  /// the stored collection instead, which frees the pages that the leader changed or replaced.
+  void release_applied();
+  /// Makes release_applied() drop the key's state as soon as possible.
+  void release_later(WorkingKey& key);
   const WorkingKey* find(const KeyRef& key) const;
   /// Reconciles the stored key with a majority. `then` may be called within this call.
   void check(const KeyRef& key, KeyChecks::Callback then, Now now);
@@ -91,6 +103,8 @@ class WorkingSet {
   /// execute between the first call and seal().
   [[nodiscard]] bool encode_effects();
   bool is_sealing() const { return encoder_.has_value(); }
+  /// Returns true if the batch cannot be logged, because a page could not be read.
+  bool has_failed() const { return encoder_ && encoder_->has_failed(); }
   /// Closes the current batch, and moves its writes and the list of SETs that it read into `entry`.
   /// The caller must have set `entry->position`.
   void seal(LogEntry* entry);
@@ -124,6 +138,7 @@ class WorkingSet {
   const ActorId actor_;
   std::unordered_multimap<uint64_t, WorkingKey> keys_;  // The cached keys, indexed by key hash.
   std::vector<WorkingKey*> batch_;
+  std::vector<WorkingKey*> to_release_;
   /// Encodes the batch's writes. It is set between encode_effects() and seal().
   std::optional<EffectEncoder> encoder_;
   /// The SETs that bypassed the log and whose values the current batch has read.

@@ -1,6 +1,7 @@
 #include "replication/atomic/log/log_applier.h"
 
 #include <utility>
+#include "replication/atomic/progress_ids.h"
 
 namespace kindred::atomic {
 
@@ -24,37 +25,70 @@ std::optional<LogIndex> LogApplier::index_at(size_t offset) const {
 void LogApplier::run(NodeId leader, Now now) {
   leader_ = leader;
   const core::ShardCore& core = context_.core;
-  while (applied_ < items_.size() && !is_loading_ && now.mono_us >= retry_at_us_ &&
-         core.storage.accepts_writes() && core.replicas.at(partition_).knows_round) {
+  while (started_ < items_.size() && !is_loading_ && now.mono_us >= retry_at_us_ &&
+         core.storage.accepts_writes() && core.replicas.at(partition_).knows_round &&
+         !must_wait(items_[started_])) {
     load_next(now);
   }
-  for (; applied_ > 0 && items_.front().pending_stores == 0; --applied_) {
+  for (; applied_ > 0 && items_.front().pending_stores == 0; --applied_, --started_) {
     items_.pop_front();
   }
+  if (applied_ < started_) {
+    report_progress(now);
+  }
+}
+
+/// A slow update delays all later entries, so reads of their keys must not time out either.
+void LogApplier::report_progress(Now now) {
+  core::ShardCore& core = context_.core;
+  for (const KeyEffect& effect : items_[applied_].entry->effects) {
+    if (core.updates.is_busy(effect.key.ref()) &&
+        now.mono_us < core.large_work.extended_deadline_us(effect.key.hash())) {
+      core.large.note_progress(log_progress_id(core.topology.partitions().first_layer(partition_)));
+      if (effect.versions > pages::kEventLoopWorkMax) {
+        core.large.note_progress(kVeryLargeProgressId);
+      }
+    }
+  }
+}
+
+/// Returns true if an earlier entry may still be updating one of this entry's keys.
+bool LogApplier::must_wait(const Item& next) const {
+  return applied_ < started_ &&
+         std::ranges::any_of(next.entry->effects, [this](const KeyEffect& effect) {
+           return context_.core.updates.is_busy(effect.key.ref());
+         });
+}
+
+void LogApplier::on_progress(bool ok, Now now) {
+  if (!ok) {
+    abandon_started();
+    retry_at_us_ = now.mono_us + kApplyRetryUs;
+  }
+  while (applied_ < started_ && items_[applied_].deferred_updates == 0) {
+    ++applied_;
+  }
+  context_.wake(partition_);
 }
 
 void LogApplier::load_next(Now now) {
   core::KeyRefs keys;
-  for (const KeyEffect& effect : items_[applied_].entry->effects) {
+  for (const KeyEffect& effect : items_[started_].entry->effects) {
     keys.push_back(context_.core.topology.with_partition(effect.key.ref()));
   }
   is_loading_ = true;
   const auto then = [this](LoadStatus status, core::KeyLoads::Keys loaded,
                            std::span<core::LocalKeyState> held, Now later) {
     is_loading_ = false;
-    if (status == LoadStatus::kLoaded && apply(items_[applied_], loaded, held, later)) {
-      ++applied_;
-    } else {
-      retry_at_us_ = later.mono_us + kApplyRetryUs;
-    }
-    context_.wake(partition_);
+    const bool ok = status == LoadStatus::kLoaded && apply(items_[started_], loaded, held, later);
+    ++started_;
+    on_progress(ok, later);
   };
   context_.loads.load(keys, now, guard_(then));
 }
 
 bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::LocalKeyState> held,
                        Now now) {
-  const Durability durability = context_.durability_of(*item.entry);
   for (size_t i = 0; i < keys.size(); ++i) {
     const core::LocalReplica& copy = context_.core.replicas.at(keys[i].partition);
     if (copy.state == core::ReplicaState::kNone || copy.state == core::ReplicaState::kHandingOff ||
@@ -64,54 +98,101 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
       continue;
     }
     const StoreToken token = context_.make_token(core::IdKind::kLogApply, partition_);
-    const StoreStatus status =
-        store_effect(item.entry->effects[i], keys[i], held[i], durability, token, now);
-    if (status == StoreStatus::kFailed) {
+    const std::optional<core::Updated> updated =
+        store_effect(item.entry->effects[i], keys[i], held[i], options_for(item, token), now);
+    if (!updated) {
+      ++item.deferred_updates;
+    } else if (!track_store(item, token, updated->status)) {
       return false;
-    }
-    if (status == StoreStatus::kPending) {
-      ++item.pending_stores;
-      stores_.emplace(token, &item);
     }
   }
   return true;
 }
 
-StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
-                                     core::LocalKeyState& held, Durability durability,
-                                     StoreToken token, Now now) {
+core::UpdateOptions LogApplier::options_for(Item& item, StoreToken token) {
+  core::UpdateOptions options{context_.durability_of(*item.entry), token};
+  options.may_store = [lifetime = guard_.lifetime()](const core::LocalKeyState&) {
+    return !lifetime.expired();
+  };
+  options.then = guard_([this, &item, token](const core::Updated& updated, Now now) {
+    --item.deferred_updates;
+    on_progress(track_store(item, token, updated.status), now);
+  });
+  return options;
+}
+
+bool LogApplier::track_store(Item& item, StoreToken token, StoreStatus status) {
+  if (status == StoreStatus::kPending) {
+    ++item.pending_stores;
+    stores_.emplace(token, &item);
+  }
+  return status != StoreStatus::kFailed;
+}
+
+std::optional<core::Updated> LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
+                                                      const core::LocalKeyState& held,
+                                                      core::UpdateOptions options, Now now) {
   core::ShardCore& core = context_.core;
+  // If the writes that precede a delta are missing here, the version vector must not claim them.
+  // They are fetched from the leader.
+  const bool lacks_base = held.state.context.stamp_of(effect.through.actor) < effect.after &&
+                          effect.after > core.topology.dead().up_to(key);
+  const Dot through = lacks_base ? Dot{} : effect.through;
+  std::optional<core::Updated> updated;
   replica::Replica::Incoming incoming;
-  if (context_.replica.read(key, effect.record.bytes(), &incoming, now) != AckStatus::kStored) {
+  if (effect.versions > core.config.loop_work_max &&
+      effect.highest.stamp > core.topology.dead().up_to(key)) {
+    KeyEffect large = effect;
+    large.through = through;
+    updated = store_large_effect(std::move(large), key, held, std::move(options), now);
+  } else if (context_.replica.read(key, effect.record.bytes(), &incoming, now) ==
+             AckStatus::kStored) {
+    const std::string_view record =
+        incoming.is_changed ? std::string_view() : effect.record.bytes();
+    updated =
+        core.updates.merge(key, held, {incoming.state, record, effect.locators.bytes(), through},
+                           std::move(options), now);
+  } else {
     if (!incoming.is_flushed) {
       // The record is corrupt, so this replica has to recover the write from the others.
       core.replicas.lose_writes(key.partition);
     }
-    return StoreStatus::kDone;
+    return core::Updated{StoreStatus::kDone};
   }
-  const Dot& through = effect.through;
-  const bool lacks_base = held.state.context.stamp_of(through.actor) < effect.after &&
-                          effect.after > core.topology.dead().up_to(key);
-  if (through.is_zero() || lacks_base) {
-    // Use an ordinary merge for a full state, or for a delta whose preceding writes are missing
-    // here. The version vector then does not claim the missing writes, which are fetched from the
-    // leader.
-    const StoreStatus status = context_.replica.merge_in(key, held, incoming, effect.record.bytes(),
-                                                         durability, token, now);
-    if (lacks_base && leader_ != core.self) {
-      context_.catch_ups.pull(key, leader_, now, {});
+  if (lacks_base && leader_ != core.self) {
+    context_.catch_ups.pull(key, leader_, now, {});
+  }
+  return updated;
+}
+
+/// Decodes, merges and frees an effect with very many elements in the background.
+std::optional<core::Updated> LogApplier::store_large_effect(KeyEffect effect, const KeyRef& key,
+                                                            const core::LocalKeyState& held,
+                                                            core::UpdateOptions options, Now now) {
+  core::ShardCore& core = context_.core;
+  core.clock.observe(now.cluster_ms, std::max(effect.highest, effect.through).stamp);
+  const auto is_corrupt = std::make_shared<bool>(false);
+  auto change = [&ports = core.ports, effect = std::move(effect), is_corrupt,
+                 dead_up_to = core.topology.dead().up_to(key)](const core::LocalKeyState& stored) {
+    pages::charge_work(effect.versions);
+    State state;
+    if (!ports.decode_concurrently(effect.key.ref(), effect.record.bytes(), &state)) {
+      *is_corrupt = true;
+      return stored;
     }
-    return status;
-  }
-  const State& delta = incoming.state;
-  if (held.large != nullptr && types::Collection::is_change(delta) &&
-      held.large->can_merge(delta)) {
-    return core.store.commit_change(key, *held.large, delta, through, durability, token, now);
-  }
-  held.take_full_state();
-  State merged = merge(held.state, delta);
-  merged.context.raise(through.actor, through.stamp);
-  return core.store.commit_state(key, core::key_stats(held.state), merged, durability, token, now);
+    apply_flush(state, dead_up_to);
+    state.own();
+    return stored.merged_with(state, effect.locators.bytes(), effect.through);
+  };
+  options.then = [&core, is_corrupt, partition = key.partition, then = std::move(options.then)](
+                     const core::Updated& updated, Now later) {
+    if (*is_corrupt) {
+      ++core.metrics.damaged_records_received;
+      core.replicas.lose_writes(partition);
+    }
+    then(updated, later);
+  };
+  return core.updates.update(key, held, std::move(change), std::move(options), now);
 }
 
 void LogApplier::on_stored(StoreToken token, bool ok) {
@@ -123,12 +204,21 @@ void LogApplier::on_stored(StoreToken token, bool ok) {
   }
 }
 
+/// Cancels the loads and deferred updates in progress, so that their entries are applied again.
+void LogApplier::abandon_started() {
+  guard_ = {};
+  is_loading_ = false;
+  started_ = applied_;
+  for (Item& item : items_) {
+    item.deferred_updates = 0;
+  }
+}
+
 /// Restarts from the first entry that is not durable. Later entries are applied again too, because
 /// their results may build on a write that failed.
 void LogApplier::start_over() {
-  guard_ = {};
-  is_loading_ = false;
   applied_ = 0;
+  abandon_started();
   stores_.clear();
   for (Item& item : items_) {
     item.pending_stores = 0;

@@ -10,9 +10,9 @@
 
 namespace kindred::atomic {
 
-/// Applies a partition's committed log entries to local storage, in order. All writes of an entry
-/// are submitted together. An entry is kept until its writes are durable, and is applied again if
-/// one fails.
+/// Applies a partition's committed log entries to local storage, in order for each key. Updates
+/// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
+/// its writes are durable, and is applied again if one fails.
 class LogApplier {
  public:
   LogApplier(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
@@ -38,20 +38,33 @@ class LogApplier {
     }
   }
   size_t size() const { return items_.size(); }
-  bool is_loading() const { return is_loading_; }
+  /// Returns true while keys are being loaded or updated in the background.
+  bool is_waiting() const { return is_loading_ || applied_ < started_; }
 
  private:
   struct Item {
     SharedEntry entry;
+    size_t deferred_updates = 0;
     size_t pending_stores = 0;
   };
 
   std::optional<LogIndex> index_at(size_t offset) const;
+  void report_progress(Now now);
+  bool must_wait(const Item& next) const;
   void load_next(Now now);
   [[nodiscard]] bool apply(Item& item, core::KeyLoads::Keys keys,
                            std::span<core::LocalKeyState> held, Now now);
-  StoreStatus store_effect(const KeyEffect& effect, const KeyRef& key, core::LocalKeyState& held,
-                           Durability durability, StoreToken token, Now now);
+  core::UpdateOptions options_for(Item& item, StoreToken token);
+  [[nodiscard]] bool track_store(Item& item, StoreToken token, StoreStatus status);
+  // These return nullopt if the update is deferred.
+  std::optional<core::Updated> store_effect(const KeyEffect& effect, const KeyRef& key,
+                                            const core::LocalKeyState& held,
+                                            core::UpdateOptions options, Now now);
+  std::optional<core::Updated> store_large_effect(KeyEffect effect, const KeyRef& key,
+                                                  const core::LocalKeyState& held,
+                                                  core::UpdateOptions options, Now now);
+  void on_progress(bool ok, Now now);
+  void abandon_started();
   void start_over();
 
   LogContext& context_;
@@ -59,6 +72,7 @@ class LogApplier {
   std::deque<Item> items_;
   /// The number of entries at the front of `items_` whose writes have been submitted to storage.
   size_t applied_ = 0;
+  size_t started_ = 0;  // Like `applied_`, but it includes entries with deferred updates.
   std::unordered_map<StoreToken, Item*> stores_;
   NodeId leader_ = 0;
   bool is_loading_ = false;

@@ -20,6 +20,7 @@ namespace kindred::atomic {
 class KeyChecks;
 class LeaderLocator;
 class StepRouter;
+class StringSplitter;
 
 /// Runs one anti-entropy exchange with a peer and reports whether it succeeded. The callback may be
 /// empty, and may run within the call.
@@ -37,6 +38,7 @@ struct LogContext {
   LeaderLocator& locator;
   KeyChecks& key_checks;
   StepRouter& steps;
+  StringSplitter& splitter;
   ExchangePartition exchange;
   /// The partitions that have work to do at the end of this event loop iteration. The list may
   /// contain duplicates.
@@ -76,6 +78,9 @@ class CallbackGuard {
       }
     };
   }
+
+  /// Returns a pointer that expires with the guard.
+  std::weak_ptr<bool> lifetime() const { return alive_; }
 
  private:
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();

@@ -17,8 +17,8 @@ namespace kindred::atomic {
 namespace {
 
 /// Formats 1 and 2 were transaction proposals, which earlier versions stored under the same keys.
-constexpr uint8_t kLogRecordFormat = 4;
-/// The previous format, which can still be read. Its entries have no two-phase commit records.
+constexpr uint8_t kLogRecordFormat = 5;
+/// The oldest format that can still be read. Its entries have no two-phase commit records.
 constexpr uint8_t kBasicLogRecordFormat = 3;
 /// A dummy writer id for the siblings of a log record, whose dots serve only to keep them in order.
 constexpr ActorId kLogRecordActor = 1;
@@ -92,7 +92,7 @@ class LogRecordReader {
       : bytes_(siblings.back().value.bytes()),
         large_(siblings.data(), siblings.size() - 1),
         format_(bytes_.take<uint8_t>()) {
-    bytes_.expect(format_ == kLogRecordFormat || format_ == kBasicLogRecordFormat);
+    bytes_.expect(format_ >= kBasicLogRecordFormat && format_ <= kLogRecordFormat);
   }
 
   void operator()(auto&... values) { (read(values), ...); }
@@ -135,6 +135,13 @@ class LogRecordReader {
       log_fields::basic_fields(*this, entry);
     } else {
       log_fields::fields(*this, entry);
+    }
+  }
+  void read(KeyEffect& effect) {
+    if (format_ < kLogRecordFormat) {
+      log_fields::basic_fields(*this, effect);
+    } else {
+      log_fields::fields(*this, effect);
     }
   }
   void read(auto& value) { log_fields::fields(*this, value); }

@@ -215,7 +215,7 @@ void PartitionLog::watch_disk(Now now) {
   const core::ShardCore& core = context_.core;
   const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
-      (oldest.first == 0 && oldest.second == 0) || !core.large_work.long_loads().empty() ||
+      (oldest.first == 0 && oldest.second == 0) ||
       now.mono_us < core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
     disk_progress_us_ = now.mono_us;
   }

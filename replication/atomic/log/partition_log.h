@@ -52,7 +52,7 @@ class PartitionLog {
   /// replica skipped because it lagged count as applied.
   LogIndex applied() const;
   LogIndex durably_applied() const;
-  bool is_applying() const { return applier_.is_loading(); }
+  bool is_applying() const { return applier_.is_waiting(); }
 
   void restore(uint32_t slot, LogRecord record);
   /// Accepts `leader` for `term`, and thereby promises to reject earlier terms. `term` must not be

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/types/execution/staged_key.h"
 
 namespace kindred::coordinator {
 
@@ -31,19 +32,13 @@ void learn_p99(double* estimate_us, double sample_us) {
   *estimate_us += sample_us > *estimate_us ? nudge * 0.99 : -nudge * 0.01;
 }
 
-std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const types::Collection& large,
-                                       Now now) {
-  const bool wants_state = (op.flags & op_flag::kWantState) != 0;
-  if (wants_state && (op.flags & op_flag::kWantFingerprint) != 0) {
-    Outcome outcome;
-    outcome.state = large.head();
-    outcome.is_answered = true;
-    outcome.integer = static_cast<int64_t>(types::version_fingerprint(large, now.cluster_ms));
-    return outcome;
-  }
-  const bool is_query = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
-  return types::read_collection(
-      large, op.flags, is_query ? op.operation.value.bytes() : std::string_view(), now.cluster_ms);
+/// Computes the reply to a read of a paged collection. May throw pages::PageFault.
+Outcome paged_answer(const core::SharedCollection& paged, const Operation& read, uint64_t now_ms) {
+  const types::Resolve none;  // A collection has no conflicting strings to resolve.
+  types::StagingContext staging;
+  staging.time = now_ms;
+  staging.resolve = &none;
+  return types::StagedKey(paged).run(read, staging);
 }
 
 }  // namespace
@@ -60,15 +55,7 @@ void Reads::begin(Op& op, Now now) {
     return;
   }
   op.read.merged.clear();
-  if (!core_.large_keys.empty() && begin_on_large(op, now)) {
-    return;
-  }
-  parts_.own.load(op, &op.read.merged, now,
-                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
-                    return status == LoadStatus::kLoaded
-                               ? on_local_state(loaded, state, later)
-                               : parts_.request_router.leave(loaded, later);
-                  });
+  parts_.own.load(op, now, std::bind_front(&Reads::on_loaded, this));
 }
 
 void Reads::begin_again(Op& op, Now now) {
@@ -82,18 +69,18 @@ void Reads::begin_again(Op& op, Now now) {
   begin(op, now);
 }
 
-void Reads::on_local_state(Op& op, const State& state, Now now) {
-  if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
+void Reads::on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now) {
+  if (status != LoadStatus::kLoaded ||
+      (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain)) {
     return parts_.request_router.leave(op, now);
   }
+  return held.large != nullptr ? on_local_paged(op, held, now)
+                               : on_local_state(op, std::move(held.state), now);
+}
+
+void Reads::on_local_state(Op& op, State&& state, Now now) {
   ReadState& read = op.read;
-  if (state.siblings.size() >= core_.config.large_elements_min || !core_.large_keys.empty()) {
-    if (on_large_local_state(op, state, now)) {
-      return;
-    }
-  } else if (&state != &read.merged) {
-    read.merged = state;
-  }
+  read.merged = std::move(state);
   read.merged.own();
   if (!core_.storage.accepts_writes()) {
     core_.logs->merge_stranded(op.key.ref(), &read.merged);
@@ -121,11 +108,8 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
   const auto is_recent = [&](const Sibling& sibling) {
     return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
   };
-  const types::Collection* large =
-      op.read.answer != nullptr ? core_.large_keys.find(op.key.ref()) : nullptr;
-  return large != nullptr ? std::ranges::any_of(large->expiry_markers(),
-                                                [&](const Sibling* end) { return is_recent(*end); })
-                          : std::ranges::any_of(op.read.merged.siblings, is_recent);
+  return op.read.paged != nullptr ? std::ranges::any_of(op.read.paged->expiry_markers(), is_recent)
+                                  : std::ranges::any_of(op.read.merged.siblings, is_recent);
 }
 
 bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
@@ -250,6 +234,10 @@ void Reads::hedge(Op& op, Now now) {
 }
 
 void Reads::on_due(Op& op, Now now) {
+  if (op.read.phase == Phase::kComputing) {
+    op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    return parts_.requests.wake_at(op, op.deadline_us);
+  }
   if (op.read.phase == Phase::kAnswered) {
     return end(op, now);
   }
@@ -263,7 +251,8 @@ void Reads::on_due(Op& op, Now now) {
 void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   core_.unresponsive.heard(from);
   Op* op = parts_.requests.find(reply.id);
-  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading) {
+  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading ||
+      op->read.phase == Phase::kComputing) {
     return;
   }
   ReadState& read = op->read;
@@ -312,7 +301,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     // Keep waiting for this replica. Either its differences in a large collection are still being
     // fetched, or this reply has only a digest and the full state has since been requested.
     return;
-  } else if (reply.has_record && read.answer != nullptr) {
+  } else if (reply.has_record && read.paged != nullptr && op->kind != OpKind::kModify) {
     if (!is_written_since(*op, reply)) {
       read.wants_full_states = true;
       return begin_again(*op, now);
@@ -323,10 +312,6 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   } else if (reply.digest == read.local_digest) {
     asked->digest = read.local_digest;
     accept(*op, *asked);
-  } else if (read.answer != nullptr && is_unchanged_since_answer(*op) &&
-             parts_.own.lone_collection(*op) == nullptr) {
-    read.wants_full_states = true;
-    return begin_again(*op, now);
   } else {
     asked->full_state = true;
     return ask(*op, *asked);
@@ -432,41 +417,42 @@ void Reads::complete(Op& op, Now now) {
     // The hints hold only deltas, from which the full collection cannot be reconstructed.
     return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, 0, now);
   }
+  if (op.write.covers_read && op.read.paged != nullptr) {
+    op.read.merged = op.read.paged->head();
+  }
   if (op.kind == OpKind::kModify || op.write.covers_read) {
     return parts_.runner.write_over_read(op, now);
   }
   if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) {
     return;
   }
+  if (op.read.paged != nullptr) {
+    return answer_from_paged(op, now);
+  }
+  parts_.splitter.note_read(op.key.ref(), op.flags, op.operation.value.bytes(), op.read.merged);
   parts_.requests.pipelines().leave(op);
   ReadState& read = op.read;
-  if (read.answer != nullptr) {
-    Outcome answer = std::move(*read.answer);
-    answer.strict = core::is_strictly_met(read.acks, read.rule);
-    return parts_.requests.end(op, std::move(answer), now);
-  }
   const bool waits =
       std::ranges::count(read.asked, Responder::Status::kWaiting, &Responder::status) != 0;
-  if (!types::needs_no_reply_processing(op.flags, read.merged) && op.batch == nullptr &&
-      types::is_slow_to_reply(query_of(op, now), read.merged) &&
-      core_.large.has_background_threads()) {
-    answer_in_background(op, now);
-    return waits ? void() : end(op, now);
-  }
   Outcome outcome;
   outcome.strict = core::is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
-  if (!read.differs && !waits) {
-    if (op.flags != 0 || op.origin.forwarded()) {
-      outcome.state = std::move(read.merged);
-    } else {
-      // A plain GET needs only the key's versions, not its causal context.
-      outcome.state.siblings = std::move(read.merged.siblings);
-    }
-    build_reply(op, &outcome, now);
+  const bool may_repair = read.differs || waits;
+  if (may_repair) {
+    outcome.state = read.merged;
+  } else if (op.flags != 0 || op.origin.forwarded()) {
+    outcome.state = std::move(read.merged);
+  } else {
+    // A plain GET needs only the key's versions, not its causal context.
+    outcome.state.siblings = std::move(read.merged.siblings);
+    outcome.state.floor = read.merged.floor;
+  }
+  if (!try_build_reply(op, &outcome, now)) {
+    answer_in_background(op, std::move(outcome), now);
+    return waits ? void() : end(op, now);
+  }
+  if (!may_repair) {
     return parts_.requests.end(op, std::move(outcome), now);
   }
-  outcome.state = read.merged;
-  build_reply(op, &outcome, now);
   core_.budget.note_request(now.mono_us - op.started_us);
   read.phase = Phase::kAnswered;
   const uint64_t id = op.id;
@@ -485,10 +471,19 @@ types::ReadQuery Reads::query_of(const Op& op, Now now) const {
           now.cluster_ms};
 }
 
-void Reads::build_reply(const Op& op, Outcome* outcome, Now now) {
-  if (!types::needs_no_reply_processing(op.flags, outcome->state)) {
-    count(types::build_read_reply(query_of(op, now), core_.ports, outcome));
+/// Returns false if building the reply would take too long for the event loop.
+bool Reads::try_build_reply(const Op& op, Outcome* outcome, Now now) {
+  if (types::needs_no_reply_processing(op.flags, outcome->state)) {
+    return true;
   }
+  const types::ReadQuery query = query_of(op, now);
+  const auto build = [&] { count(types::build_read_reply(query, core_.ports, outcome)); };
+  if (!core_.large.has_background_threads()) {
+    build();
+    return true;
+  }
+  return query.bytes.size() < kLargeValueBytes && !types::is_slow_to_reply(query, outcome->state) &&
+         core_.page_work.try_now(build);
 }
 
 void Reads::count(types::ReadConflict conflict) {
@@ -532,66 +527,78 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   return plan;
 }
 
-// Reads of large collections (docs/design/large-collections.md).
+// Reads of paged collections (docs/design/large-collections.md).
 
-/// Starts a read of a large in-memory collection by computing the reply without copying the state.
-/// Returns false if the key is not such a collection or the read needs the full state.
-bool Reads::begin_on_large(Op& op, Now now) {
-  // If this node is the only reachable replica, the read that precedes a write need not copy the
-  // local collection. It collects only the fallback nodes' hints, which are merged with the
-  // collection later.
-  if (const types::Collection* lone =
-          op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
-    op.read.merged.clear();
-    ask_about_large(op, *lone, now);
-    return true;
-  }
-  const bool may_differ = op.kind != OpKind::kRead || op.fallback_for != 0 ||
-                          op.read.wants_full_states || core_.store.is_stranded(op.key.ref());
-  const types::Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
-  if (large == nullptr || parts_.own.is_lost(op)) {
-    return false;
-  }
-  auto answer = large_answer_of(op, *large, now);
-  if (!answer) {
-    return false;
-  }
-  op.read.answer = std::make_unique<Outcome>(std::move(*answer));
-  ask_about_large(op, *large, now);
-  return true;
-}
-
-void Reads::ask_about_large(Op& op, const types::Collection& large, Now now) {
+/// Keeps a snapshot of the collection and compares only its digest with the other replicas. No page
+/// is read until they agree.
+void Reads::on_local_paged(Op& op, const core::LocalKeyState& held, Now now) {
   ReadState& read = op.read;
+  if (op.kind == OpKind::kExplain) {
+    return explain_paged(op, held.large, now);
+  }
+  if (read.caught_up.empty() && is_read_at_leader(core_, op, held, now) &&
+      parts_.request_router.divert_to_leader(op, now)) {
+    return;
+  }
+  if (needs_full_state(op, *held.large)) {
+    return parts_.own.load_full(op, now, std::bind_front(&Reads::on_loaded, this));
+  }
+  read.paged = held.large;
   read.clean = core_.round_marks.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
   read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
   if (read.rule.needed <= 1 && read.rule.primary <= 1) {
-    complete(op, now);
-  } else {
-    read.local_digest = large.digest();
-    ask_others(op, now);
+    return complete(op, now);
   }
+  read.local_digest = held.digest();
+  ask_others(op, now);
 }
 
-/// Continues a read after loading a key that may be large. `state` may lack the elements of an
-/// in-memory collection. Returns false if the ordinary read path must continue, with the full state
-/// in `op.read.merged`.
-bool Reads::on_large_local_state(Op& op, const State& state, Now now) {
-  if (op.kind == OpKind::kRead ||
-      (op.kind == OpKind::kModify && state.siblings.size() >= core_.config.hinted_changes_min)) {
-    core_.store.cache_if_large(LocalStateLoader::ref(op), state);
+bool Reads::needs_full_state(const Op& op, const types::Collection& paged) const {
+  return op.read.wants_full_states || core_.store.is_stranded(op.key.ref()) ||
+         (op.kind == OpKind::kModify && !parts_.own.sends_deltas(paged)) ||
+         (op.write.covers_read && !paged.is_covered_by(context_of_read(paged.head()).covered));
+}
+
+/// DEXPLAIN lists every version. A snapshot suffices, because the result is never stored.
+void Reads::explain_paged(Op& op, const core::SharedCollection& paged, Now now) {
+  const auto full = std::make_shared<core::LocalKeyState>();
+  const auto then = [this, full, id = op.id](bool ok, Now later) {
+    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
+      on_loaded(*waiting, ok ? LoadStatus::kLoaded : LoadStatus::kFailed, *full, later);
+    }
+  };
+  core_.page_work.run(
+      op.key.ref(), paged, [full, paged] { full->state = paged->full_state(); }, then, now);
+}
+
+void Reads::answer_from_paged(Op& op, Now now) {
+  const core::SharedCollection paged = op.read.paged;
+  Operation read;
+  read.flags = op.flags;
+  if (read.has_flag(op_flag::kWantState | op_flag::kWantAnswer)) {
+    read.value = op.operation.value;
   }
-  if (begin_on_large(op, now)) {
-    return true;
+  if (Outcome outcome; read.value.size() < kLargeValueBytes && core_.page_work.try_now([&] {
+        outcome = paged_answer(paged, read, now.cluster_ms);
+      })) {
+    return finish_paged(op, std::move(outcome), now);
   }
-  if (const types::Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
-      large != nullptr && state.siblings.empty()) {
-    op.read.merged = large->full_state();
-  } else if (&state != &op.read.merged) {
-    op.read.merged = state;
-  }
-  return false;
+  op.read.phase = Phase::kComputing;
+  const auto outcome = std::make_shared<Outcome>();
+  const auto then = [this, outcome, id = op.id](bool ok, Now later) {
+    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
+      return ok ? finish_paged(*waiting, std::move(*outcome), later)
+                : parts_.request_router.leave(*waiting, later);
+    }
+  };
+  core_.page_work.run_later(
+      op.key.ref(), paged, [=] { *outcome = paged_answer(paged, read, now.cluster_ms); }, then);
+}
+
+void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {
+  outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
+  parts_.requests.end(op, std::move(outcome), now);
 }
 
 /// Returns true if `state` has seen writes that `held` has not, and all of them are by `writer`.
@@ -608,13 +615,7 @@ bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
              dots, [&](const Dot& dot) { return dot.actor == writer || held.context.covers(dot); });
 }
 
-/// Returns true if the local collection is unchanged since the read's reply was computed.
-bool Reads::is_unchanged_since_answer(const Op& op) {
-  const types::Collection* large = core_.large_keys.find(op.key.ref());
-  return large != nullptr && large->digest() == op.read.local_digest;
-}
-
-/// Returns true if the reply computed at the start of the read is still valid although the peer's
+/// Returns true if the snapshot taken at the start of the read is still valid although the peer's
 /// state differs. There are two such cases: the peer is ahead only by writes that this node made
 /// after the read began, or it is a fallback node whose changes this node already has.
 bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
@@ -622,9 +623,9 @@ bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
     return false;
   }
-  const State& head = op.read.answer->state;
+  const State& head = op.read.paged->head();
   return is_ahead_by(parts_.own.actor(op), state, head) ||
-         (parts_.own.lone_collection(op) != nullptr && types::Collection::is_change(state) &&
+         (parts_.own.sends_deltas(*op.read.paged) && types::Collection::is_change(state) &&
           std::ranges::all_of(state.context.dots(), [&](const Dot& dot) {
             return dot.actor == parts_.own.actor(op) || head.context.covers(dot);
           }));
@@ -640,8 +641,7 @@ bool Reads::may_catch_up(const Op& op, const Responder& asked) const {
 /// Starts exchanging differences with a replica whose state differs. Returns false if the key is
 /// not known to be a large collection on either node.
 bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now) {
-  const bool is_large = op.read.answer != nullptr || core_.large_keys.find(op.key.ref()) != nullptr;
-  if (reply.record != kRecordOmitted && !(is_large && may_catch_up(op, asked))) {
+  if (reply.record != kRecordOmitted && !(op.read.paged != nullptr && may_catch_up(op, asked))) {
     return false;
   }
   if (!std::exchange(asked.is_catching_up, true)) {
@@ -660,7 +660,7 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
 /// again.
 void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now) {
   Op* op = parts_.requests.find(id);
-  if (op == nullptr || op->stage != Op::Stage::kReading) {
+  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kComputing) {
     return;
   }
   ReadState& read = op->read;
@@ -680,7 +680,7 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& resu
     asked->status = Responder::Status::kFailed;
     return evaluate_quorum(*op, now);
   }
-  const State& seen = read.answer != nullptr ? read.answer->state : read.merged;
+  const State& seen = read.paged != nullptr ? read.paged->head() : read.merged;
   if (!result.has_new_data && (includes_context(seen.context, result.head.context) ||
                                is_ahead_by(parts_.own.actor(*op), result.head, seen))) {
     asked->digest = read.local_digest;
@@ -696,7 +696,7 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& resu
 
 /// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
 /// because the request may be freed first.
-void Reads::answer_in_background(Op& op, Now now) {
+void Reads::answer_in_background(Op& op, Outcome&& outcome, Now now) {
   struct ReplyTask {
     KeyHolder key;
     Value asked;
@@ -714,11 +714,9 @@ void Reads::answer_in_background(Op& op, Now now) {
   if (query.keyspace != nullptr) {
     query.keyspace = &task->keyspace.emplace(*query.keyspace);
   }
-  task->outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
-  task->outcome.state = op.read.merged;
-  task->outcome.state.own();
+  task->outcome = std::move(outcome);
   core_.large.run_in_background({.key_hash = op.key.hash(),
-                                 .bytes = value_bytes(op.read.merged),
+                                 .bytes = value_bytes(task->outcome.state),
                                  .compute =
                                      [task, &resolvers = core_.ports](const auto& /*make_record*/) {
                                        task->conflict = types::build_read_reply(

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "replication/atomic/string_splitter.h"
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
@@ -27,6 +28,7 @@ class Reads {
     ReadRepairs& repairs;
     replica::CatchUps& catch_ups;
     RequestRunner& runner;
+    atomic::StringSplitter& splitter;
   };
   Reads(core::ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
 
@@ -49,7 +51,8 @@ class Reads {
   using Phase = ReadState::Phase;
   using Responder = ReadState::Responder;
 
-  void on_local_state(Op& op, const State& state, Now now);
+  void on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now);
+  void on_local_state(Op& op, State&& state, Now now);
   void ask_others(Op& op, Now now);
   bool has_just_expired(const Op& op, Now now) const;
   bool is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const;
@@ -66,18 +69,19 @@ class Reads {
   void evaluate_quorum(Op& op, Now now);
   void complete(Op& op, Now now);
   types::ReadQuery query_of(const Op& op, Now now) const;
-  void build_reply(const Op& op, Outcome* outcome, Now now);
+  [[nodiscard]] bool try_build_reply(const Op& op, Outcome* outcome, Now now);
   void count(types::ReadConflict conflict);
-  void answer_in_background(Op& op, Now now);
+  void answer_in_background(Op& op, Outcome&& outcome, Now now);
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool is_bootstrapped, const State& state);
   void finish_explain(Op& op, Now now);
 
-  // The following functions read large collections.
-  [[nodiscard]] bool begin_on_large(Op& op, Now now);
-  [[nodiscard]] bool on_large_local_state(Op& op, const State& state, Now now);
-  void ask_about_large(Op& op, const types::Collection& large, Now now);
-  bool is_unchanged_since_answer(const Op& op);
+  // The following functions read paged collections.
+  void on_local_paged(Op& op, const core::LocalKeyState& held, Now now);
+  bool needs_full_state(const Op& op, const types::Collection& paged) const;
+  void explain_paged(Op& op, const core::SharedCollection& paged, Now now);
+  void answer_from_paged(Op& op, Now now);
+  void finish_paged(Op& op, Outcome&& outcome, Now now);
   bool is_written_since(const Op& op, const FetchReply& reply);
   static bool is_ahead_by(ActorId writer, const State& state, const State& held);
   bool may_catch_up(const Op& op, const Responder& asked) const;

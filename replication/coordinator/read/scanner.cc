@@ -134,7 +134,6 @@ bool Scanner::ask_next(Scan& scan) {
     range.entries_max = scan.count + 1;
     range.bytes_max = scan.page_bytes;
     range.values_wanted = false;
-    range.accepts_summaries = true;
     if (node != core_.self) {
       core_.ports.send(node, range);
     } else if (const auto entries = core_.logs->pending(scan.partition); entries) {

@@ -13,17 +13,21 @@ void LeaderlessQueues::add(CoordinatedOp& op, Now now) {
   }
 }
 
-CoordinatedOp* LeaderlessQueues::behind(const CoordinatedOp& op) {
+std::vector<CoordinatedOp*> LeaderlessQueues::behind(const CoordinatedOp& op) {
+  std::vector<CoordinatedOp*> found;
   if (op.batch == nullptr) {
-    return nullptr;
+    return found;
   }
-  Queue& queue = queues_.at(op.key.hash());
-  for (; queue.batchable_count > 0; --queue.batchable_count, queue.waiting.pop_front()) {
-    if (CoordinatedOp* next = requests_.find(queue.waiting.front()); next != nullptr) {
-      return next->key.ref().key == op.key.ref().key ? next : nullptr;
+  const Queue& queue = queues_.at(op.key.hash());
+  for (size_t i = 0; i < queue.batchable_count; ++i) {
+    if (CoordinatedOp* next = requests_.find(queue.waiting[i]); next != nullptr) {
+      if (next->key.ref().key != op.key.ref().key) {
+        break;
+      }
+      found.push_back(next);
     }
   }
-  return nullptr;
+  return found;
 }
 
 void LeaderlessQueues::start_next(Queue& queue, Now now) {

@@ -27,9 +27,8 @@ class LeaderlessQueues {
   /// Queues the request, which may start during this call. CoordinatedOp::keep() must have been
   /// called.
   void add(CoordinatedOp& op, Now now);
-  /// Returns the next request for the same key that was already waiting when `op` started, or null.
-  CoordinatedOp* behind(const CoordinatedOp& op);
-
+  /// Returns the next requests for the same key that were already waiting when `op` started.
+  std::vector<CoordinatedOp*> behind(const CoordinatedOp& op);
   void tick(Now now);
   /// Routes all waiting requests again. Call it when a leader may have become available, because
   /// new requests would go to the leader and overtake those queued here.

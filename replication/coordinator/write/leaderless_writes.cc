@@ -10,6 +10,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/execution/resolution.h"
 #include "replication/types/mutation.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::coordinator {
 
@@ -66,10 +67,9 @@ bool LeaderlessWrites::may_be_large(CoordinatedOp& op) {
   if (op.operation.modification != Modification::kElements) {
     return false;
   }
-  State state;
-  return core_.large_keys.find(op.key.ref()) != nullptr ||
-         parts_.own.try_load(op, &state) == LoadStatus::kPending ||
-         state.siblings.size() >= core_.config.large_elements_min;
+  core::LocalKeyState held;
+  return parts_.own.try_load(op, &held) == LoadStatus::kPending || held.large != nullptr ||
+         held.state.siblings.size() >= core_.config.paging.elements_min;
 }
 
 /// Executes the requests queued behind `op` as part of its write. They are answered when `op` is.
@@ -82,16 +82,19 @@ void LeaderlessWrites::run_batched_requests(CoordinatedOp& op, const State& stat
     return;
   }
   const bool has_read = op.fallback_for == 0 || !adds(op.operation);
-  for (size_t scanned = 0; scanned < kScannedMax;
-       scanned += workspace.copied_bytes() / sizeof(Sibling)) {
-    CoordinatedOp* next = queues_.behind(op);
-    if (next == nullptr || !is_batchable(*next) || !(has_read || adds(next->operation))) {
+  size_t scanned = 0;
+  for (CoordinatedOp* next : queues_.behind(op)) {
+    if (scanned >= kScannedMax || !is_batchable(*next) || !(has_read || adds(next->operation))) {
       return;
     }
-    op.batch->batched_requests.push_back(
-        {Requests::claim_reply(*next), workspace.run(next->operation, types::MutationLimits{})});
-    parts_.requests.free(*next);
+    add_to_batch(op, *next, workspace.run(next->operation, types::MutationLimits{}));
+    scanned += workspace.copied_bytes() / sizeof(Sibling);
   }
+}
+
+void LeaderlessWrites::add_to_batch(CoordinatedOp& op, CoordinatedOp& queued, Outcome outcome) {
+  op.batch->batched_requests.push_back({Requests::claim_reply(queued), std::move(outcome)});
+  parts_.requests.free(queued);
 }
 
 void LeaderlessWrites::start(CoordinatedOp& op, Now now) {
@@ -111,32 +114,43 @@ void LeaderlessWrites::start(CoordinatedOp& op, Now now) {
 void LeaderlessWrites::write_over_read(CoordinatedOp& op, Now now) {
   op.stage = CoordinatedOp::Stage::kWriting;
   op.write.phase = WriteState::Phase::kLoading;
-  if (apply_to_lone(op, now)) {
-    return;
-  }
-  State held;
-  parts_.own.load(op, &held, now,
-                  [this](CoordinatedOp& loaded, LoadStatus status, const State& state, Now later) {
-                    return status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)
-                               ? apply(loaded, state, later)
-                               : parts_.request_router.leave(loaded, later);
-                  });
+  op.read.paged.reset();
+  parts_.own.load(op, now, std::bind_front(&LeaderlessWrites::on_loaded, this));
 }
 
-/// Applies the command to the merge of the local state and the quorum read, and stores the result.
-/// No leader orders this write, so it may overwrite a concurrent one.
-void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
+void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
+                                 const core::LocalKeyState& held, Now now) {
+  if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
+    return parts_.request_router.leave(op, now);
+  }
   if (op.read.clean < parts_.own.required_round(op)) {
     parts_.requests.renew(op);
     // Tombstones were removed after the quorum read, so its result could bring deleted data back.
     // Read again.
     return parts_.reads.begin(op, now);
   }
-  const core::KeyStats before = core::key_stats(local);
+  if (held.large == nullptr) {
+    return apply(op, held, now);
+  }
+  if (can_write_delta(op, *held.large, now)) {
+    return compute_delta(op, held, now);
+  }
+  parts_.own.load_full(op, now, std::bind_front(&LeaderlessWrites::on_loaded, this));
+}
+
+/// Applies the command to the merge of the local state and the quorum read, and stores the result.
+/// No leader orders this write, so it may overwrite a concurrent one.
+void LeaderlessWrites::apply(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
+  const State& local = held.state;
+  const core::KeyStats before = held.stats();
   State state = merge(local, op.read.merged);
   state.round = op.fallback_for == 0 ? 0 : std::min(local.round, op.read.clean);
   const KeyRef key = op.key.ref();
   const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
+  if (op.operation.modification != Modification::kElements &&
+      types::shows_chunks(state, now.cluster_ms)) {
+    state = types::join_chunks(state);  // DEL and TTL changes replace the joined version.
+  }
   const types::Resolution seen(state, keyspace, key, now.cluster_ms, core_.ports);
   types::Mutation mutation;
   if (types::is_collection(state, now.cluster_ms) ||
@@ -153,45 +167,71 @@ void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   }
 }
 
-/// Applies the write as a delta if this node is the only reachable replica of a large collection.
-/// Returns false, having done nothing, if that is not possible.
-bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
-  types::Collection* held = parts_.own.lone_collection(op);
-  if (held == nullptr || op.read.clean < parts_.own.required_round(op) ||
-      !held->can_merge(op.read.merged)) {
-    return false;
+/// Returns false if the write must send the collection's full state. That is also done once the
+/// deltas that fallback nodes have accumulated are larger.
+bool LeaderlessWrites::can_write_delta(const CoordinatedOp& op, const types::Collection& paged,
+                                       Now now) const {
+  const State& read = op.read.merged;
+  const auto is_expired = [now](const Sibling& sibling) { return sibling.expired(now.cluster_ms); };
+  // Without a quorum, an expiry is not certain, so the expired elements have to be kept.
+  const bool may_have_expired =
+      paged.has_passed_expiry(now.cluster_ms) || std::ranges::any_of(read.siblings, is_expired);
+  return parts_.own.sends_deltas(paged) && paged.can_merge(read) && !may_have_expired &&
+         read.context.dots().size() <= paged.size();
+}
+
+void LeaderlessWrites::compute_delta(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
+  const Dot above{
+      core_.stamp(now, op.key.partition(), held.state, parts_.own.log_ack(op, 0).highest.stamp),
+      parts_.own.actor(op)};
+  const auto delta = std::make_shared<DeltaWrite>(core_, op, held.large, above, now);
+  for (const CoordinatedOp* next : queues_.behind(op)) {
+    if (!is_batchable(op) || !is_batchable(*next)) {
+      break;
+    }
+    delta->add(*next);
   }
-  if (op.read.merged.context.dots().size() > held->size()) {
-    return false;  // The accumulated deltas are larger than the full state, so send that instead.
+  const auto work = [delta] { delta->compute(); };
+  if (core_.page_work.try_now(work)) {
+    return store_delta(op, *delta, held, now);
   }
-  types::Collection all = *held;
-  types::merge_into(&all, op.read.merged);
-  if (all.has_passed_expiry(now.cluster_ms) || all.count() == 0) {
-    return false;
+  const auto verify = [this, delta](CoordinatedOp& loaded, LoadStatus status,
+                                    const core::LocalKeyState& latest, Now later) {
+    return status == LoadStatus::kLoaded && is_current(*delta, loaded, latest)
+               ? store_delta(loaded, *delta, latest, later)
+               : on_loaded(loaded, status, latest, later);
+  };
+  core_.page_work.run_later(
+      op.key.ref(), held.large, work, [this, verify, id = op.id](bool ok, Now later) {
+        if (CoordinatedOp* waiting = parts_.requests.find(id); waiting != nullptr) {
+          return ok ? parts_.own.load(*waiting, later, verify)
+                    : parts_.request_router.leave(*waiting, later);
+        }
+      });
+}
+
+/// Returns false if the key, the replica or the batch has changed while the delta was computed.
+bool LeaderlessWrites::is_current(const DeltaWrite& delta, const CoordinatedOp& op,
+                                  const core::LocalKeyState& held) {
+  const auto is_waiting = [this](uint64_t id) { return parts_.requests.find(id) != nullptr; };
+  return delta.applies_to(held, parts_.own.actor(op)) && !parts_.own.is_lost(op) &&
+         op.read.clean >= parts_.own.required_round(op) &&
+         std::ranges::all_of(delta.requests(), is_waiting);
+}
+
+void LeaderlessWrites::store_delta(CoordinatedOp& op, DeltaWrite& delta,
+                                   const core::LocalKeyState& held, Now now) {
+  DeltaWrite::Result& result = delta.result();
+  for (size_t i = 1; i < result.outcomes.size(); ++i) {
+    add_to_batch(op, *parts_.requests.find(delta.requests()[i]), std::move(result.outcomes[i]));
   }
-  State part = types::CollectionSubset(all).state();
-  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
-  types::Mutation mutation =
-      compute(op, part,
-              types::Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms,
-                               types::ReadCoverage::kPart));
-  const bool is_delta =
-      mutation.effect == types::Mutation::Effect::kElements && !mutation.elements.drops_unread;
-  std::vector<Dot> read = std::move(mutation.elements.read_outside_subset);
-  std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
-  if (!assign_dot(op, std::move(mutation), part, now)) {
-    return true;
+  if (!result.write) {
+    return parts_.requests.end(op, std::move(result.outcomes.front()), now);
   }
-  if (!is_delta) {
-    parts_.writes.store(op, core::key_stats(*held), part, now);
-    return true;
-  }
-  const Dot dot = op.write.dot;
-  const State change = types::change_of(types::all_dots({}, std::move(read)), part, dot);
-  all.join(change);
-  all.raise(dot.actor, dot.stamp);
-  parts_.writes.store_change(op, *held, std::move(all), change, now);
-  return true;
+  core_.clock.observe(now.cluster_ms, result.dot.stamp);
+  op.write.outcome = std::move(result.outcomes.front());
+  op.write.dot = result.dot;
+  parts_.writes.store_change(op, held.stats(), *result.write, result.change, now);
 }
 
 types::Mutation LeaderlessWrites::compute(CoordinatedOp& op, const State& state,

@@ -5,6 +5,7 @@
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/requests.h"
+#include "replication/coordinator/write/delta_write.h"
 #include "replication/coordinator/write/leaderless_queues.h"
 #include "replication/coordinator/write/writes.h"
 #include "replication/core/shard_core.h"
@@ -43,8 +44,14 @@ class LeaderlessWrites {
   void start(CoordinatedOp& op, Now now);
   void run_batched_requests(CoordinatedOp& op, const State& state, types::Workspace& workspace);
   types::Mutation compute(CoordinatedOp& op, const State& state, types::Workspace workspace);
-  void apply(CoordinatedOp& op, const State& local, Now now);
-  [[nodiscard]] bool apply_to_lone(CoordinatedOp& op, Now now);
+  void on_loaded(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
+  void apply(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
+  bool can_write_delta(const CoordinatedOp& op, const types::Collection& paged, Now now) const;
+  void compute_delta(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
+  bool is_current(const DeltaWrite& delta, const CoordinatedOp& op,
+                  const core::LocalKeyState& held);
+  void store_delta(CoordinatedOp& op, DeltaWrite& delta, const core::LocalKeyState& held, Now now);
+  void add_to_batch(CoordinatedOp& op, CoordinatedOp& queued, Outcome outcome);
   [[nodiscard]] bool assign_dot(CoordinatedOp& op, types::Mutation mutation, State& state, Now now);
 
   core::ShardCore& core_;

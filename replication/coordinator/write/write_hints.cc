@@ -66,18 +66,18 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
   if (op.fallback_for != 0 || op.write.is_change) {
     return send(op, op.write.hint_record.bytes(), now);
   }
-  State held;
-  const LoadStatus status = own_.try_load(op, &held);
+  core::LocalKeyState held;
+  const LoadStatus status = own_.try_load_full(op, &held);
   if (status != LoadStatus::kPending) {
-    return loaded(op, status, held, now);
+    return loaded(op, status, held.state, now);
   }
   op.write.loads_for_hints = true;
-  own_.wait(op,
-            [this](CoordinatedOp& waited, LoadStatus later_status, const State& state, Now later) {
-              waited.write.loads_for_hints = false;
-              loaded(waited, later_status, state, later);
-              on_resumed_(waited, later);
-            });
+  own_.wait_full(op, [this](CoordinatedOp& waited, LoadStatus later_status,
+                            const core::LocalKeyState& full, Now later) {
+    waited.write.loads_for_hints = false;
+    loaded(waited, later_status, full.state, later);
+    on_resumed_(waited, later);
+  });
 }
 
 void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::coordinator {
 
@@ -40,47 +41,59 @@ void Writes::begin_over_read(Op& op, Now now) {
 }
 
 void Writes::load(Op& op, const Operation& operation, Now now) {
-  if (!core_.large_keys.empty() && replace_large(op, operation, now)) {
-    return;
-  }
-  const auto on_loaded = [this](Op& loaded, const Operation& asked, LoadStatus status, State& state,
-                                Now later) {
-    if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) {
-      return apply(loaded, asked, core::key_stats(state), state, later);
-    }
-    loaded.keep(asked);
-    parts_.request_router.leave(loaded, later);
-  };
-  State held;
+  core::LocalKeyState held;
   if (const LoadStatus status = parts_.own.try_load(op, &held); status != LoadStatus::kPending) {
     return on_loaded(op, operation, status, held, now);
   }
   op.keep(operation);
-  parts_.own.wait(op, [on_loaded](Op& loaded, LoadStatus status, State& state, Now later) {
-    on_loaded(loaded, loaded.operation, status, state, later);
-  });
+  parts_.own.wait(op, resume_loading());
 }
 
-/// Applies a SET over a large collection without copying the elements that it replaces. Returns
-/// false for any other write.
-bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
-  const types::Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
-  if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
-      operation.modification == Modification::kMigrate || parts_.own.is_lost(op)) {
-    return false;
+LocalStateLoader::Callback Writes::resume_loading() {
+  return [this](Op& op, LoadStatus status, core::LocalKeyState& held, Now now) {
+    on_loaded(op, op.operation, status, held, now);
+  };
+}
+
+void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
+                       core::LocalKeyState& held, Now now) {
+  if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
+    op.keep(operation);
+    return parts_.request_router.leave(op, now);
   }
-  State state = large->summary();
-  apply(op, operation, core::key_stats(*large), state, now);
-  return true;
+  if (held.large != nullptr && needs_elements(op, operation, *held.large)) {
+    op.keep(operation);
+    return parts_.own.load_full(op, now, resume_loading());
+  }
+  if (operation.kind == OpKind::kWaitForReplicas) {
+    return resend_for_wait(op, operation, held, now);
+  }
+  const core::KeyStats before = held.stats();
+  if (held.large != nullptr) {
+    held.state = held.large->summary();
+  }
+  apply(op, operation, before, held.state, now);
+}
+
+/// Returns false if the operation removes all of the collection's elements or does not use them.
+bool Writes::needs_elements(const Op& op, const Operation& operation,
+                            const types::Collection& paged) const {
+  if (operation.kind == OpKind::kWaitForReplicas) {
+    return hints_.durability_of(op) > core_.config.durability;
+  }
+  if (operation.modification == Modification::kMigrate) {
+    return true;
+  }
+  if (operation.kind == OpKind::kSet) {
+    return op.write.covers_read && !paged.is_covered_by(context_of_read(op.read.merged).covered);
+  }
+  return paged.type() == kTypeChunk || !paged.is_covered_by(operation.context.covered);
 }
 
 void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
                    Now now) {
-  if (operation.kind == OpKind::kWaitForReplicas) {
-    return resend_for_wait(op, operation, state, now);
-  }
   if (operation.modification == Modification::kMigrate) {
-    return merge_migrated(op, operation, state, now);
+    return merge_migrated(op, operation, before, state, now);
   }
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
@@ -138,7 +151,7 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
     write.first_cover = state.context;
   } else {
     const size_t siblings_before = strings_in(state);
-    apply_put(state, context, write.dot, version);
+    types::put_whole_version(state, context, write.dot, version);
     // Merges can push a key over the sibling limit, so refuse only writes that increase the count.
     const size_t siblings = strings_in(state);
     if (siblings > std::max<size_t>(core_.config.siblings_max, siblings_before)) {
@@ -514,20 +527,21 @@ void Writes::restamp(Op& op, Now now) {
   const core::AckSet first_acks = op.write.acks;
   parts_.requests.renew(op);
   op.write.phase = Phase::kLoadingAgain;
-  State held;
-  parts_.own.load(op, &held, now,
-                  [this, first_acks](Op& loaded, LoadStatus status, State& state, Now later) {
-                    // If a later write of the key has already succeeded, this one is not repeated.
-                    // Its result depends on the first attempt's acknowledgements.
-                    if (loaded.write.is_replaced) {
-                      loaded.write.acks = first_acks;
-                    }
-                    return status == LoadStatus::kLoaded ? apply_again(loaded, state, later)
-                                                         : fail_unknown(loaded, later);
-                  });
+  parts_.own.load_full(
+      op, now,
+      [this, first_acks](Op& loaded, LoadStatus status, core::LocalKeyState& held, Now later) {
+        // If a later write of the key has already succeeded, this one is not repeated.
+        // Its result depends on the first attempt's acknowledgements.
+        if (loaded.write.is_replaced) {
+          loaded.write.acks = first_acks;
+        }
+        return status == LoadStatus::kLoaded ? apply_again(loaded, held, later)
+                                             : fail_unknown(loaded, later);
+      });
 }
 
-void Writes::apply_again(Op& op, State& state, Now now) {
+void Writes::apply_again(Op& op, core::LocalKeyState& held, Now now) {
+  State& state = held.state;
   WriteState& write = op.write;
   if (write.is_replaced) {
     return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
@@ -535,7 +549,7 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   const ActorId actor = parts_.own.actor(op);
   const bool is_handing_off = op.fallback_for == 0 && core_.replicas.at(op.key.partition()).state ==
                                                           core::ReplicaState::kHandingOff;
-  const core::KeyStats before = core::key_stats(state);
+  const core::KeyStats before = held.stats();
   const Stamp stamp = actor != write.dot.actor || is_handing_off
                           ? 0
                           : core_.stamp(now, op.key.partition(), state, write.highest.stamp);
@@ -632,7 +646,9 @@ void Writes::send_hinted(Op& op, Now now) {
 
 /// Implements WAIT by sending the local state to all other replicas and counting their
 /// acknowledgements. The count is 0 if the local state does not include the awaited writes.
-void Writes::resend_for_wait(Op& op, const Operation& operation, const State& state, Now now) {
+void Writes::resend_for_wait(Op& op, const Operation& operation, const core::LocalKeyState& held,
+                             Now now) {
+  const State& state = held.state;
   op.write.phase = Phase::kSent;
   op.write.outcome = Outcome{};
   const auto& awaited = operation.context.covered.dots();
@@ -640,13 +656,31 @@ void Writes::resend_for_wait(Op& op, const Operation& operation, const State& st
     return finish(op, Outcome{}, now);
   }
   op.write.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  send(op, core_.ports.encode(op.key.ref(), state), now);
+  if (held.large != nullptr) {
+    reconcile_for_wait(op, now);
+  } else {
+    send(op, core_.ports.encode(op.key.ref(), state), now);
+  }
   evaluate_quorum(op, now);
+}
+
+/// Counts each replica once it has stored what it lacks of a paged collection.
+void Writes::reconcile_for_wait(Op& op, Now now) {
+  for (const NodeId node : core_.topology.write_targets(op.key.partition())) {
+    op.write.waiting.push_back(node);
+    const auto then = [this, node, id = op.id](const replica::CaughtUp& result, Now later) {
+      const AckStatus status = result.ok && result.counts ? AckStatus::kStored : AckStatus::kFailed;
+      on_ack(node, {.id = id, .status = status, .durability = core_.config.durability}, later);
+    };
+    parts_.catch_ups.exchange(op.key.ref(), node, replica::CatchUps::Await::kBothReplicas, now,
+                              then);
+  }
 }
 
 /// Merges a migrated key into its new location. Its versions keep their ids, so repeating the
 /// migration is harmless.
-void Writes::merge_migrated(Op& op, const Operation& operation, const State& state, Now now) {
+void Writes::merge_migrated(Op& op, const Operation& operation, const core::KeyStats& before,
+                            const State& state, Now now) {
   State migrated;
   if (core_.topology.cluster().key_migration.phase != membership::KeyMigration::Phase::kMigrating ||
       !core_.ports.decode(op.key.ref(), operation.value.bytes(), &migrated)) {
@@ -662,16 +696,16 @@ void Writes::merge_migrated(Op& op, const Operation& operation, const State& sta
   op.write.dot = Dot{merged.highest_stamp(), parts_.own.actor_to_write(op)};
   op.write.outcome = Outcome{};
   note_own_term(op, state);
-  store(op, core::key_stats(state), merged, now);
+  store(op, before, merged, now);
 }
 
-void Writes::store_change(Op& op, types::Collection& held, types::Collection after,
+void Writes::store_change(Op& op, const core::KeyStats& before, core::PreparedWrite& after,
                           const State& change, Now now) {
   WriteState& write = op.write;
   write.phase = Phase::kSent;
   const Durability durability = hints_.durability_of(op);
   const StoreStatus status =
-      core_.store.commit_collection(op.key.ref(), held, std::move(after), durability, op.id, now);
+      core_.store.commit_prepared(op.key.ref(), before, after, durability, op.id, now);
   if (!track_store(op, status, now)) {
     return;
   }
@@ -710,16 +744,17 @@ void Writes::send_to_new_replicas(Op& op, Now now) {
 void Writes::load_to_send(Op& op, bool is_committed, Now now) {
   op.write.phase = Phase::kLoadingAgain;
   op.write.is_change = false;
-  State held;
-  parts_.own.load(
-      op, &held, now,
-      [this, is_committed](Op& loaded, LoadStatus status, const State& state, Now later) {
-        return status == LoadStatus::kLoaded ? send_stored(loaded, state, is_committed, later)
-                                             : fail_unknown(loaded, later);
-      });
+  parts_.own.load_full(op, now,
+                       [this, is_committed](Op& loaded, LoadStatus status,
+                                            const core::LocalKeyState& held, Now later) {
+                         return status == LoadStatus::kLoaded
+                                    ? send_stored(loaded, held, is_committed, later)
+                                    : fail_unknown(loaded, later);
+                       });
 }
 
-void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now) {
+void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_committed, Now now) {
+  const State& state = held.state;
   const core::LocalReplica& replica = core_.replicas.at(op.key.partition());
   if (op.kind != OpKind::kWaitForReplicas &&
       !core::has_kept_writes_of(replica, op.write.dot.actor)) {
@@ -734,8 +769,8 @@ void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now)
     status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
   } else if (replica.state == core::ReplicaState::kBootstrapped &&
              op.kind != OpKind::kWaitForReplicas) {
-    const core::KeyStats stats = core::key_stats(state);
-    status = core_.store.commit(op.key.ref(), stats, stats, record, durability, op.id, now);
+    status = core_.store.commit(op.key.ref(), held.stats(), core::key_stats(state), record,
+                                durability, op.id, now);
   }
   if (status == StoreStatus::kFailed) {
     return fail_unknown(op, now);
@@ -757,21 +792,20 @@ void Writes::on_wait(Op& op, Now now) {
   if (op.write.refused.empty()) {
     return evaluate_quorum(op, now);
   }
-  if (op.fallback_for != 0) {
+  if (op.fallback_for != 0 || op.write.is_change) {
     return send_to_refused(op, op.write.hint_record.bytes());
   }
-  State held;
-  parts_.own.load(op, &held, now,
-                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
-                    if (loaded.write.phase != Phase::kSent) {
-                      return;
-                    }
-                    if (status == LoadStatus::kLoaded) {
-                      send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), state));
-                    } else {
-                      parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
-                    }
-                  });
+  parts_.own.load_full(
+      op, now, [this](Op& loaded, LoadStatus status, const core::LocalKeyState& held, Now later) {
+        if (loaded.write.phase != Phase::kSent) {
+          return;
+        }
+        if (status == LoadStatus::kLoaded) {
+          send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), held.state));
+        } else {
+          parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
+        }
+      });
 }
 
 void Writes::send_to_refused(Op& op, std::string_view record) {

@@ -13,6 +13,7 @@
 #include "replication/coordinator/write/write_hints.h"
 #include "replication/coordinator/write/write_ordering.h"
 #include "replication/core/shard_core.h"
+#include "replication/replica/catch_ups.h"
 #include "replication/replica/replica.h"
 
 namespace kindred::coordinator {
@@ -32,6 +33,7 @@ class Writes {
     replica::Replica& replica;
     LeaderRequests& leader;
     atomic::Leadership& leadership;
+    replica::CatchUps& catch_ups;
   };
   Writes(core::ShardCore& core, const Parts& parts);
 
@@ -42,9 +44,8 @@ class Writes {
   /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`
   /// summarises the state that it replaces.
   void store(CoordinatedOp& op, const core::KeyStats& before, const State& state, Now now);
-  /// Like store(), for a large collection whose other replicas are unreachable. `after` replaces
-  /// `held`, and fallback nodes receive only the delta `change`.
-  void store_change(CoordinatedOp& op, types::Collection& held, types::Collection after,
+  /// Like store(), for a paged collection. The other nodes receive only the delta `change`.
+  void store_change(CoordinatedOp& op, const core::KeyStats& before, core::PreparedWrite& after,
                     const State& change, Now now);
 
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
@@ -65,7 +66,12 @@ class Writes {
   using Phase = WriteState::Phase;
 
   void load(Op& op, const Operation& operation, Now now);
-  [[nodiscard]] bool replace_large(Op& op, const Operation& operation, Now now);
+  void on_loaded(Op& op, const Operation& operation, LoadStatus status, core::LocalKeyState& held,
+                 Now now);
+  LocalStateLoader::Callback resume_loading();
+  bool needs_elements(const Op& op, const Operation& operation,
+                      const types::Collection& paged) const;
+  void reconcile_for_wait(Op& op, Now now);
   void apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
              Now now);
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
@@ -89,14 +95,16 @@ class Writes {
   void evaluate_quorum(Op& op, Now now);
   void complete(Op& op, Now now);
   void restamp(Op& op, Now now);
-  void apply_again(Op& op, State& state, Now now);
-  void merge_migrated(Op& op, const Operation& operation, const State& state, Now now);
-  void resend_for_wait(Op& op, const Operation& operation, const State& state, Now now);
+  void apply_again(Op& op, core::LocalKeyState& held, Now now);
+  void merge_migrated(Op& op, const Operation& operation, const core::KeyStats& before,
+                      const State& state, Now now);
+  void resend_for_wait(Op& op, const Operation& operation, const core::LocalKeyState& held,
+                       Now now);
   void store_first(Op& op, const core::KeyStats& before, const State& state, Now now);
   void encode_to_send(Op& op, State&& state);
   void send_hinted(Op& op, Now now);
   void load_to_send(Op& op, bool is_committed, Now now);
-  void send_stored(Op& op, const State& state, bool is_committed, Now now);
+  void send_stored(Op& op, const core::LocalKeyState& held, bool is_committed, Now now);
   void send_to_refused(Op& op, std::string_view record);
   void note_stored(Op& op, bool ok, Now now);
 

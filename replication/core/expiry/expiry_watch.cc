@@ -84,7 +84,6 @@ void ExpiryWatch::read(Now now) {
   range.entries_max = kSearchPageEntriesMax;
   range.bytes_max = kSearchPageBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   core_.expiries.begin_page();
   core_.ports.read_range(range, request_);
 }

@@ -8,6 +8,7 @@
 #include "replication/causal/state.h"
 #include "replication/entropy/saved_replica.h"
 #include "replication/keyspace/full_key.h"
+#include "replication/pages/page_storage.h"
 
 namespace kindred::core {
 
@@ -29,6 +30,7 @@ struct KeyStats {
   size_t clock = 0;
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
   KeySize size = {};
+  pages::FileId file = 0;  // The pages that the stored record refers to, or 0.
 };
 [[nodiscard]] KeyStats key_stats_of_written(const State& state);
 [[nodiscard]] inline KeyStats key_stats(const State& state) {

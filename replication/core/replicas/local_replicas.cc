@@ -130,10 +130,6 @@ void LocalReplicas::refresh_tree_level() {
 
 void LocalReplicas::retire_actor(uint16_t partition) {
   key_changes_.note_all();
-  large_keys_.drop_if([&](const KeyRef& key, const State&) {
-    return topology_.partitions().first_layer(topology_.with_partition(key).partition) ==
-           topology_.partitions().first_layer(partition);
-  });
   for (uint32_t p = topology_.partitions().first_layer(partition); p < size();
        p += topology_.partitions().slot_partitions()) {
     LocalReplica& replica = at(static_cast<uint16_t>(p));

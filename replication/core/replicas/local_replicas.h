@@ -13,7 +13,6 @@
 #include "replication/core/replicas/live_count.h"
 #include "replication/core/replicas/replica_tree.h"
 #include "replication/core/store/key_changes.h"
-#include "replication/core/store/large_keys.h"
 #include "replication/core/store/size_ranking.h"
 #include "replication/core/topology.h"
 #include "replication/ports/messages.h"
@@ -132,12 +131,8 @@ inline bool has_kept_writes_of(const LocalReplica& replica, ActorId actor) {
 class LocalReplicas {
  public:
   LocalReplicas(const ShardConfig& config, const Topology& topology, ShardPorts& ports,
-                KeyChanges& key_changes, LargeKeys& large_keys)
-      : config_(config),
-        topology_(topology),
-        ports_(ports),
-        key_changes_(key_changes),
-        large_keys_(large_keys) {}
+                KeyChanges& key_changes)
+      : config_(config), topology_(topology), ports_(ports), key_changes_(key_changes) {}
 
   void resize(uint32_t partitions) { replicas_.resize(partitions); }
   uint32_t size() const { return static_cast<uint32_t>(replicas_.size()); }
@@ -198,7 +193,6 @@ class LocalReplicas {
   const Topology& topology_;
   ShardPorts& ports_;
   KeyChanges& key_changes_;
-  LargeKeys& large_keys_;
   uint8_t tree_level_max_ = entropy::MerkleTree::kLevelMin;
   std::vector<LocalReplica> replicas_;
   SizeRanking size_ranking_;

@@ -1,26 +1,16 @@
 #include "replication/core/store/key_loads.h"
 
+#include "replication/core/shard_core.h"
+
 namespace kindred::core {
 
-LoadStatus KeyLoads::try_load_held(const KeyRef& key, LocalKeyState* held) {
-  held->large = core_.large_keys.find(key);
-  if (held->large == nullptr) {
-    const LoadStatus status = core_.store.load(key, &held->state);
-    held->large =
-        status == LoadStatus::kLoaded ? core_.store.cache_if_large(key, held->state) : nullptr;
-    if (held->large == nullptr) {
-      return status;
-    }
-  }
-  held->state = held->large->head();
-  return LoadStatus::kLoaded;
-}
+KeyLoads::KeyLoads(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
 
 LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
   held->clear();
   held->reserve(keys.size());
   for (const KeyRef& key : keys) {
-    const LoadStatus status = try_load_held(key, &held->emplace_back());
+    const LoadStatus status = core_.store.load(key, &held->emplace_back());
     if (status != LoadStatus::kLoaded) {
       return status;
     }
@@ -40,11 +30,7 @@ void KeyLoads::wait(Keys keys, Callback then) {
     loading.keys[i].key.assign(keys[i]);
     core_.key_changes.watch(keys[i].hash);
   }
-  size_t first = 0;
-  while (first + 1 < keys.size() && core_.large_keys.find(keys[first]) != nullptr) {
-    ++first;
-  }
-  start_read(number, first);  // load_remaining() loads the remaining keys when this read completes.
+  start_read(number, 0);  // load_remaining() loads the remaining keys when this read completes.
 }
 
 void KeyLoads::start_read(uint64_t number, size_t key) {
@@ -55,9 +41,9 @@ void KeyLoads::start_read(uint64_t number, size_t key) {
   core_.ports.load(loading.keys[key].key.ref(), token);
 }
 
-void KeyLoads::hold(Loading::Key& key, State&& state) {
+void KeyLoads::hold(Loading::Key& key, LocalKeyState&& state) {
   key.state = std::move(state);
-  key.state.own();
+  key.state.state.own();
   key.is_held = true;
   key.changes = core_.key_changes.count(key.key.hash());
 }
@@ -68,18 +54,16 @@ void KeyLoads::load_remaining(uint64_t number, Now now) {
   Loading& loading = loading_.at(number);
   for (size_t i = 0; i < loading.keys.size(); ++i) {
     Loading::Key& key = loading.keys[i];
-    const bool is_current = core_.large_keys.find(key.key.ref()) != nullptr ||
-                            (key.is_held && key.changes == core_.key_changes.count(key.key.hash()));
-    if (is_current) {
+    if (key.is_held && key.changes == core_.key_changes.count(key.key.hash())) {
       continue;
     }
-    State state;
+    LocalKeyState state;
     const LoadStatus status = core_.store.load(key.key.ref(), &state);
     if (status == LoadStatus::kPending) {
       start_read(number, i);
     } else if (status != LoadStatus::kLoaded) {
       return end(number, status, now);
-    } else if (core_.store.cache_if_large(key.key.ref(), state) == nullptr) {
+    } else {
       hold(key, std::move(state));
     }
   }
@@ -96,17 +80,40 @@ void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, 
   }
   auto& [number, loading] = *found;
   Loading::Key& key = loading.keys[read.mapped().key];
-  if (core_.store.quarantine_if_corrupt(key.key.ref(), status) != LoadStatus::kLoaded) {
+  LocalKeyState held{state};
+  status = core_.store.quarantine_if_corrupt(
+      key.key.ref(),
+      status == LoadStatus::kLoaded ? core_.store.open(key.key.ref(), &held) : status);
+  if (status == LoadStatus::kPending) {
+    return drop_flushed_later(number, read.mapped().key, held);
+  }
+  if (status != LoadStatus::kLoaded) {
     return end(number, LoadStatus::kFailed, now);
   }
-  if (core_.large_keys.find(key.key.ref()) == nullptr) {
-    State current = state;
-    core_.topology.drop_flushed(key.key.ref(), current);
-    if (core_.store.cache_if_large(key.key.ref(), current) == nullptr) {
-      hold(key, std::move(current));
-    }
-  }
-  if (--loading.awaited == 0) {
+  hold(key, std::move(held));
+  finish_read(number, now);
+}
+
+/// Completes the read of a collection that a flush has deleted in part.
+void KeyLoads::drop_flushed_later(uint64_t number, size_t key, const LocalKeyState& stored) {
+  Loading::Key& loading = loading_.at(number).keys[key];
+  hold(loading, LocalKeyState(stored));
+  const auto rest = std::make_shared<LocalKeyState>();
+  core_.page_work.run_later(
+      loading.key.ref(), stored.large,
+      [rest, stored, dead_up_to = core_.topology.dead().up_to(loading.key.ref())] {
+        *rest = stored.without_flushed(dead_up_to);
+      },
+      [this, number, key, rest](bool ok, Now now) {
+        if (const auto found = loading_.find(number); found != loading_.end()) {
+          found->second.keys[key].state = std::move(*rest);
+          ok ? finish_read(number, now) : end(number, LoadStatus::kFailed, now);
+        }
+      });
+}
+
+void KeyLoads::finish_read(uint64_t number, Now now) {
+  if (--loading_.at(number).awaited == 0) {
     load_remaining(number, now);
   }
 }
@@ -119,8 +126,7 @@ void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
     Loading::Key& one = loading.keys[i];
     core_.key_changes.unwatch(one.key.hash());
     keys.push_back(one.key.ref());
-    held[i].large = core_.large_keys.find(keys.back());
-    held[i].state = held[i].large != nullptr ? State(held[i].large->head()) : std::move(one.state);
+    held[i] = std::move(one.state);
   }
   loading.then(status, keys, held, now);
 }

@@ -9,10 +9,12 @@
 #include <vector>
 
 #include "replication/core/hints/hint_reader.h"
-#include "replication/core/shard_core.h"
+#include "replication/core/store/local_key_state.h"
 #include "replication/ports/key_holder.h"
 
 namespace kindred::core {
+
+struct ShardCore;
 
 /// The keys of one request. Most requests have a single key.
 class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
@@ -35,7 +37,7 @@ class KeyLoads {
       std::function<void(LoadStatus status, Keys keys, std::span<LocalKeyState> held, Now now)>;
   using Held = boost::container::small_vector<LocalKeyState, 1>;
 
-  explicit KeyLoads(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
+  explicit KeyLoads(ShardCore& core);
 
   /// Loads the keys without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(Keys keys, Held* held);
@@ -49,6 +51,16 @@ class KeyLoads {
       return wait(keys, std::forward<Function>(then));
     }
     then(status, keys, std::span<LocalKeyState>(held.data(), held.size()), now);
+  }
+
+  /// Loads one key, and calls `then(bool ok, const KeyRef&, LocalKeyState&, Now)`.
+  template <typename Function>
+  void load_one(const KeyRef& key, Now now, Function then) {
+    load({&key, 1}, now,
+         [then = std::move(then)](LoadStatus status, Keys keys, std::span<LocalKeyState> held,
+                                  Now later) mutable {
+           then(status == LoadStatus::kLoaded, keys.front(), held.front(), later);
+         });
   }
 
   /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
@@ -65,7 +77,7 @@ class KeyLoads {
   struct Loading {
     struct Key {
       KeyHolder key;
-      State state;  // The loaded state, which owns its values.
+      LocalKeyState state;  // The loaded state, which owns its values.
       // True if `state` is loaded. It is current as long as the key's change count equals
       // `changes`.
       bool is_held = false;
@@ -83,8 +95,9 @@ class KeyLoads {
   };
 
   void start_read(uint64_t number, size_t key);
-  [[nodiscard]] LoadStatus try_load_held(const KeyRef& key, LocalKeyState* held);
-  void hold(Loading::Key& key, State&& state);
+  void hold(Loading::Key& key, LocalKeyState&& state);
+  void drop_flushed_later(uint64_t number, size_t key, const LocalKeyState& stored);
+  void finish_read(uint64_t number, Now now);
   void load_remaining(uint64_t number, Now now);
   void end(uint64_t number, LoadStatus status, Now now);
 

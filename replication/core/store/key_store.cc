@@ -4,44 +4,80 @@
 
 namespace kindred::core {
 
-LoadStatus KeyStore::try_load(const KeyRef& key, State* state) {
-  if (const types::Collection* cached = parts_.large_keys.find(key); cached != nullptr) {
-    *state = cached->full_state();
+namespace {
+
+/// Further keys are rewritten when they are loaded again.
+constexpr size_t kKeysToRewriteMax = 256;
+
+}  // namespace
+
+LoadStatus KeyStore::try_load(const KeyRef& key, LocalKeyState* held) {
+  const LoadStatus status = parts_.ports.try_load(key, &held->state);
+  return status == LoadStatus::kLoaded ? open(key, held) : status;
+}
+
+LoadStatus KeyStore::load(const KeyRef& key, LocalKeyState* held) {
+  return quarantine_if_corrupt(key, try_load(key, held));
+}
+
+bool KeyStore::peek(const KeyRef& key, LocalKeyState* held) {
+  return try_load(key, held) == LoadStatus::kLoaded;
+}
+
+LoadStatus KeyStore::open(const KeyRef& key, LocalKeyState* held) {
+  held->large = nullptr;
+  held->file = 0;
+  if (key.hint_for != 0) {
     return LoadStatus::kLoaded;
   }
-  const LoadStatus status = parts_.ports.try_load(key, state);
-  if (status == LoadStatus::kLoaded) {
-    parts_.topology.drop_flushed(key, *state);
+  if (types::StoredCollection::is_head(held->state)) {
+    return open_head(key, held);
   }
-  return status;
-}
-
-LoadStatus KeyStore::load(const KeyRef& key, State* state) {
-  return quarantine_if_corrupt(key, try_load(key, state));
-}
-
-bool KeyStore::peek(const KeyRef& key, State* state) {
-  return try_load(key, state) == LoadStatus::kLoaded;
-}
-
-types::Collection* KeyStore::cache_if_large(const KeyRef& key, const State& state) {
-  if (state.siblings.size() < parts_.config.large_elements_min || key.hint_for != 0 ||
-      !types::Collection::should_index(state, parts_.config.large_elements_min)) {
-    return nullptr;
+  parts_.metrics.loaded_elements += held->state.siblings.size();
+  parts_.metrics.loaded_bytes += value_bytes(held->state);
+  parts_.topology.drop_flushed(key, held->state);
+  if (should_page(held->state)) {
+    request_rewrite(key);
   }
-  types::Collection* held = parts_.large_keys.find(key);
-  return held != nullptr ? held : parts_.large_keys.add(key, types::Collection(state));
+  return LoadStatus::kLoaded;
 }
 
-void KeyStore::trim_large_keys() {
-  parts_.large_keys.keep_within(parts_.config.large_bytes_max, parts_.config.huge_bytes_max,
-                                parts_.key_changes);
-  if (auto discarded = parts_.large_keys.take_discarded();
-      !discarded.empty() && parts_.large.has_background_threads()) {
-    const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
-    parts_.large.run_in_background(
-        {.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+LoadStatus KeyStore::open_head(const KeyRef& key, LocalKeyState* held) {
+  auto opened = types::StoredCollection::open(held->state, parts_.ports.page_cache(),
+                                              parts_.config.paging.pages);
+  if (!opened) {
+    return LoadStatus::kCorrupt;
   }
+  *held = LocalKeyState::of(std::move(*opened));
+  const Stamp dead_up_to = parts_.topology.dead().up_to(key);
+  const pages::Subtree& elements = held->large->primary().root();
+  const auto markers = held->large->expiry_markers();
+  if (elements.oldest.stamp > dead_up_to &&
+      (markers.empty() || markers.front().dot.stamp > dead_up_to)) {
+    return LoadStatus::kLoaded;
+  }
+  if (held->state.highest_stamp() > dead_up_to) {
+    request_rewrite(key);  // The sweep erases only the keys of which nothing is left.
+  }
+  if (elements.newest.stamp > dead_up_to) {
+    return LoadStatus::kPending;
+  }
+  *held = held->without_flushed(dead_up_to);  // No element is left, so this reads no pages.
+  return LoadStatus::kLoaded;
+}
+
+void KeyStore::request_rewrite(const KeyRef& key) {
+  if (to_rewrite_.size() < kKeysToRewriteMax) {
+    to_rewrite_.try_emplace(key.hash, key);
+  }
+}
+
+std::optional<KeyHolder> KeyStore::key_to_rewrite() const {
+  return to_rewrite_.empty() ? std::nullopt : std::optional(to_rewrite_.begin()->second);
+}
+
+PreparedWrite::Context KeyStore::write_context() {
+  return {parts_.config.paging, &parts_.ports.page_cache(), parts_.ports.random()};
 }
 
 void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
@@ -51,66 +87,6 @@ void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyS
   if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
     parts_.logs->on_key_changed(key);
   }
-}
-
-template <typename Change>
-StoreStatus KeyStore::amend_by(const KeyRef& requested, types::Collection& collection,
-                               Durability durability, StoreToken token, Now now, Change change) {
-  const KeyRef key =
-      parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
-  if (!parts_.storage.accepts_writes()) {
-    return StoreStatus::kFailed;
-  }
-  const KeyStats before = key_stats(collection);
-  const types::Collection::Joined joined = change();
-  if (collection.size() < parts_.config.large_elements_min / 2 ||
-      collection.size() == collection.expiry_markers().size()) {
-    const State left = collection.full_state();
-    return commit(key, before, key_stats(left), parts_.ports.encode(key, left), durability, token,
-                  now);
-  }
-  parts_.key_changes.note(key.hash);
-  const StoreStatus status =
-      parts_.large.keeps_collections()
-          ? parts_.large.store_collection(key, parts_.large_keys.share(key), durability, token)
-          : parts_.ports.amend(key, {collection.head(), joined.removed, joined.added}, durability,
-                               token);
-  if (status == StoreStatus::kFailed) {
-    ++parts_.metrics.storage_failures;
-    parts_.replicas.at(key.partition).actor = parts_.replicas.new_actor();
-    // Drop the modified collection, because storage still has the previous state.
-    parts_.large_keys.drop(key);
-    return status;
-  }
-  note_change(key, before, key_stats(collection), token, now);
-  parts_.awaited.note_written(key.hash);
-  return status;
-}
-
-StoreStatus KeyStore::commit_change(const KeyRef& key, types::Collection& collection,
-                                    const State& change, const Dot& dot, Durability durability,
-                                    StoreToken token, Now now) {
-  return amend_by(key, collection, durability, token, now, [&] {
-    types::Collection::Joined joined = collection.join(change);
-    collection.raise(dot.actor, dot.stamp);
-    return joined;
-  });
-}
-
-StoreStatus KeyStore::commit_collection(const KeyRef& key, types::Collection& collection,
-                                        types::Collection after, Durability durability,
-                                        StoreToken token, Now now) {
-  // Store the entire collection if the delta is very large. A delta would be built on this thread
-  // and written as a single storage batch.
-  std::optional<types::Collection::Joined> joined =
-      types::difference(collection, after, std::max(kHugeElements, after.size() / 16));
-  if (!joined) {
-    return commit_huge(key, key_stats(collection), std::move(after), durability, token, now);
-  }
-  return amend_by(key, collection, durability, token, now, [&] {
-    collection = std::move(after);
-    return std::move(*joined);
-  });
 }
 
 template <typename Store>
@@ -125,7 +101,7 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
     return StoreStatus::kFailed;
   }
   parts_.key_changes.note(key.hash);
-  parts_.large_keys.drop(key);
+  cancel_rewrite(key.hash);
   const StoreStatus status = store(key);
   if (status == StoreStatus::kFailed) {
     ++parts_.metrics.storage_failures;
@@ -133,6 +109,13 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
     // lost write.
     parts_.replicas.at(key.partition).actor = parts_.replicas.new_actor();
     return status;
+  }
+  if (after.file == 0) {
+    parts_.metrics.stored_elements += after.size.elements;
+    parts_.metrics.stored_bytes += after.size.bytes;
+  }
+  if (before.file != 0 && before.file != after.file) {
+    parts_.ports.release_file(key, before.file);
   }
   note_change(key, before, after, token, now);
   if (after.live) {
@@ -149,9 +132,9 @@ StoreStatus KeyStore::commit(const KeyRef& requested, const KeyStats& before, co
   });
 }
 
-StoreStatus KeyStore::commit_state(const KeyRef& requested, const KeyStats& before,
-                                   const State& after, Durability durability, StoreToken token,
-                                   Now now) {
+StoreStatus KeyStore::commit_packed(const KeyRef& requested, const KeyStats& before,
+                                    const State& after, Durability durability, StoreToken token,
+                                    Now now) {
   if (!is_slow_to_encode(requested, after)) {
     return commit(requested, before, key_stats(after), parts_.ports.encode(requested, after),
                   durability, token, now);
@@ -161,26 +144,39 @@ StoreStatus KeyStore::commit_state(const KeyRef& requested, const KeyStats& befo
       [&](const KeyRef& key) { return parts_.ports.store_state(key, after, durability, token); });
 }
 
-StoreStatus KeyStore::commit_huge(const KeyRef& requested, const KeyStats& before,
-                                  types::Collection after, Durability durability, StoreToken token,
-                                  Now now) {
-  if (!parts_.large.has_background_threads() || after.size() < kHugeElements) {
-    return commit_state(requested, before, after.full_state(), durability, token, now);
+StoreStatus KeyStore::commit_state(const KeyRef& key, const KeyStats& before, const State& after,
+                                   Durability durability, StoreToken token, Now now) {
+  if (!should_page(after)) {
+    return commit_packed(key, before, after, durability, token, now);
   }
-  const StoreStatus status = commit_by(
-      requested, before, key_stats(after), after.value_bytes(), token, now, [&](const KeyRef& key) {
-        return parts_.large.store_collection(key, std::make_shared<const types::Collection>(after),
-                                             durability, token);
-      });
-  if (status != StoreStatus::kFailed) {
-    parts_.large_keys.add(requested, std::move(after));
+  std::optional<PreparedWrite> write;
+  const auto prepare = [&] {
+    write.emplace(LocalKeyState::of(types::Collection(after, parts_.config.paging.pages)),
+                  write_context());
+  };
+  if (pages::try_without_blocking(prepare, parts_.config.loop_work_max) == pages::PageStatus::kOk) {
+    return commit_prepared(key, before, *write, durability, token, now);
   }
+  const StoreStatus status = commit_packed(key, before, after, durability, token, now);
+  request_rewrite(key);
   return status;
 }
 
-void KeyStore::quarantine(const KeyRef& key) {
+StoreStatus KeyStore::commit_prepared(const KeyRef& requested, const KeyStats& before,
+                                      PreparedWrite& write, Durability durability, StoreToken token,
+                                      Now now) {
+  if (!write.paged) {
+    return commit_packed(requested, before, write.packed, durability, token, now);
+  }
+  return commit_by(requested, before, write.stats, write.bytes, token, now, [&](const KeyRef& key) {
+    return parts_.ports.store_paged(key, write.paged->head(), write.paged->publish(), durability,
+                                    token);
+  });
+}
+
+void KeyStore::quarantine(const KeyRef& found) {
+  const KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(found) : found;
   ++parts_.metrics.quarantined_records;
-  parts_.large_keys.drop(key);
   if (key.hint_for != 0) {
     parts_.ports.quarantine(key);
     return parts_.hints.damaged(key);

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <map>
+#include <optional>
+
 #include <algorithm>
 #include "replication/core/expiry/expiry_index.h"
 #include "replication/core/hints/hint_tracker.h"
@@ -7,14 +10,16 @@
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/local_key_state.h"
+#include "replication/core/store/prepared_write.h"
 #include "replication/core/store/storage_health.h"
 #include "replication/core/waiting/awaited_keys.h"
+#include "replication/ports/key_holder.h"
 #include "replication/ports/large_ports.h"
 
 namespace kindred::core {
 
 /// Loads and stores the keys of the local replicas. Each write also updates what is derived from
-/// the keys: counts, Merkle trees, the expiry index and the cache of large collections.
+/// the keys: counts, Merkle trees and the expiry index.
 class KeyStore {
  public:
   /// The components that this class uses. They must outlive it.
@@ -28,7 +33,6 @@ class KeyStore {
     LocalReplicas& replicas;
     RoundMarks& round_marks;
     KeyChanges& key_changes;
-    LargeKeys& large_keys;
     AwaitedKeys& awaited;
     ExpiryIndex& expiries;
     HintTracker& hints;
@@ -42,8 +46,13 @@ class KeyStore {
     return Value::kept(parts_.ports.encode(key, state));
   }
   /// Loads a key without blocking and removes flushed versions. Returns kLoaded, kPending or
-  /// kFailed. A corrupt record is quarantined and reported as kFailed.
-  [[nodiscard]] LoadStatus load(const KeyRef& key, State* state);
+  /// kFailed. A corrupt record is quarantined and reported as kFailed. After kPending, use
+  /// KeyLoads.
+  [[nodiscard]] LoadStatus load(const KeyRef& key, LocalKeyState* held);
+  /// Turns the stored record in `held->state` into the key's state, without reading pages. Returns
+  /// kCorrupt for a malformed head, and kPending for a collection that a flush has deleted in part,
+  /// which still needs LocalKeyState::without_flushed(). A hint is left unchanged.
+  [[nodiscard]] LoadStatus open(const KeyRef& key, LocalKeyState* held);
   /// Like load(), for a single hint. Flushed versions are not removed.
   [[nodiscard]] LoadStatus load_hint(const KeyRef& hint, State* state) {
     return quarantine_if_corrupt(hint, parts_.ports.try_load(hint, state));
@@ -59,18 +68,21 @@ class KeyStore {
   }
   /// Loads the key and returns true if that is possible without blocking. Unlike load(), it never
   /// quarantines a record.
-  [[nodiscard]] bool peek(const KeyRef& key, State* state);
-  /// Caches a loaded state if it is a large collection. Returns the cached collection, or null.
-  types::Collection* cache_if_large(const KeyRef& key, const State& state);
-  /// Evicts large collections that exceed the cache limits, and frees huge ones on a background
-  /// thread.
-  void trim_large_keys();
+  [[nodiscard]] bool peek(const KeyRef& key, LocalKeyState* held);
+
+  /// Returns a key that was found packed although it should be paged, or paged with
+  /// flushed elements. Loading such a key is slow until it has been rewritten.
+  [[nodiscard]] std::optional<KeyHolder> key_to_rewrite() const;
+  void cancel_rewrite(uint64_t key_hash) { to_rewrite_.erase(key_hash); }
+  bool has_keys_to_rewrite() const { return !to_rewrite_.empty(); }
+
   /// Stores `record` and updates the key counts and Merkle tree. `before` and `after` summarise the
   /// old and new states.
   [[nodiscard]] StoreStatus commit(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                                    std::string_view record, Durability durability, StoreToken token,
                                    Now now);
-  /// Like commit(), but encodes the state first, on a background thread if it is large.
+  /// Like commit(), but encodes the state first, on a background thread if it is large. A large
+  /// collection is paged, either now or, if that takes long, by a later rewrite.
   [[nodiscard]] StoreStatus commit_state(const KeyRef& key, const KeyStats& before,
                                          const State& after, Durability durability,
                                          StoreToken token, Now now);
@@ -80,21 +92,15 @@ class KeyStore {
                [](const Sibling& sibling) { return sibling.value.size() >= kLargeValueBytes; }) &&
            parts_.large.is_slow_to_encode(key, state);
   }
-  /// Merges a delta into a large collection and stores the result. The collection's version vector
-  /// is raised to `dot`. The call may invalidate `collection`.
-  [[nodiscard]] StoreStatus commit_change(const KeyRef& key, types::Collection& collection,
-                                          const State& change, const Dot& dot,
-                                          Durability durability, StoreToken token, Now now);
-  /// Replaces a large collection with `after`, storing only the differences if there are few
-  /// enough. The call may invalidate `collection`.
-  [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, types::Collection& collection,
-                                              types::Collection after, Durability durability,
-                                              StoreToken token, Now now);
-  /// Replaces the key's stored state with the entire collection `after`, and caches it if it is
-  /// huge.
-  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const KeyStats& before,
-                                        types::Collection after, Durability durability,
-                                        StoreToken token, Now now);
+  /// Like commit(). Unless `write` has a new file, it must derive from the key's current state.
+  [[nodiscard]] StoreStatus commit_prepared(const KeyRef& key, const KeyStats& before,
+                                            PreparedWrite& write, Durability durability,
+                                            StoreToken token, Now now);
+  [[nodiscard]] PreparedWrite::Context write_context();
+  bool should_page(const State& state) const {
+    return has_elements(state) && types::Collection::should_page(state, parts_.config.paging);
+  }
+
   /// Returns true if committed log entries for the key cannot be applied because storage refuses
   /// writes. A read must then add them with PartitionLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
@@ -112,7 +118,11 @@ class KeyStore {
   void quarantine(const KeyRef& key);
 
  private:
-  LoadStatus try_load(const KeyRef& key, State* state);
+  LoadStatus try_load(const KeyRef& key, LocalKeyState* held);
+  LoadStatus open_head(const KeyRef& key, LocalKeyState* held);
+  void request_rewrite(const KeyRef& key);
+  StoreStatus commit_packed(const KeyRef& key, const KeyStats& before, const State& after,
+                            Durability durability, StoreToken token, Now now);
 
   /// Implements the commit functions. `store(key)` passes the record to the storage engine.
   template <typename Store>
@@ -120,13 +130,9 @@ class KeyStore {
                         size_t bytes, StoreToken token, Now now, Store store);
   void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                    StoreToken token, Now now);
-  /// Stores a delta of a large collection. `change()` modifies the collection and returns the added
-  /// and removed elements.
-  template <typename Change>
-  StoreStatus amend_by(const KeyRef& requested, types::Collection& collection,
-                       Durability durability, StoreToken token, Now now, Change change);
 
   const Parts parts_;
+  std::map<uint64_t, KeyHolder> to_rewrite_;  // Keyed by key hash.
 };
 
 }  // namespace kindred::core

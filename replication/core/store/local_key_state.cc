@@ -1,6 +1,7 @@
 #include "replication/core/store/local_key_state.h"
 
 #include <algorithm>
+#include "replication/types/collections/difference.h"
 
 namespace kindred::core {
 
@@ -10,33 +11,98 @@ namespace {
 /// state as a collection summary.
 constexpr Round kRoundOfSummaries = 1;
 
+/// Clients see a chunked string as one value.
+KeySize as_shown(const KeySize& size) {
+  return size.type == kTypeChunk ? KeySize{size.bytes, 1, kTypeString} : size;
+}
+
+LocalKeyState merge_into_state(const LocalKeyState& held, const State& other) {
+  pages::charge_work(held.state.siblings.size() + other.siblings.size());
+  const bool needs_elements = held.large != nullptr && !held.large->is_replaced_by(other);
+  return {needs_elements ? merge(held.large->full_state(), other) : merge(held.state, other)};
+}
+
 }  // namespace
 
+LocalKeyState LocalKeyState::of(types::Collection collection) {
+  auto shared = std::make_shared<const types::Collection>(std::move(collection));
+  return {shared->head(), shared, shared->file()};
+}
+
 KeyStats LocalKeyState::stats() const {
-  return large != nullptr ? key_stats(*large) : key_stats(state);
+  KeyStats result = large != nullptr ? key_stats(*large) : key_stats(state);
+  result.file = file;
+  return result;
+}
+
+LocalKeyState LocalKeyState::merged_with(const State& other, std::string_view locators,
+                                         const Dot& through) const {
+  if (large == nullptr || large->is_replaced_by(other) || !large->can_merge(other)) {
+    LocalKeyState merged = merge_into_state(*this, other);
+    if (!through.is_zero()) {
+      merged.state.context.raise(through.actor, through.stamp);
+    }
+    return merged;
+  }
+  types::Collection merged = *large;
+  types::Collection::is_change(other) ? merged.join(other, locators)
+                                      : types::merge_into(&merged, other);
+  if (!through.is_zero()) {
+    merged.raise(through.actor, through.stamp);
+  }
+  return of(std::move(merged));
+}
+
+LocalKeyState LocalKeyState::merged_with(const types::Collection& other) const {
+  if (large != nullptr && large->type() == other.type()) {
+    types::Collection merged = *large;
+    types::merge_into(&merged, other);
+    return of(std::move(merged));
+  }
+  // The saved pages of `other` cannot be reused, because the key no longer refers to them.
+  return other.file() == 0 ? of(other).merged_with(full_state())
+                           : merge_into_state(of(other), full_state());
+}
+
+LocalKeyState LocalKeyState::without_flushed(Stamp dead_up_to) const {
+  if (large->primary().root().newest.stamp <= dead_up_to) {
+    LocalKeyState rest{large->summary(), nullptr, file};
+    apply_flush(rest.state, dead_up_to);
+    return rest;
+  }
+  types::Collection rest = *large;
+  rest.remove_older_than({dead_up_to + 1, 0});
+  return of(std::move(rest));
 }
 
 /// Computes the statistics from a summary of the collection, without visiting every element. The
 /// result is exact, because all elements count as one version and newer elements never expire
 /// before older ones.
 KeyStats key_stats(const types::Collection& collection) {
-  static_assert(types::Collection::kSummaryElements >= KeyStats::kActorsMax);
-  const bool never_expires = collection.expiry_markers().empty() && collection.size() > 0;
+  const bool never_expires = collection.type() != kTypeChunk &&
+                             collection.expiry_markers().empty() && collection.size() > 0;
   KeyStats stats = never_expires ? key_stats(collection.head()) : key_stats(collection.summary());
   if (never_expires) {
     stats.live = true;
     stats.siblings = 1;
-    stats.needs_pruning = needs_pruning(stats.clock, collection.size());
   }
+  stats.needs_pruning = needs_pruning(stats.clock, collection.size());
+  stats.file = collection.file();
   stats.digest = std::max<Digest>(collection.digest(), 1);
-  stats.size = collection.key_size();
+  stats.size = as_shown(collection.key_size());
   return stats;
 }
 
 KeyStats key_stats(const RangeEntry& entry, const State& state) {
   KeyStats stats = key_stats(state);
-  stats.digest = entry.full_digest != 0 ? entry.full_digest : stats.digest;
-  stats.size = entry.full_size.bytes != 0 ? entry.full_size : stats.size;
+  if (entry.full_digest != 0) {
+    stats.digest = entry.full_digest;
+    const auto markers = std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type);
+    stats.needs_pruning =
+        needs_pruning(stats.clock, entry.full_size.elements + static_cast<size_t>(markers));
+  }
+  stats.file = entry.file;
+  stats.size = entry.full_size.bytes != 0 ? as_shown(entry.full_size) : stats.size;
   return stats;
 }
 
@@ -58,7 +124,8 @@ State merge_scanned(const State& a, const State& b) {
   for (const auto& [outline, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
     if (outline->round == kRoundOfSummaries && std::ranges::none_of(merged.siblings, is_element)) {
       std::ranges::copy_if(other->siblings, std::back_inserter(merged.siblings), is_element);
-      std::sort(merged.siblings.begin(), merged.siblings.end(), types::DotOrder::sorts_before);
+      std::sort(merged.siblings.begin(), merged.siblings.end(),
+                [](const Sibling& x, const Sibling& y) { return x.dot < y.dot; });
     }
   }
   merged.round = std::ranges::any_of(merged.siblings, is_element) ? a.round | b.round : 0;

@@ -12,31 +12,22 @@ namespace kindred::core {
 
 namespace {
 
-/// Only this many of a large collection's newest elements are examined at once. Further waiters are
+/// At most this many of a paged collection's elements are offered at once. Further waiters are
 /// woken after the first ones have been served.
 constexpr size_t kExaminedMax = 1024;
 
 /// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
 /// a different type.
-std::vector<Stamp> live_elements(LocalKeyState& held, uint8_t type, uint64_t now_ms) {
+std::vector<Stamp> live_elements(const LocalKeyState& held, uint8_t type, uint64_t now_ms) {
   std::vector<Stamp> stamps;
-  if (held.large != nullptr && !held.large->has_passed_expiry(now_ms)) {
-    const auto& elements = held.large->by_dot();
-    const size_t count = elements.size();
-    const size_t first = count - std::min(count, kExaminedMax);
-    elements.visit(held.large->type() == type ? first : elements.size(),
-                   [&stamps](const Sibling& sibling) {
-                     if (sibling.type != kTypeExpiryMarker) {
-                       stamps.push_back(sibling.dot.stamp);
-                     }
-                     return true;
-                   });
+  if (held.large != nullptr) {
+    // All elements count as the newest one. That needs no pages, and at worst wakes extra clients.
+    if (held.large->type() == type && !held.large->is_fully_expired(now_ms)) {
+      const pages::ElementTree& elements = held.large->primary();
+      stamps.assign(std::min(elements.size(), kExaminedMax), elements.root().newest.stamp);
+    }
     return stamps;
   }
-  if (held.large != nullptr && held.large->is_fully_expired(now_ms)) {
-    return stamps;
-  }
-  held.take_full_state();
   const State& state = held.state;
   const auto shown = types::collection_of(state, now_ms);
   if (!shown || shown->type != type) {

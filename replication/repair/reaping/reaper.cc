@@ -167,7 +167,6 @@ void Reaper::read_page(Now now) {
   range.entries_max = passes_[active_round_.partition].is_dense ? kItemsMax : kPageEntriesMax;
   range.bytes_max = kPageBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   active_round_.request = range.id;
   active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
   core_.ports.read_range(range, range.id);
@@ -335,11 +334,6 @@ void Reaper::process_local_replies(Now now) {
 
 void Reaper::on_call(NodeId from, const RoundCall& message, Now now) {
   voter_.on_call(from, message, now);
-}
-
-void Reaper::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  voter_.on_loaded(id, status, state, now);
-  process_local_replies(now);
 }
 
 void Reaper::on_stored(uint64_t id, bool ok, Now now) {

@@ -26,7 +26,9 @@ namespace kindred::repair {
 class Reaper {
  public:
   explicit Reaper(core::ShardCore& core)
-      : core_(core), voter_(core), counter_(core.config.id_seed) {}
+      : core_(core),
+        voter_(core, [this](Now now) { process_local_replies(now); }),
+        counter_(core.config.id_seed) {}
 
   /// Queues a tombstone cleanup round for each partition that has something to remove and whose
   /// first replica is this node. Does nothing if the previous cycle is still running.
@@ -41,7 +43,6 @@ class Reaper {
 
   void on_call(NodeId from, const RoundCall& call, Now now);
   void on_reply(NodeId from, const RoundReply& reply, Now now);
-  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 

@@ -18,8 +18,10 @@ constexpr size_t kItemsAtOnce = 32;
 
 }  // namespace
 
-RoundVoter::RoundVoter(core::ShardCore& core)
-    : core_(core), table_(core.config.shard_index, core::IdKind::kRoundVote, core.config.id_seed) {}
+RoundVoter::RoundVoter(core::ShardCore& core, std::function<void(Now)> after_load)
+    : core_(core),
+      after_load_(std::move(after_load)),
+      table_(core.config.shard_index, core::IdKind::kRoundVote, core.config.id_seed) {}
 
 void RoundVoter::answer(NodeId to, const RoundReply& reply) {
   if (to == core_.self) {
@@ -244,16 +246,12 @@ void RoundVoter::take_items(Task& call, Now now) {
         core_.topology.with_partition(key).partition != call.partition) {
       continue;  // A new replication factor has since moved the key to another partition.
     }
-    if (const types::Collection* large = core_.large_keys.find(key); large != nullptr) {
-      take_item(call, index, large->summary(), now);
-      continue;
-    }
-    State state;
-    const LoadStatus status = core_.store.load(key, &state);
+    core::LocalKeyState held;
+    const LoadStatus status = core_.store.load(key, &held);
     if (status == LoadStatus::kLoaded) {
-      take_item(call, index, state, now);
+      take_item(call, index, held, now);
     } else if (status == LoadStatus::kPending) {
-      core_.ports.load(key, wait_for_key(call, index));
+      load_item(call, index);
     } else {
       call.has_failed = true;
     }
@@ -261,15 +259,15 @@ void RoundVoter::take_items(Task& call, Now now) {
   item_done(call, now);
 }
 
-/// Votes on removing one key or, after the commit, removes it. For a cached large collection,
-/// `state` may be only a summary.
-void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now) {
+/// Votes on removing one key or, after the commit, removes it.
+void RoundVoter::take_item(Task& call, size_t index, const core::LocalKeyState& held, Now now) {
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundStep::kPrepare;
-  const types::Collection* large = core_.large_keys.find(item.key.ref());
-  const core::KeyStats mark = large != nullptr ? core::key_stats(*large) : core::key_stats(state);
+  const core::KeyStats mark = held.stats();
+  const bool is_live = held.large != nullptr ? !held.large->is_fully_expired(now.cluster_ms)
+                                             : held.state.has_live_sibling(now.cluster_ms);
   const bool is_same = mark.digest == item.digest;
-  if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
+  if (!is_same || (is_vote && item.is_drop && is_live)) {
     return;
   }
   // Skip a key that still has log entries. Applying one after the tombstone is gone could bring
@@ -278,36 +276,25 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
     return;
   }
   if (is_vote) {
-    vote_for_item(call, index, state, mark, now);
+    vote_for_item(call, index, held, mark, now);
   } else {
-    reap_item(call, index, state, mark, now);
+    reap_item(call, index, held, mark, now);
   }
 }
 
 /// Stores the state again before voting for it. The vote promises that the state is as durable as a
 /// normal write, but the loaded state may not have reached the engine yet.
-void RoundVoter::vote_for_item(Task& call, size_t index, const State& state,
+void RoundVoter::vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,
                                const core::KeyStats& mark, Now now) {
-  const KeyRef key = call.items[index].key.ref();
-  types::Collection* large = core_.large_keys.find(key);
-  const uint64_t id = wait_for_key(call, index);
-  const std::string_view record = core_.ports.encode(key, state);
   core_.budget.spend(entropy::BackgroundWork::kReaping,
-                     entropy::BackgroundBudget::kBytesPerReapedKey + record.size());
-  const StoreStatus status =
-      large != nullptr
-          ? core_.store.commit_collection(key, *large, *large, core_.config.durability, id, now)
-          : core_.store.commit(key, mark, mark, record, core_.config.durability, id, now);
-  if (status != StoreStatus::kPending) {
-    table_.free(*table_.find(id));
-    --call.open;
-  }
+                     entropy::BackgroundBudget::kBytesPerReapedKey + value_bytes(held.state));
+  const StoreStatus status = store_item(call, index, mark, held, now);
   call.has_failed = call.has_failed || status == StoreStatus::kFailed;
   call.agreed[index] = '\1';
 }
 
-void RoundVoter::reap_item(Task& call, size_t index, const State& state, const core::KeyStats& mark,
-                           Now now) {
+void RoundVoter::reap_item(Task& call, size_t index, const core::LocalKeyState& held,
+                           const core::KeyStats& mark, Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
   KINDRED_ASSERT(
@@ -316,27 +303,39 @@ void RoundVoter::reap_item(Task& call, size_t index, const State& state, const c
   if (item.is_drop) {
     const bool is_gone = core_.store.commit(key, mark, core::KeyStats{}, std::string_view(),
                                             Durability::kMemory, 0, now) != StoreStatus::kFailed;
-    core_.metrics.reaped_keys += is_gone && !state.never_written() ? 1 : 0;
+    core_.metrics.reaped_keys += is_gone && mark.written ? 1 : 0;
     return;
   }
-  State pruned = state;
-  types::Collection* large = core_.large_keys.find(key);
-  std::optional<types::Collection> of_large =
-      large != nullptr ? std::optional(*large) : std::nullopt;
-  if (!(of_large ? of_large->prune(call.in_use) : prune(pruned, call.in_use)) ||
-      pruned.never_written()) {
-    return;
+  core::LocalKeyState pruned = held;
+  if (held.large != nullptr) {
+    types::Collection collection = *held.large;
+    collection.prune(call.in_use);
+    pruned = core::LocalKeyState::of(std::move(collection));
+  } else {
+    prune(pruned.state, call.in_use);
+  }
+  if (pruned.state.context != held.state.context && !pruned.state.never_written()) {
+    const StoreStatus status = store_item(call, index, mark, pruned, now);
+    core_.metrics.pruned_keys += status != StoreStatus::kFailed ? 1 : 0;
+  }
+}
+
+/// Stores a state whose elements have not changed. For a paged collection that writes only the
+/// head. It fails if the key first needs a lengthy rewrite, which loading it has requested.
+StoreStatus RoundVoter::store_item(Task& call, size_t index, const core::KeyStats& before,
+                                   const core::LocalKeyState& after, Now now) {
+  std::optional<core::PreparedWrite> write;
+  if (!core_.page_work.try_now([&] { write.emplace(after, core_.store.write_context()); })) {
+    return StoreStatus::kFailed;
   }
   const uint64_t id = wait_for_key(call, index);
-  const StoreStatus status =
-      of_large
-          ? core_.store.commit_collection(key, *large, *of_large, core_.config.durability, id, now)
-          : core_.store.commit_state(key, mark, pruned, core_.config.durability, id, now);
+  const StoreStatus status = core_.store.commit_prepared(call.items[index].key.ref(), before,
+                                                         *write, core_.config.durability, id, now);
   if (status != StoreStatus::kPending) {
     table_.free(*table_.find(id));
     --call.open;
   }
-  core_.metrics.pruned_keys += status != StoreStatus::kFailed ? 1 : 0;
+  return status;
 }
 
 void RoundVoter::item_done(Task& call, Now now) {
@@ -371,26 +370,20 @@ void RoundVoter::items_done(Task& call, Now now) {
   save_mark(call, mark, now);
 }
 
-void RoundVoter::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  Task* key = table_.find(id);
-  if (key == nullptr || !key->is_key) {
-    return;
-  }
-  Task* call = table_.find(key->call);
-  const size_t index = key->index;
-  table_.free(*key);
-  if (call == nullptr) {
-    return;
-  }
-  const KeyRef ref = call->items[index].key.ref();
-  if (core_.store.quarantine_if_corrupt(ref, status) == LoadStatus::kLoaded) {
-    State local = state;
-    core_.topology.drop_flushed(ref, local);
-    take_item(*call, index, local, now);
-  } else {
-    call->has_failed = true;
-  }
-  item_done(*call, now);
+/// The request outlives the load, because it does not end while any of its items is open.
+void RoundVoter::load_item(Task& call, size_t index) {
+  ++call.open;
+  const KeyRef key = call.items[index].key.ref();
+  core_.loads.wait({&key, 1}, [this, &call, index](LoadStatus status, core::KeyLoads::Keys,
+                                                   std::span<core::LocalKeyState> held, Now now) {
+    if (status == LoadStatus::kLoaded) {
+      take_item(call, index, held.front(), now);
+    } else {
+      call.has_failed = true;
+    }
+    item_done(call, now);
+    after_load_(now);
+  });
 }
 
 void RoundVoter::on_stored(uint64_t id, bool ok, Now now) {

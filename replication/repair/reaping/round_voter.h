@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,10 +18,11 @@ namespace kindred::repair {
 /// See docs/design/reaping.md.
 class RoundVoter {
  public:
-  explicit RoundVoter(core::ShardCore& core);
+  /// `after_load` is called when a load has completed, after which take_own_replies() may have
+  /// more.
+  RoundVoter(core::ShardCore& core, std::function<void(Now)> after_load);
 
   void on_call(NodeId from, const RoundCall& call, Now now);
-  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   bool active() const { return table_.size() != 0; }
 
@@ -74,10 +76,14 @@ class RoundVoter {
   bool is_owner_of(NodeId node, uint16_t partition) const;
   bool may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t config_version) const;
   void take_items(Task& call, Now now);
-  void take_item(Task& call, size_t index, const State& state, Now now);
-  void vote_for_item(Task& call, size_t index, const State& state, const core::KeyStats& mark,
-                     Now now);
-  void reap_item(Task& call, size_t index, const State& state, const core::KeyStats& mark, Now now);
+  void take_item(Task& call, size_t index, const core::LocalKeyState& held, Now now);
+  void vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,
+                     const core::KeyStats& mark, Now now);
+  void reap_item(Task& call, size_t index, const core::LocalKeyState& held,
+                 const core::KeyStats& mark, Now now);
+  void load_item(Task& call, size_t index);
+  StoreStatus store_item(Task& call, size_t index, const core::KeyStats& before,
+                         const core::LocalKeyState& after, Now now);
   void item_done(Task& call, Now now);
   void items_done(Task& call, Now now);
   void save_mark(Task& call, const core::RoundMark& mark, Now now);
@@ -88,6 +94,7 @@ class RoundVoter {
   void end(Task& call, RoundStatus status);
 
   core::ShardCore& core_;
+  std::function<void(Now)> after_load_;
   core::OpTable<Task> table_;
   std::vector<OwnReply> own_replies_;
 };

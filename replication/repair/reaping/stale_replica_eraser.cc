@@ -47,7 +47,6 @@ void StaleReplicaEraser::read_page() {
   range.entries_max = kErasedAtOnce;
   range.bytes_max = kErasedBytesMax;
   range.values_wanted = false;
-  range.accepts_summaries = true;
   request_ = range.id;
   core_.ports.read_range(range, range.id);
 }

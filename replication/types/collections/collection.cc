@@ -1,132 +1,148 @@
 #include "replication/types/collections/collection.h"
 
 #include <algorithm>
-#include <boost/container/flat_set.hpp>
-#include <iterator>
+#include <set>
+#include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/pages/varints.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
-uint64_t NameOrder::key(const Sibling& element) {
-  return scan_hash(element_of(element).name);
+namespace {
+
+/// The first byte of encoded locators, which distinguishes an empty list from an unknown one.
+constexpr char kLocatorsFormat = 1;
+
+/// Returns the type of the state's first element, or kTypeExpiryMarker if it has none.
+uint8_t first_element_type(const State& state) {
+  const auto first = std::ranges::find_if(
+      state.siblings, [](const Sibling& sibling) { return sibling.type != kTypeExpiryMarker; });
+  return first == state.siblings.end() ? kTypeExpiryMarker : first->type;
 }
 
-bool NameOrder::sorts_before(const Sibling& a, const Sibling& b) {
-  const std::string_view first = element_of(a).name;
-  const std::string_view second = element_of(b).name;
-  return first != second ? first < second : a.dot > b.dot;
-}
+}  // namespace
 
-bool Collection::should_index(const State& state, size_t elements_min) {
-  if (state.siblings.size() < elements_min || state.siblings.empty()) {
+bool Collection::should_page(const State& state, const PagingLimits& limits) {
+  if (state.siblings.size() < 2) {
     return false;
   }
-  uint8_t type = kTypeExpiryMarker;
-  for (const Sibling& sibling : state.siblings) {
-    const bool is_marker = sibling.type == kTypeExpiryMarker;
-    type = is_marker ? type : type == kTypeExpiryMarker ? sibling.type : type;
-    if (!sibling.is_register || (!is_marker && sibling.type != type)) {
-      return false;
-    }
-  }
-  return data_type(type).is_collection();
+  const KeySize size = kindred::key_size(state);
+  // Even a few chunks can stand for a very long string, so they are always paged.
+  const bool is_large = size.type == kTypeChunk || size.elements >= limits.elements_min ||
+                        (size.elements > 1 && size.bytes >= limits.bytes_min);
+  return is_large && data_type(size.type).is_collection() &&
+         std::ranges::all_of(state.siblings, [&size](const Sibling& sibling) {
+           return sibling.is_register &&
+                  (sibling.type == size.type || sibling.type == kTypeExpiryMarker);
+         });
 }
 
-Collection::Collection(const State& state) {
+bool Collection::should_pack(const PagingLimits& limits) const {
+  return primary_.size() == 0 ||
+         (type() != kTypeChunk && primary_.size() < limits.elements_min / 2 &&
+          value_bytes_ < limits.bytes_min / 2);
+}
+
+Collection::Collection(uint8_t type, const pages::PageLimits& limits)
+    : type_(&data_type(type)), primary_(type, limits), secondary_(type, limits) {}
+
+Collection::Collection(const State& state, const pages::PageLimits& limits)
+    : Collection(first_element_type(state), limits) {
+  KINDRED_ASSERT(type_->is_collection(), "Only a state with elements is paged.");
   head_.context = state.context;
   head_.floor = state.floor;
-  std::vector<const Sibling*> all;
-  std::vector<const Sibling*> elements;
-  all.reserve(state.siblings.size());
-  elements.reserve(state.siblings.size());
+  pages::charge_work(state.siblings.size());
+  // Inserting in key order fills each page before starting the next.
+  std::vector<std::pair<std::string, const Sibling*>> sorted;
+  sorted.reserve(state.siblings.size());
   for (const Sibling& sibling : state.siblings) {
-    value_bytes_ += sibling.value.size();
-    const Sibling* kept = SharedElement::make(sibling);
-    all.push_back(kept);
-    (kept->type == kTypeExpiryMarker ? expiry_markers_ : elements).push_back(kept);
+    sorted.emplace_back(sibling.type == type() ? type_->primary_key(sibling) : "", &sibling);
   }
-  KINDRED_ASSERT(!elements.empty(), "Only a state with elements is indexed as a collection.");
-  type_ = &data_type(elements.front()->type);
-  by_dot_.assign(all);
-  std::vector<const Sibling*> positioned;
-  std::ranges::copy_if(elements, std::back_inserter(positioned),
-                       [this](const Sibling* element) { return type_->has_position(*element); });
-  by_position_ = RankedElements<TypeOrder>(TypeOrder{type_});
-  by_position_.assign(positioned);
-  if (has_names()) {
-    by_name_.assign(elements);
+  std::ranges::sort(sorted);
+  for (const auto& [key, sibling] : sorted) {
+    add(*sibling);
   }
-  const Sibling* before = nullptr;
-  const auto count_hidden = [&](const Sibling& element) {
-    hidden_ += before != nullptr && type_->is_same_element(*before, element) ? 1 : 0;
-    before = &element;
-    return true;
-  };
-  if (!has_names()) {
-    by_position_.visit(0, count_hidden);
-  } else {
-    by_name_.visit(0, count_hidden);
+}
+
+bool Collection::has_same_origin(const Collection& other) const {
+  return file() == other.file() && (file() == 0 || snapshot_->save() == other.snapshot_->save());
+}
+
+KeySize Collection::key_size() const {
+  if (type() == kTypeChunk) {
+    const uint64_t overhead = primary_.size() * kChunkKeyBytes + ChunkHeader::kEncodedBytes;
+    return {value_bytes_ - std::min(value_bytes_, overhead), static_cast<uint32_t>(primary_.size()),
+            type()};
   }
+  return {value_bytes_, static_cast<uint32_t>(primary_.size()), type()};
 }
 
 Digest Collection::digest() const {
-  return size() < kManyElements
-             ? kindred::digest(full_state())
-             : digest_of_many(head_.context, head_.floor, by_dot_.sum_before(size()));
+  return digest_of_many(head_.context, head_.floor, sum_of_dots());
+}
+
+uint64_t Collection::sum_of_dots() const {
+  uint64_t sum = primary_.root().sum;
+  for (const Sibling& marker : expiry_markers_) {
+    sum += digest_of(marker.dot);
+  }
+  return sum;
 }
 
 Dot Collection::highest_dot() const {
-  return size() == 0 ? head_.floor : std::max(head_.floor, by_dot_.last()->dot);
+  return std::max({head_.floor, primary_.root().newest,
+                   expiry_markers_.empty() ? Dot() : expiry_markers_.back().dot});
 }
 
 State Collection::full_state() const {
+  pages::charge_work(size(), value_bytes_);
   State state = head_;
   state.siblings.reserve(size());
-  by_dot_.visit(0, [&state](const Sibling& sibling) {
-    state.siblings.push_back(sibling);
+  state.siblings.assign(expiry_markers_.begin(), expiry_markers_.end());
+  primary_.visit(0, [&state](const Sibling& element) {
+    state.siblings.push_back(element);
     return true;
   });
+  sort_by_dot({state.siblings.data(), state.siblings.size()});
   return state;
 }
 
 State Collection::summary() const {
   State state = head_;
-  const size_t skipped = size() - std::min(size(), kSummaryElements + expiry_markers_.size());
-  auto& siblings = state.siblings;
-  siblings.reserve(1 + kSummaryElements + 2 * expiry_markers_.size());
-  if (skipped > 0) {
-    siblings.push_back(*by_dot_.at(0));
-    for (const Sibling* marker : expiry_markers_) {
-      if (marker->dot > siblings.front().dot && marker->dot < by_dot_.at(skipped)->dot) {
-        siblings.push_back(*marker);
-      }
-    }
-    std::sort(siblings.begin(), siblings.end(), DotOrder::sorts_before);
+  state.siblings = expiry_markers_;
+  const Dot ends[] = {primary_.root().oldest, primary_.root().newest};
+  for (const Dot& dot : std::span(ends).first(std::min<size_t>(primary_.size(), 2))) {
+    state.siblings.push_back({.dot = dot,
+                              .value = dot == head_.floor ? chunk_header_ : Value(),
+                              .type = type(),
+                              .is_register = true});
   }
-  by_dot_.visit(skipped, [&siblings](const Sibling& sibling) {
-    siblings.push_back(sibling);
-    return true;
-  });
+  sort_by_dot({state.siblings.data(), state.siblings.size()});
   return state;
 }
 
+ExpiryTimes Collection::expiry_times() const {
+  State markers;
+  markers.siblings = expiry_markers_;
+  return ExpiryTimes(markers);
+}
+
 bool Collection::has_passed_expiry(uint64_t now_ms) const {
+  if (type() == kTypeChunk) {
+    return is_fully_expired(now_ms);
+  }
   return std::ranges::any_of(expiry_markers_,
-                             [now_ms](const Sibling* marker) { return marker->expired(now_ms); });
+                             [now_ms](const Sibling& marker) { return marker.expired(now_ms); });
 }
 
 bool Collection::is_fully_expired(uint64_t now_ms) const {
-  if (!has_passed_expiry(now_ms)) {
-    return false;
+  if (type() == kTypeChunk) {
+    return !summary().has_live_sibling(now_ms);  // A string expires as a whole.
   }
-  const uint64_t last_expiry_ms = expiry_times().last_passed_expiry_ms(now_ms);
-  Stamp newest = 0;
-  for (size_t rank = size(); rank > 0 && newest == 0; --rank) {
-    const Sibling& sibling = *by_dot_.at(rank - 1);
-    newest = sibling.type == kTypeExpiryMarker ? 0 : sibling.dot.stamp;
-  }
-  return last_expiry_ms != 0 && stamp_unix_ms(newest) < last_expiry_ms;
+  return has_passed_expiry(now_ms) &&
+         stamp_unix_ms(primary_.root().newest.stamp) < expiry_times().last_passed_expiry_ms(now_ms);
 }
 
 bool Collection::can_merge(const State& state) const {
@@ -140,137 +156,201 @@ bool Collection::is_replaced_by(const State& state) const {
   const bool knows_all = includes_context(state.context, head_.context);
   return (knows_all || state.floor > highest_dot()) &&
          std::ranges::none_of(state.siblings,
-                              [this](const Sibling& one) { return find(one.dot) != nullptr; });
+                              [this](const Sibling& one) { return head_.context.covers(one.dot); });
 }
 
-std::vector<const Sibling*> Collection::elements_at(size_t first, size_t count) const {
-  std::vector<const Sibling*> elements;
-  if (count > 0) {
-    elements.reserve(count);
-    by_position_.visit(first, [&](const Sibling& element) {
-      elements.push_back(&element);
-      return elements.size() < count;
-    });
-  }
-  return elements;
-}
-
-ExpiryTimes Collection::expiry_times() const {
-  State markers;
-  for (const Sibling* marker : expiry_markers_) {
-    markers.siblings.push_back(*marker);
-  }
-  return ExpiryTimes(markers);
-}
-
-const Sibling* Collection::find(const Dot& dot) const {
-  const Sibling* found = nullptr;
-  by_dot_.visit_key(dot.stamp, [&](const Sibling& one) { found = one.dot == dot ? &one : found; });
-  return found;
-}
-
-const Sibling* Collection::add(const Sibling& sibling) {
-  const Sibling* kept = SharedElement::make(sibling);
-  value_bytes_ += kept->value.size();
-  by_dot_.insert(kept);
-  if (kept->type == kTypeExpiryMarker) {
-    expiry_markers_.insert(std::ranges::upper_bound(expiry_markers_, kept->dot, {}, &Sibling::dot),
-                           kept);
-    return kept;
-  }
-  hidden_ += type_->has_version(*this, *kept) ? 1 : 0;
-  if (type_->has_position(*kept)) {
-    by_position_.insert(kept);
-  }
-  if (has_names()) {
-    by_name_.insert(kept);
-  }
-  return kept;
-}
-
-void Collection::remove(const Sibling* sibling) {
-  KINDRED_ASSERT(sibling != nullptr, "Only an element of the collection can be removed.");
-  value_bytes_ -= sibling->value.size();
-  if (sibling->type == kTypeExpiryMarker) {
-    expiry_markers_.erase(std::find(expiry_markers_.begin(), expiry_markers_.end(), sibling));
-  } else {
-    if (type_->has_position(*sibling)) {
-      by_position_.erase(sibling);
-    }
-    if (has_names()) {
-      by_name_.erase(sibling);
-    }
-    hidden_ -= hidden_ > 0 && type_->has_version(*this, *sibling) ? 1 : 0;
-  }
-  // This must come last, because `by_dot_` owns the element and may free it.
-  by_dot_.erase(sibling);
-}
-
-void Collection::join_head(const State& other, std::vector<Dot>* removed) {
-  head_.context.join(other.context);
-  if (other.floor <= head_.floor) {
-    return;
-  }
-  head_.floor = other.floor;
-  while (size() > 0 && by_dot_.at(0)->dot < head_.floor) {
-    if (removed != nullptr) {
-      removed->push_back(by_dot_.at(0)->dot);
-    }
-    remove(by_dot_.at(0));
-  }
+bool Collection::is_covered_by(const CausalContext& context) const {
+  const auto covers = [&](const Dot& dot) { return context.covers(dot); };
+  const auto covers_writer = [&](const auto& writer) {
+    return context.stamp_of(writer.first) >= head_.context.stamp_of(writer.first);
+  };
+  return std::ranges::all_of(writers_, covers_writer) &&
+         std::ranges::all_of(head_.context.dots(), covers) &&
+         std::ranges::all_of(expiry_markers_, covers, &Sibling::dot);
 }
 
 bool Collection::prune(std::span<const ActorId> in_use) {
-  boost::container::flat_set<ActorId> kept;
-  for (const ActorId actor : in_use) {
-    // This loop avoids flat_set's range constructor, which takes seconds to compile.
-    kept.insert(actor);
+  std::vector<ActorId> kept(in_use.begin(), in_use.end());
+  for (const auto& [actor, elements] : writers_) {
+    kept.push_back(actor);
   }
-  by_dot_.visit(0, [&kept](const Sibling& sibling) {
-    kept.insert(sibling.dot.actor);
+  for (const Sibling& marker : expiry_markers_) {
+    kept.push_back(marker.dot.actor);
+  }
+  std::ranges::sort(kept);
+  return kindred::prune(head_, kept);
+}
+
+void Collection::visit_versions(std::string_view name,
+                                const std::function<void(const Sibling&)>& visit) const {
+  primary_.visit_key(type_->name_key(name), [&](const Sibling& element) {
+    if (type_->decode(element).name == name) {
+      visit(element);
+    }
     return true;
   });
-  return kindred::prune(head_, std::vector<ActorId>(kept.begin(), kept.end()));
 }
 
-// Prefetches the memory that applying `change` will touch. Otherwise each changed element would
-// incur three cache misses in sequence: a leaf in each of two indexes, and the element that it
-// replaces.
-void Collection::prefetch(const State& change) const {
-  constexpr size_t kDotsMax = 256;  // More prefetches would evict each other from the cache.
-  if (change.siblings.size() < 2 || change.context.dots().size() > kDotsMax || !has_names()) {
+void Collection::add(const Sibling& sibling) {
+  if (sibling.type == kTypeExpiryMarker) {
+    const auto later = std::ranges::find_if(
+        expiry_markers_, [&](const Sibling& marker) { return marker.dot > sibling.dot; });
+    expiry_markers_.insert(later, sibling)->value = Value();
     return;
   }
-  for (const Dot& dot : change.context.dots()) {
-    by_dot_.prefetch(dot.stamp);
-  }
-  for (const Sibling& sibling : change.siblings) {
-    if (sibling.type == type() && !type_->traits().is_ordered) {
-      by_name_.prefetch(NameOrder::key(sibling));
-    }
-  }
-  for (const Dot& dot : change.context.dots()) {
-    by_dot_.visit_key(dot.stamp, [](const Sibling& element) { __builtin_prefetch(&element); });
+  const std::string key = type_->primary_key(sibling);
+  account_for(sibling, newest_version(sibling, key), /*is_added=*/true);
+  primary_.insert(key, sibling);
+  // The header of a newer string has a higher key.
+  if (ChunkHeader::is_header(sibling) && sibling.value.bytes() > chunk_header_.bytes()) {
+    chunk_header_ = Value::copied(sibling.value.bytes());
   }
 }
 
-Collection::Joined Collection::join(const State& change) {
-  prefetch(change);
-  Joined joined;
-  for (const Dot& dot : change.context.dots()) {
-    if (const Sibling* known = change.find(dot) == nullptr ? find(dot) : nullptr;
-        known != nullptr) {
-      remove(known);
-      joined.removed.push_back(dot);
+void Collection::remove(const Sibling& sibling) {
+  if (sibling.type == kTypeExpiryMarker) {
+    const auto marker = std::ranges::find(expiry_markers_, sibling.dot, &Sibling::dot);
+    KINDRED_ASSERT(marker != expiry_markers_.end(), "Only a stored TTL marker is removed.");
+    expiry_markers_.erase(marker);
+    return;
+  }
+  const std::string key = type_->primary_key(sibling);
+  primary_.erase(key, sibling.dot);
+  account_for(sibling, hidden_ > 0 ? newest_version(sibling, key) : std::nullopt,
+              /*is_added=*/false);
+}
+
+std::optional<Sibling> Collection::newest_version(const Sibling& element,
+                                                  std::string_view key) const {
+  std::optional<Sibling> newest;
+  primary_.visit_key(key, [&](const Sibling& other) {
+    if (type_->is_same_element(element, other)) {
+      newest = other;
     }
+    return !newest;
+  });
+  return newest;
+}
+
+void Collection::account_for(const Sibling& element, const std::optional<Sibling>& rival,
+                             bool is_added) {
+  const auto adjust = [is_added](uint64_t& total, uint64_t amount) {
+    total = is_added ? total + amount : total - amount;
+  };
+  adjust(value_bytes_, element.value.size());
+  count_writer(element.dot.actor, is_added);
+  if (!rival) {
+    adjust(count_, type_->is_counted(element) ? 1 : 0);
+    update_secondary(element, is_added);
+    return;
+  }
+  adjust(hidden_, 1);
+  if (element.dot > rival->dot) {
+    update_secondary(element, is_added);
+    update_secondary(*rival, !is_added);
+  }
+}
+
+void Collection::update_secondary(const Sibling& element, bool is_added) {
+  if (const std::string key = type_->secondary_key(element); !key.empty()) {
+    is_added ? secondary_.insert(key, element) : secondary_.erase(key, element.dot);
+  }
+}
+
+void Collection::count_writer(ActorId actor, bool is_added) {
+  const auto writer = std::ranges::find(writers_, actor, &std::pair<ActorId, uint64_t>::first);
+  if (writer == writers_.end()) {
+    writers_.emplace_back(actor, 1);
+  } else if (is_added) {
+    ++writer->second;
+  } else if (--writer->second == 0) {
+    writers_.erase(writer);
+  }
+}
+
+void Collection::remove_older_than(const Dot& dot) {
+  const auto remove_if_older = [&](const Sibling& sibling) {
+    if (sibling.dot < dot) {
+      remove(sibling);
+    }
+    return true;
+  };
+  const Collection before = *this;
+  std::ranges::for_each(before.expiry_markers_, remove_if_older);
+  before.primary_.visit_dots(Dot(), dot, remove_if_older);
+}
+
+void Collection::join_head(const State& other) {
+  head_.context.join(other.context);
+  if (other.floor > head_.floor) {
+    head_.floor = other.floor;
+    remove_older_than(head_.floor);
+  }
+}
+
+/// Returns the elements and TTL markers of this collection that the delta removes.
+std::vector<Sibling> Collection::find_removed(const State& change,
+                                              std::string_view locators) const {
+  pages::charge_work(change.context.dots().size());
+  std::set<Dot> wanted;
+  for (const Dot& dot : change.context.dots()) {
+    if (change.find(dot) == nullptr && head_.context.covers(dot)) {
+      wanted.insert(wanted.end(), dot);
+    }
+  }
+  std::vector<Sibling> removed;
+  const pages::ElementTree::Visitor take_if_wanted = [&](const Sibling& sibling) {
+    if (wanted.erase(sibling.dot) > 0) {
+      removed.push_back(sibling);
+    }
+    return !wanted.empty();
+  };
+  std::ranges::for_each(expiry_markers_, take_if_wanted);
+  if (locators.starts_with(kLocatorsFormat)) {
+    pages::VarintReader reader(locators.substr(1));
+    while (!wanted.empty() && !reader.at_end()) {
+      primary_.visit_key(reader.sized(), take_if_wanted);
+    }
+    if (reader.ok()) {
+      return removed;
+    }
+  }
+  // An overwritten element has the key of its successor. Any others require a search.
+  for (const Sibling& added : change.siblings) {
+    if (!wanted.empty() && added.type == type()) {
+      primary_.visit_key(type_->primary_key(added), take_if_wanted);
+    }
+  }
+  if (!wanted.empty()) {
+    primary_.visit_dots(Dot(*wanted.begin()), Dot(*wanted.rbegin()), take_if_wanted);
+  }
+  return removed;
+}
+
+void Collection::join(const State& change, std::string_view locators) {
+  for (const Sibling& sibling : find_removed(change, locators)) {
+    remove(sibling);
   }
   for (const Sibling& sibling : change.siblings) {
     if (is_unseen(sibling.dot) && !(sibling.dot < change.floor)) {
-      joined.added.push_back(add(sibling));
+      add(sibling);
     }
   }
-  join_head(change, &joined.removed);
-  return joined;
+  join_head(change);
+}
+
+std::string locators_of(std::span<const Sibling> removed) {
+  std::string locators(1, kLocatorsFormat);
+  for (const Sibling& sibling : removed) {
+    if (sibling.type != kTypeExpiryMarker) {
+      pages::put_sized(&locators, data_type(sibling.type).primary_key(sibling));
+    }
+  }
+  return locators;
+}
+
+void sort_by_dot(std::span<Sibling> siblings) {
+  std::ranges::sort(siblings, {}, &Sibling::dot);
 }
 
 std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more) {

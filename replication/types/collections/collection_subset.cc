@@ -1,12 +1,14 @@
 #include "replication/types/collections/collection_subset.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
+#include "replication/types/execution/large_strings.h"
 #include "replication/types/execution/read_answer.h"
+#include "replication/types/outcomes.h"
+#include "replication/types/string/string_read.h"
 
 namespace kindred::types {
 
@@ -14,19 +16,92 @@ namespace {
 
 using What = ElementRequest::What;
 
-constexpr size_t kRandomPicksMax = 1024;
+/// Returns a random element that is not hidden by a newer version. The collection must have names
+/// and must not be empty.
+Sibling random_element(const Collection& all, uint64_t* random_state) {
+  while (true) {
+    *random_state =
+        *random_state * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;  // Knuth's MMIX generator
+    Sibling element =
+        all.primary().at(static_cast<size_t>((*random_state >> 17) % all.primary().size()));
+    bool is_hidden = false;
+    if (!all.has_no_hidden_versions()) {
+      all.visit_versions(element_of(element).name,
+                         [&](const Sibling& version) { is_hidden |= version.dot > element.dot; });
+    }
+    if (!is_hidden) {
+      return element;
+    }
+  }
+}
+
+/// Answers a kPick with a negative count, which allows repetitions. Returns nullopt if the reply
+/// would be larger than the collection.
+std::optional<Outcome> pick_with_repetition(const Collection& all, const ElementRequest& request) {
+  const uint64_t wanted = 0 - static_cast<uint64_t>(request.integer);
+  std::vector<Sibling> picked;
+  std::vector<Element> elements;
+  uint64_t random_state = request.cursor;
+  for (uint64_t bytes = 0; picked.size() < wanted; bytes += picked.back().value.size()) {
+    if (wanted > all.count() || bytes > all.value_bytes()) {
+      return std::nullopt;
+    }
+    elements.push_back(element_of(picked.emplace_back(random_element(all, &random_state))));
+  }
+  return encode_element_reply(all.type(), elements);
+}
 
 std::optional<Outcome> read_from_indexes(const Collection& all, const ElementRequest& request,
                                          uint64_t now_ms) {
   const DataType& type = data_type(all.type());
-  if (std::optional<Outcome> outcome = type.read_indexed(request, all)) {
+  if (std::optional<Outcome> outcome = type.read_indexed(request, all, now_ms)) {
     return outcome;
+  }
+  if (request.what == What::kPick && request.integer < 0) {
+    return pick_with_repetition(all, request);
   }
   CollectionSubset subset(all);
   if (!subset.add(request)) {
     return std::nullopt;
   }
   return type.read(request, subset.state(), now_ms, {.omitted = subset.omitted()});
+}
+
+/// Answers an ElementRequest or a StringQuery, or returns nullopt if that needs the full state.
+std::optional<Outcome> answer_from_indexes(const Collection& all, std::string_view bytes,
+                                           uint64_t now_ms) {
+  if (ElementRequest request; is_element_request(bytes)) {
+    if (!decode_request(bytes, &request) || request.writes()) {
+      return std::nullopt;
+    }
+    return request.type == all.type() ? read_from_indexes(all, request, now_ms)
+                                      : failure(OutcomeCode::kWrongType);
+  }
+  StringQuery query;
+  if (!decode_string_query(bytes, &query)) {
+    return std::nullopt;
+  }
+  switch (query.what) {
+    case StringQuery::What::kSize:
+      return size_outcome(all.count(), all.value_bytes());
+    case StringQuery::What::kEncoding: {
+      constexpr size_t kCompactBytesMax = 1 + 64 + 64;  // A listpack's longest field and value.
+      if (all.count() <= kCompactElementsMax &&
+          all.value_bytes() <= all.size() * kCompactBytesMax) {
+        return std::nullopt;
+      }
+      return value_outcome(data_type(all.type()).traits().encoding);
+    }
+    case StringQuery::What::kContents: {
+      auto contents = read_from_indexes(all, {.what = What::kAll, .type = all.type()}, now_ms);
+      if (contents) {
+        contents->integer = all.type();
+      }
+      return contents;
+    }
+    default:
+      return failure(OutcomeCode::kWrongType);
+  }
 }
 
 /// Executes DGET on a large collection; see read_collection(). Without loading all elements, the
@@ -50,14 +125,14 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
   }
   outcome->is_answered = true;
   outcome->state = subset.state();
-  size_t rank = all.size() - 1;
-  while (all.by_dot().at(rank)->type == kTypeExpiryMarker) {
-    --rank;
-  }
-  if (const Sibling& newest = *all.by_dot().at(rank); outcome->state.find(newest.dot) == nullptr) {
-    auto& siblings = outcome->state.siblings;
-    siblings.push_back(newest);
-    std::sort(siblings.begin(), siblings.end(), DotOrder::sorts_before);
+  const Dot newest = all.primary().root().newest;
+  if (outcome->state.find(newest) == nullptr) {
+    Siblings& siblings = outcome->state.siblings;
+    all.primary().visit_dots(newest, newest, [&siblings](const Sibling& element) {
+      siblings.push_back(element);
+      return false;
+    });
+    sort_by_dot({siblings.data(), siblings.size()});
   }
   return outcome;
 }
@@ -92,40 +167,40 @@ bool CollectionSubset::add_first_name(const ElementRequest& request) {
   return !request.arguments.empty() && add_names(request, 0, request.arguments.size());
 }
 
-void CollectionSubset::add_ranks(size_t first, size_t count) {
-  const std::vector<const Sibling*> elements = all_.elements_at(first, count);
-  selected_.insert(selected_.end(), elements.begin(), elements.end());
+void CollectionSubset::add_element(const Sibling& element) {
+  if (!selected_.emplace(element.dot, element).second) {
+    return;
+  }
+  const DataType& type = data_type(all_.type());
+  counted_ += type.is_counted(element) ? 1 : 0;
+  if (!all_.has_no_hidden_versions()) {
+    all_.primary().visit_key(type.primary_key(element), [&](const Sibling& other) {
+      if (type.is_same_element(element, other)) {
+        selected_.emplace(other.dot, other);
+      }
+      return true;
+    });
+  }
+}
+
+void CollectionSubset::add_ranks(const pages::ElementTree& index, size_t first, size_t count) {
+  for (const Sibling& element : index.range(first, count)) {
+    add_element(element);
+  }
 }
 
 void CollectionSubset::add_name(std::string_view name) {
-  all_.visit_versions(name, [this](const Sibling& version) { selected_.push_back(&version); });
-}
-
-bool CollectionSubset::add_ends(int64_t count, bool from_last) {
-  const size_t size = all_.by_position().size();
-  const auto wanted = static_cast<uint64_t>(std::max<int64_t>(count, 0));
-  if (wanted + selected_.size() > size / kPartMax) {
-    return false;
-  }
-  add_ranks(from_last ? size - wanted : 0, wanted);
-  return true;
+  all_.visit_versions(name, [this](const Sibling& version) { add_element(version); });
 }
 
 bool CollectionSubset::add_random(const ElementRequest& request) {
-  const size_t size = all_.by_name().size();
-  if (request.integer < 0 || !all_.has_no_hidden_versions() ||
-      static_cast<uint64_t>(request.integer) > std::min(kRandomPicksMax, size / kPartMax)) {
+  // Sampling would take long to find the last few elements of a large share.
+  if (request.integer < 0 || static_cast<uint64_t>(request.integer) > all_.count() / 2) {
     return false;
   }
-  std::set<size_t> ranks;
   uint64_t random_state = request.cursor;
-  while (ranks.size() < static_cast<size_t>(request.integer)) {
-    random_state =
-        random_state * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;  // Knuth's MMIX generator
-    ranks.insert(static_cast<size_t>((random_state >> 17) % size));
-  }
-  for (const size_t rank : ranks) {
-    selected_.push_back(all_.by_name().at(rank));
+  while (counted_ < static_cast<size_t>(request.integer)) {
+    add_element(random_element(all_, &random_state));
   }
   return true;
 }
@@ -136,77 +211,51 @@ bool CollectionSubset::add_page(const ElementRequest& request) {
   if (all_.count() <= kPackedElementsMax) {
     return false;
   }
-  const size_t first = all_.by_name().count_before(
-      [&request](uint64_t hash, const Sibling&) { return hash < request.cursor; });
+  std::string cursor;
+  pages::put_sortable(&cursor, request.cursor);
   const auto wanted = static_cast<size_t>(std::max<int64_t>(request.integer, 1));
-  size_t names = 0;
   uint64_t last_hash = 0;  // The hash of the page's last element.
-  std::string_view name;
-  all_.by_name().visit(first, [&](const Sibling& element) {
-    const std::string_view its = element_of(element).name;
-    names += names == 0 || its != name ? 1 : 0;
-    name = its;
-    last_hash = names <= wanted ? scan_hash(its) : last_hash;
-    selected_.push_back(&element);
-    return names <= wanted || scan_hash(its) == last_hash;
+  all_.primary().visit(all_.primary().lower_bound(cursor), [&](const Sibling& element) {
+    add_element(element);
+    const uint64_t hash = scan_hash(element_of(element).name);
+    last_hash = counted_ <= wanted ? hash : last_hash;
+    return hash == last_hash;
   });
   return true;
 }
 
-std::vector<const Sibling*> CollectionSubset::chosen() const {
-  std::vector<const Sibling*> elements = selected_;
-  std::ranges::sort(elements, {}, &Sibling::dot);
-  elements.erase(std::unique(elements.begin(), elements.end()), elements.end());
-  return elements;
-}
-
-void CollectionSubset::prefetch() const {
-  for (const Sibling* element : selected_) {
-    all_.by_dot().prefetch(element->dot.stamp);
-  }
-}
-
 State CollectionSubset::state() const {
-  std::vector<const Sibling*> siblings = chosen();
-  siblings.insert(siblings.end(), all_.expiry_markers().begin(), all_.expiry_markers().end());
-  std::ranges::sort(siblings, {}, &Sibling::dot);
   State state = all_.head();
-  state.siblings.reserve(siblings.size());
-  for (const Sibling* sibling : siblings) {
-    state.siblings.push_back(*sibling);
+  Siblings& siblings = state.siblings;
+  siblings.reserve(selected_.size() + all_.expiry_markers().size());
+  siblings.assign(all_.expiry_markers().begin(), all_.expiry_markers().end());
+  for (const auto& [dot, element] : selected_) {
+    siblings.push_back(element);
   }
+  sort_by_dot({siblings.data(), siblings.size()});
   return state;
 }
 
 OmittedElements CollectionSubset::omitted() const {
   OmittedElements omitted;
   omitted.type = all_.type();
-  omitted.count = all_.count();
-  omitted.siblings = all_.size() - all_.expiry_markers().size();
+  omitted.count = all_.count() - counted_;
+  omitted.siblings = all_.primary().size() - selected_.size();
   omitted.bytes = all_.value_bytes();
-  const DataType& type = data_type(all_.type());
-  std::set<std::string_view> names;
-  for (const Sibling* element : chosen()) {
-    --omitted.siblings;
-    omitted.bytes -= element->value.size();
-    if (type.traits().is_ordered && !type.has_position(*element)) {
-      continue;  // Clients do not count internal elements, such as a stream's consumer groups.
-    }
-    const bool is_first =
-        all_.has_no_hidden_versions() || names.insert(type.decode(*element).name).second;
-    omitted.count -= is_first ? 1 : 0;
+  for (const auto& [dot, element] : selected_) {
+    omitted.bytes -= element.value.size();
   }
   return omitted;
 }
 
 std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                        std::string_view query, uint64_t now_ms) {
-  const bool has_query = (flags & op_flag::kWantAnswer) != 0;
-  if ((flags & op_flag::kWantState) != 0) {
-    return read_versions(all, query, now_ms);
+  if (all.type() == kTypeChunk) {
+    return read_large_string(all, flags, query, now_ms);
   }
-  if (has_query && !is_element_request(query)) {
-    return std::nullopt;
+  const bool has_query = (flags & op_flag::kWantAnswer) != 0;
+  if ((flags & op_flag::kWantState) != 0 && (!has_query || is_element_request(query))) {
+    return read_versions(all, query, now_ms);
   }
   Outcome outcome;
   if (all.has_passed_expiry(now_ms)) {
@@ -219,20 +268,12 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
     answer_read(flags, query, now_ms, &outcome);
     return outcome;
   }
-  ElementRequest request;
   if (has_query) {
-    if (!decode_request(query, &request) || request.writes()) {
+    std::optional<Outcome> answer = answer_from_indexes(all, query, now_ms);
+    if (!answer) {
       return std::nullopt;
     }
-    if (request.type == all.type()) {
-      std::optional<Outcome> answer = read_from_indexes(all, request, now_ms);
-      if (!answer) {
-        return std::nullopt;
-      }
-      outcome = std::move(*answer);
-    } else {
-      outcome.code = OutcomeCode::kWrongType;
-    }
+    outcome = std::move(*answer);
     outcome.is_answered = true;
   }
   Sibling shown;

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -27,8 +28,6 @@ class CollectionSubset {
   [[nodiscard]] bool add(const Operation& operation);
   [[nodiscard]] bool add(const ElementRequest& request);
 
-  /// Prefetches the index nodes that a write to the selected elements will modify.
-  void prefetch() const;
   /// Returns the selected elements with the collection's version metadata and TTL markers. Values
   /// are shared, not copied.
   [[nodiscard]] State state() const;
@@ -37,31 +36,24 @@ class CollectionSubset {
   // DataType::select() uses the following. A method that returns false has found that the request
   // needs the full collection.
 
-  /// If a request needs more than 1/kPartMax of the elements, a subset saves little, so the request
-  /// runs on the full collection.
-  static constexpr size_t kPartMax = 8;
-
   const Collection& source() const { return all_; }
-  /// Selects an element that was found in an index of source().
-  void add_element(const Sibling* element) { selected_.push_back(element); }
+  /// Selects an element that was found in an index of source(), with all its versions.
+  void add_element(const Sibling& element);
   /// Selects all versions of the element with this name.
   void add_name(std::string_view name);
   /// Selects the names in the request's arguments `first`, `first + stride`, and so on.
   [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
   [[nodiscard]] bool add_first_name(const ElementRequest& request);
-  /// Selects up to `count` consecutive elements of the sorted index, starting at rank `first`.
-  void add_ranks(size_t first, size_t count);
-  /// Selects the first or the last `count` elements of the sorted index.
-  [[nodiscard]] bool add_ends(int64_t count, bool from_last);
+  /// Selects up to `count` consecutive elements of one of source()'s indexes, starting at rank
+  /// `first`, together with their hidden versions.
+  void add_ranks(const pages::ElementTree& index, size_t first, size_t count);
   [[nodiscard]] bool add_random(const ElementRequest& request);
   [[nodiscard]] bool add_page(const ElementRequest& request);
 
  private:
-  /// Returns the selected elements without duplicates, oldest first.
-  std::vector<const Sibling*> chosen() const;
-
   const Collection& all_;
-  std::vector<const Sibling*> selected_;  // May have duplicates.
+  std::map<Dot, Sibling> selected_;
+  size_t counted_ = 0;  // The number of selected elements that clients see.
 };
 
 /// Answers a read of a large collection from its indexes, with the same result as answer_read().

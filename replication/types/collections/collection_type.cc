@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "replication/pages/page_access.h"
+#include "replication/ports/large_ports.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/outcomes.h"
@@ -19,9 +21,30 @@ using What = ElementRequest::What;
 /// An element with a value is stored as the name's length (one byte), the name and the value. This
 /// length byte means that the real length follows in four bytes.
 constexpr uint8_t kLongName = 0xff;
-/// The reply size limit for random picks with repetition, such as SRANDMEMBER with a negative
-/// count.
-constexpr uint64_t kPickedBytesMax = uint64_t{64} << 20;
+/// The memory that a reply needs for each element besides its bytes.
+constexpr uint64_t kReplyItemBytes = 64;
+
+/// Measures a reply in which elements may be repeated, before it is built.
+class ReplySize {
+ public:
+  void add(size_t bytes) {
+    bytes_ += kReplyItemBytes + bytes;
+    largest_ = std::max<uint64_t>(largest_, bytes);
+  }
+
+  /// Returns whether the reply may be built, and if so counts that work.
+  bool admit(const ElementRequest& request) const {
+    if (bytes_ - largest_ > request.reply_bytes_max || bytes_ > kRecordBytesMax) {
+      return false;
+    }
+    pages::charge_work(0, bytes_);
+    return true;
+  }
+
+ private:
+  uint64_t bytes_ = 0;
+  uint64_t largest_ = 0;
+};
 
 /// A seeded pseudo-random number generator (splitmix64, Steele et al. 2014).
 class SplitMix64 {
@@ -47,29 +70,33 @@ void add_element(ItemWriter* items, uint8_t type, const Element& element) {
 }
 
 Outcome find_elements(const ElementRequest& request, const Elements& elements) {
+  const bool wants_lengths = request.what == What::kLengths;
+  const auto results = elements.find(request.arguments);
+  ReplySize size;
+  for (const auto& found : results) {
+    size.add(found && !wants_lengths ? found->value.size() : 0);
+  }
+  if (!size.admit(request)) {
+    return failure(OutcomeCode::kRequestTooLarge);
+  }
   ItemWriter items;
-  for (const auto& found : elements.find(request.arguments)) {
-    if (found) {
-      items.add(found->value);
-    } else {
+  for (const auto& found : results) {
+    if (!found) {
       items.add_missing();
+    } else if (wants_lengths) {
+      items.add(std::to_string(found->value.size()));
+    } else {
+      items.add(found->value);
     }
   }
   return value_outcome(items.take());
 }
 
-/// Picks up to `wanted` distinct elements at random. A negative count allows repetitions.
+/// Picks up to `wanted` distinct elements at random.
 std::vector<Element> pick_random(std::vector<Element> all, int64_t wanted, uint64_t seed) {
   SplitMix64 generator(seed);
   if (all.empty()) {
     return {};
-  }
-  if (wanted < 0) {
-    std::vector<Element> picked;
-    for (int64_t i = wanted; i < 0; ++i) {
-      picked.push_back(all[generator.below(all.size())]);
-    }
-    return picked;
   }
   const size_t count = std::min(all.size(), static_cast<size_t>(wanted));
   for (size_t i = 0; i < count && count < all.size(); ++i) {
@@ -79,21 +106,32 @@ std::vector<Element> pick_random(std::vector<Element> all, int64_t wanted, uint6
   return all;
 }
 
-Outcome pick_random(const ElementRequest& request, const Elements& elements,
-                    const MutationLimits& limits) {
-  if (request.integer < 0) {
-    const std::vector<Element> all = elements.all();
-    size_t bytes = 1;
-    for (const Element& one : all) {
-      bytes = std::max(bytes, sizeof(Element) + one.name.size() + one.value.size());
-    }
-    const uint64_t bytes_max = std::min(limits.value_bytes_max, kPickedBytesMax);
-    if (static_cast<uint64_t>(-request.integer) > bytes_max / bytes) {
-      return failure(OutcomeCode::kTooLong);
-    }
+/// Executes kPick. A negative count allows repetitions.
+Outcome pick_random(const ElementRequest& request, const Elements& elements) {
+  std::vector<Element> all = elements.all();
+  if (request.integer >= 0 || all.empty()) {
+    return encode_element_reply(request.type,
+                                pick_random(std::move(all), request.integer, request.cursor));
   }
-  return encode_element_reply(request.type,
-                              pick_random(elements.all(), request.integer, request.cursor));
+  const uint64_t wanted = 0 - static_cast<uint64_t>(request.integer);
+  if (wanted > std::min<uint64_t>(request.reply_bytes_max, kRecordBytesMax) / kReplyItemBytes) {
+    return failure(OutcomeCode::kRequestTooLarge);
+  }
+  pages::charge_work(wanted);
+  const auto for_each_pick = [&](auto visit) {
+    SplitMix64 generator(request.cursor);
+    for (uint64_t i = 0; i < wanted; ++i) {
+      visit(all[generator.below(all.size())]);
+    }
+  };
+  ReplySize size;
+  for_each_pick([&](const Element& one) { size.add(one.name.size() + one.value.size()); });
+  if (!size.admit(request)) {
+    return failure(OutcomeCode::kRequestTooLarge);
+  }
+  ItemWriter items;
+  for_each_pick([&](const Element& one) { add_element(&items, request.type, one); });
+  return value_outcome(items.take());
 }
 
 Outcome scan_page(const ElementRequest& request, const Elements& elements,
@@ -173,21 +211,22 @@ Value CollectionType::encode(const Element& element) const {
 
 bool CollectionType::accepts(What what) const {
   return (what >= What::kFind && what <= What::kPage) ||
-         (what >= What::kPut && what <= What::kRemove) || what == What::kTake ||
-         what == What::kReplace || ElementRequest::is_versioned_write(what);
+         (what >= What::kPut && what <= What::kRemove) || what == What::kLengths ||
+         what == What::kTake || what == What::kReplace || ElementRequest::is_versioned_write(what);
 }
 
 Outcome CollectionType::read(const ElementRequest& request, const State& state, uint64_t now_ms,
                              const MutationLimits& limits) const {
   switch (request.what) {
     case What::kFind:
+    case What::kLengths:
       return find_elements(request, Elements(state, tag(), now_ms));
     case What::kAll:
       return encode_element_reply(tag(), elements(state, now_ms));
     case What::kCount:
       return count_outcome(count(state, now_ms) + limits.omitted.count);
     case What::kPick:
-      return pick_random(request, Elements(state, tag(), now_ms), limits);
+      return pick_random(request, Elements(state, tag(), now_ms));
     case What::kPage:
       return scan_page(request, Elements(state, tag(), now_ms), limits.omitted);
     default:
@@ -232,11 +271,29 @@ bool CollectionType::can_restore(std::span<const std::string_view> items) const 
   return !items.empty() && items.size() % traits().items_per_element() == 0;
 }
 
+/// Streams an unordered collection into the reply. Clients of Redis expect a compact one in the
+/// order of insertion, which only the full state has.
+std::optional<Outcome> CollectionType::read_indexed(const ElementRequest& request,
+                                                    const Collection& all, uint64_t) const {
+  if (request.what != What::kAll || !traits().has_fields || all.count() <= kCompactElementsMax ||
+      !all.has_no_hidden_versions()) {
+    return std::nullopt;
+  }
+  pages::charge_work(all.count(), all.value_bytes());
+  ItemWriter items;
+  all.primary().visit(0, [&](const Sibling& element) {
+    add_element(&items, tag(), decode(element));
+    return true;
+  });
+  return value_outcome(items.take());
+}
+
 bool CollectionType::select(const ElementRequest& request, CollectionSubset* subset) const {
   switch (request.what) {
     case What::kCount:
       return true;
     case What::kFind:
+    case What::kLengths:
     case What::kRemove:
       return subset->add_names(request, 0, 1);
     case What::kPut:

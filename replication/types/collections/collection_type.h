@@ -25,6 +25,8 @@ class CollectionType : public DataType {
   Outcome write(const ElementRequest& request, State* state, uint64_t now_ms,
                 const MutationLimits& limits) const override;
   bool can_restore(std::span<const std::string_view> items) const override;
+  std::optional<Outcome> read_indexed(const ElementRequest& request, const Collection& all,
+                                      uint64_t now_ms) const override;
   bool select(const ElementRequest& request, CollectionSubset* subset) const override;
 
  protected:
@@ -33,6 +35,8 @@ class CollectionType : public DataType {
 
 /// Redis stores collections up to this size compactly and returns them in a single scan page.
 inline constexpr size_t kPackedElementsMax = 128;
+/// By default, Redis never uses a compact encoding for a hash or set with more elements than this.
+inline constexpr size_t kCompactElementsMax = 512;
 
 /// Returns whether Redis would store the elements as a listpack, given its limit on their number.
 [[nodiscard]] bool fits_listpack(const std::vector<Element>& elements, size_t count_max);

@@ -1,10 +1,10 @@
 #include "replication/types/collections/difference.h"
 
 #include <algorithm>
-#include <span>
-#include <vector>
+#include <iterator>
+#include <utility>
 
-#include "replication/types/packing.h"
+#include "replication/pages/varints.h"
 
 namespace kindred::types {
 
@@ -15,125 +15,117 @@ enum class RangeVerdict : char {
   kDiffers,
   kEmpty,         // The range differs, and the responder has nothing in it.
   kListed,        // The reply lists all of the responder's elements in the range.
-  kListedInPart,  // The reply is full, so it lists only the oldest elements of the range.
+  kListedInPart,  // The reply is full, so it lists only the first elements of the range.
 };
 
-/// A view of the elements of a collection whose write timestamps lie in a given range.
+/// Returns whether `key` divides the range into two parts that are not empty.
+bool is_inside(std::string_view key, const KeyInterval& range) {
+  return key > range.first && (range.end.empty() || key < range.end);
+}
+
+/// A view of the elements of a collection whose primary keys lie in a given range.
 class Slice {
  public:
-  Slice(const Collection& all, const StampRange& range)
-      : by_dot_(all.by_dot()),
+  Slice(const Collection& all, const KeyInterval& range)
+      : tree_(all.primary()),
         range_(range),
-        begin_(by_dot_.count_before([&](Stamp at, const Sibling&) { return at < range.first; })),
-        end_(by_dot_.count_before([&](Stamp at, const Sibling&) { return at <= range.last; })) {}
+        begin_(tree_.lower_bound(range.first)),
+        end_(range.end.empty() ? tree_.size() : tree_.lower_bound(range.end)) {}
 
   size_t size() const { return end_ - begin_; }
-  uint64_t sum() const { return by_dot_.sum_before(end_) - by_dot_.sum_before(begin_); }
-  /// Returns whether the slice is too small to split, or has only a single timestamp.
+  uint64_t sum() const { return tree_.sum_before(end_) - tree_.sum_before(begin_); }
+  std::string key_at(size_t index) const { return tree_.key_at(begin_ + index); }
+  /// Returns whether the slice is too small to split, or has only a single key.
   bool is_short(size_t size_max) const {
-    return size() <= size_max || stamp_at(0) == stamp_at(size() - 1);
+    return size() <= size_max || key_at(0) == key_at(size() - 1);
   }
-  /// Splits the range into at most `parts` subranges with similar numbers of elements, and appends
-  /// them to `ranges`. Requires !is_short().
-  void split(size_t parts, std::vector<StampRange>* ranges) const {
-    const Stamp top = stamp_at(size() - 1);
-    Stamp first = range_.first;
+
+  /// Splits the range into at least two and at most `parts` subranges with similar numbers of
+  /// elements, and appends them to `ranges`. Requires !is_short().
+  void split(size_t parts, std::deque<KeyInterval>* ranges) const {
+    const size_t second_key = tree_.upper_bound(key_at(0)) - begin_;
+    parts = std::min(parts, size());
+    std::string first = range_.first;
     for (size_t part = 1; part < parts; ++part) {
-      if (const Stamp last = std::min(stamp_at((size() - 1) * part / parts), top - 1);
-          last >= first) {
-        ranges->push_back({first, last});
-        first = last + 1;
+      if (std::string end = key_at(std::max(second_key, size() * part / parts)); end > first) {
+        ranges->push_back({std::exchange(first, end), end});
       }
     }
-    ranges->push_back({first, range_.last});
+    ranges->push_back({std::move(first), range_.end});
   }
-  /// Calls `visit(sibling)` until it returns false.
-  template <typename Visit>
-  void visit(Visit visit) const {
-    by_dot_.visit(begin_,
-                  [&](const Sibling& one) { return one.dot.stamp <= range_.last && visit(one); });
-  }
-  std::vector<const Sibling*> siblings() const {
-    std::vector<const Sibling*> all;
-    all.reserve(size());
-    visit([&all](const Sibling& one) { return all.emplace_back(&one) != nullptr; });
-    return all;
+
+  void visit(const pages::ElementTree::Visitor& visitor) const {
+    if (size_t left = size(); left > 0) {
+      tree_.visit(begin_, [&](const Sibling& element) { return visitor(element) && --left > 0; });
+    }
   }
 
  private:
-  Stamp stamp_at(size_t index) const { return by_dot_.at(begin_ + index)->dot.stamp; }
-
-  const RankedElements<DotOrder>& by_dot_;
-  StampRange range_;
-  size_t begin_;
-  size_t end_;
+  const pages::ElementTree& tree_;
+  const KeyInterval range_;
+  const size_t begin_;
+  const size_t end_;
 };
 
-/// Merges the peer's elements in one timestamp range (`listed`) into `into`. A local element is
-/// removed if the peer's metadata (`head`) shows that the peer has deleted it. The caller must
-/// merge that metadata afterwards.
-void merge_range(Collection* into, const StampRange& range, const State& head,
-                 std::span<const Sibling> listed) {
-  std::vector<const Sibling*> gone;
-  auto theirs = listed.begin();
-  Slice(*into, range).visit([&](const Sibling& own) {
-    while (theirs != listed.end() && theirs->dot < own.dot) {
-      ++theirs;
-    }
-    const bool is_dead = head.context.covers(own.dot) || own.dot < head.floor;
-    if ((theirs == listed.end() || theirs->dot != own.dot) && is_dead) {
-      gone.push_back(&own);
-    }
-    return true;
-  });
-  for (const Sibling* sibling : gone) {
-    into->remove(sibling);
-  }
-  for (const Sibling& sibling : listed) {
-    if (into->is_unseen(sibling.dot)) {
-      into->add(sibling);
-    }
+/// Removes the local version `own` if the peer has seen it but no longer holds it.
+void remove_if_deleted(Collection* into, const Sibling& own, const State& peer) {
+  const bool is_dead = peer.context.covers(own.dot) || own.dot < peer.floor;
+  if (is_dead && peer.find(own.dot) == nullptr) {
+    into->remove(own);
   }
 }
 
-/// Adds the differences in a range to `found`. Returns false on finding more than `count_max`.
-bool compare_range(const Collection& before, const Collection& after, const StampRange& range,
-                   size_t count_max, Collection::Joined* found) {
-  constexpr size_t kComparedAtOnce = 256;
-  const Slice old(before, range);
-  const Slice fresh(after, range);
-  if (old.size() == fresh.size() && old.sum() == fresh.sum()) {
+/// Removes the elements of `own` that the peer has deleted. `own` is a slice of an earlier snapshot
+/// of `into`, and `peer` must list all of the peer's elements in that range.
+void remove_deleted(Collection* into, const Slice& own, const State& peer) {
+  own.visit([&](const Sibling& element) {
+    remove_if_deleted(into, element, peer);
     return true;
+  });
+}
+
+/// Adds the peer's elements that `into` has never seen. Returns false if one was already added.
+bool add_unseen(Collection* into, const State& peer) {
+  for (const Sibling& sibling : peer.siblings) {
+    if (sibling.type == kTypeExpiryMarker || !into->is_unseen(sibling.dot)) {
+      continue;
+    }
+    bool is_new = true;
+    into->primary().visit_key(data_type(sibling.type).primary_key(sibling),
+                              [&](const Sibling& held) {
+                                is_new = held.dot != sibling.dot;
+                                return is_new;
+                              });
+    if (!is_new) {
+      return false;
+    }
+    into->add(sibling);
   }
-  const size_t surplus = std::max(old.size(), fresh.size()) - std::min(old.size(), fresh.size());
-  if (found->added.size() + found->removed.size() + surplus > count_max) {
-    return false;
-  }
-  if (!old.is_short(kComparedAtOnce) && !fresh.is_short(kComparedAtOnce)) {
-    std::vector<StampRange> halves;
-    old.split(2, &halves);
-    return std::ranges::all_of(halves, [&](const StampRange& half) {
-      return compare_range(before, after, half, count_max, found);
-    });
-  }
-  const std::vector<const Sibling*> olds = old.siblings();
-  const std::vector<const Sibling*> fresh_siblings = fresh.siblings();
-  const auto by_dot = [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; };
-  std::vector<const Sibling*> gone;
-  std::ranges::set_difference(olds, fresh_siblings, std::back_inserter(gone), by_dot);
-  std::ranges::set_difference(fresh_siblings, olds, std::back_inserter(found->added), by_dot);
-  std::ranges::transform(gone, std::back_inserter(found->removed), &Sibling::dot);
   return true;
 }
 
-/// Appends the slice's elements to `listed` until the reply is full. Elements with the same
-/// timestamp are kept together, because the next query resumes at the following timestamp.
-RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
-                        const DifferenceLimits& limits, Siblings* listed, size_t* bytes) {
+/// Completes a merge with the peer's TTL markers and version metadata.
+void merge_head(Collection* into, const State& peer) {
+  for (const Sibling& own :
+       Siblings(into->expiry_markers().begin(), into->expiry_markers().end())) {
+    remove_if_deleted(into, own, peer);
+  }
+  for (const Sibling& sibling : peer.siblings) {
+    if (sibling.type == kTypeExpiryMarker && into->is_unseen(sibling.dot)) {
+      into->add(sibling);
+    }
+  }
+  into->join_head(peer);
+}
+
+/// Appends the slice's elements to `listed` until the reply is full, and returns their number.
+/// Elements with the same key are kept together, because the next query resumes at a key.
+size_t list_slice(const Slice& slice, const CausalContext& known, const DifferenceLimits& limits,
+                  Siblings* listed, size_t* bytes) {
   size_t count = 0;
   slice.visit([&](const Sibling& sibling) {
     if (count > 0 && (listed->size() >= limits.elements_max || *bytes >= limits.bytes_max) &&
-        sibling.dot.stamp != listed->back().dot.stamp) {
+        slice.key_at(count) != slice.key_at(count - 1)) {
       return false;
     }
     ++count;
@@ -144,39 +136,33 @@ RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
     *bytes += listed->back().value.size();
     return true;
   });
-  return count == slice.size() ? RangeVerdict::kListed : RangeVerdict::kListedInPart;
-}
-
-/// Removes the leading elements whose timestamps lie in `range` from `siblings`, and returns them.
-std::span<const Sibling> take_within(const StampRange& range, std::span<const Sibling>* siblings) {
-  const auto behind = std::ranges::find_if(*siblings, [&range](const Sibling& sibling) {
-    return sibling.dot.stamp < range.first || sibling.dot.stamp > range.last;
-  });
-  const std::span<const Sibling> within(siblings->begin(), behind);
-  *siblings = siblings->subspan(within.size());
-  return within;
+  return count;
 }
 
 }  // namespace
 
-std::optional<Collection::Joined> difference(const Collection& before, const Collection& after,
-                                             size_t count_max) {
-  Collection::Joined found;
-  return compare_range(before, after, StampRange(), count_max, &found)
-             ? std::optional(std::move(found))
-             : std::nullopt;
+Difference difference(const Collection& before, const Collection& after) {
+  Difference found;
+  pages::ElementTree::compare(before.primary(), after.primary(), &found.removed, &found.added);
+  std::ranges::set_difference(before.expiry_markers(), after.expiry_markers(),
+                              std::back_inserter(found.removed), {}, &Sibling::dot, &Sibling::dot);
+  std::ranges::set_difference(after.expiry_markers(), before.expiry_markers(),
+                              std::back_inserter(found.added), {}, &Sibling::dot, &Sibling::dot);
+  sort_by_dot(found.removed);
+  sort_by_dot(found.added);
+  return found;
 }
 
 void merge_into(Collection* into, const Collection& other) {
-  const Collection::Joined differing = *difference(*into, other);
-  for (const Dot& dot : differing.removed) {
-    if (other.head().context.covers(dot)) {
-      into->remove(into->find(dot));
+  const Difference differing = difference(*into, other);
+  for (const Sibling& sibling : differing.removed) {
+    if (other.head().context.covers(sibling.dot)) {
+      into->remove(sibling);
     }
   }
-  for (const Sibling* sibling : differing.added) {
-    if (into->is_unseen(sibling->dot)) {
-      into->add(*sibling);
+  for (const Sibling& sibling : differing.added) {
+    if (into->is_unseen(sibling.dot)) {
+      into->add(sibling);
     }
   }
   into->join_head(other.head());
@@ -187,9 +173,14 @@ void merge_into(Collection* into, const State& other) {
     into->join(other);
     return;
   }
-  merge_range(into, {0, other.highest_stamp()}, other,
-              {other.siblings.data(), other.siblings.size()});
-  into->join_head(other);
+  pages::charge_work(other.siblings.size());
+  const pages::ElementTree before = into->primary();
+  before.visit_dots(Dot(), {other.highest_stamp(), ~ActorId{0}}, [&](const Sibling& own) {
+    remove_if_deleted(into, own, other);
+    return true;
+  });
+  add_unseen(into, other);
+  merge_head(into, other);
 }
 
 std::optional<DifferencePage> answer_difference(const Collection& all, const CausalContext& known,
@@ -198,95 +189,97 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
   DifferencePage page{{}, all.head()};
   Siblings& listed = page.listed.siblings;
   size_t bytes = 0;
-  Stamp last = 0;
-  PackedDecoder decoder(query);
+  std::string previous_end;
+  pages::VarintReader reader(query);
   do {
-    const StampRange range{decoder.take<Stamp>(), decoder.take<Stamp>()};
-    const auto sum = decoder.take<uint64_t>();
-    const bool wants_list = decoder.take<uint8_t>() != 0;
-    if (!decoder.ok() || range.first > range.last ||
-        (!page.verdicts.empty() && range.first <= last)) {
+    const KeyInterval range{std::string(reader.sized()), std::string(reader.sized())};
+    const uint64_t sum = reader.fixed();
+    const bool wants_list = reader.varint() != 0;
+    if (!reader.ok() || range.first < previous_end ||
+        (range.end.empty() ? !reader.at_end() : range.end <= range.first)) {
       return std::nullopt;
     }
-    last = range.last;
+    previous_end = range.end;
     const Slice slice(all, range);
     RangeVerdict verdict = slice.size() == 0 ? RangeVerdict::kEmpty : RangeVerdict::kDiffers;
+    std::string stopped_at;
     if (slice.sum() == sum) {
       verdict = RangeVerdict::kSame;
     } else if (wants_list) {
-      verdict = list_slice(slice, known, limits, &listed, &bytes);
+      const size_t count = list_slice(slice, known, limits, &listed, &bytes);
+      verdict = count == slice.size() ? RangeVerdict::kListed : RangeVerdict::kListedInPart;
+      stopped_at = count == slice.size() ? "" : slice.key_at(count);
     }
-    page.verdicts.push_back(static_cast<char>(verdict));
-  } while (!decoder.at_end() && page.verdicts.size() < limits.ranges_max &&
+    page.verdicts.append(1, static_cast<char>(verdict)).append(stopped_at);
+  } while (!reader.at_end() && page.verdicts.size() < limits.ranges_max &&
            listed.size() < limits.elements_max && bytes < limits.bytes_max);
+  listed.insert(listed.end(), all.expiry_markers().begin(), all.expiry_markers().end());
+  sort_by_dot({listed.data(), listed.size()});
   return page;
 }
 
-/// A lagging replica usually lacks only the newest elements. The first query therefore has a
-/// separate range for everything after our newest element, which fetches them in one round trip.
 DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
     : own_(own), limits_(limits), merged_(own) {
-  const StampRange held{0, std::min(own.highest_dot().stamp, StampRange().last - 1)};
-  std::vector<StampRange> ranges;
-  if (const Slice slice(own, held); slice.is_short(limits.listed_max)) {
-    ranges.push_back(held);
+  if (const Slice all(own, {}); all.is_short(limits.listed_max)) {
+    open_.emplace_back();
   } else {
-    slice.split(limits.parts * limits.parts, &ranges);
+    all.split(limits.parts * limits.parts, &open_);
   }
-  open_.assign(ranges.begin(), ranges.end());
-  open_.push_back({.first = held.last + 1});
 }
 
 std::string DifferenceWalk::query() const {
   std::string bytes;
   for (size_t i = 0; i < std::min(open_.size(), limits_.ranges_max); ++i) {
     const Slice slice(own_, open_[i]);
-    put(&bytes, open_[i].first, open_[i].last, slice.sum(),
-        static_cast<uint8_t>(slice.is_short(limits_.listed_max) ? 1 : 0));
+    pages::put_sized(&bytes, open_[i].first);
+    pages::put_sized(&bytes, open_[i].end);
+    pages::put_fixed(&bytes, slice.sum());
+    pages::put_varint(&bytes, slice.is_short(limits_.listed_max) ? 1 : 0);
   }
   return bytes;
 }
 
 bool DifferenceWalk::take(const DifferencePage& page) {
-  if (page.verdicts.empty() || page.verdicts.size() > open_.size() ||
-      !own_.can_merge(page.listed)) {
+  if (page.verdicts.empty() || !own_.can_merge(page.listed)) {
     return false;
   }
-  std::span<const Sibling> listed(page.listed.siblings.data(), page.listed.siblings.size());
-  const Stamp known_until = page.listed.highest_stamp();
-  std::vector<StampRange> left;
+  std::deque<KeyInterval> left;
   size_t examined = 0;
-  for (const char byte : page.verdicts) {
-    const auto verdict = static_cast<RangeVerdict>(byte);
-    const StampRange range = open_.front();
-    open_.pop_front();
-    if (verdict == RangeVerdict::kSame || range.first > known_until) {
+  for (std::string_view verdicts = page.verdicts; !verdicts.empty(); open_.pop_front()) {
+    if (open_.empty()) {
+      return false;
+    }
+    const auto verdict = static_cast<RangeVerdict>(verdicts.front());
+    verdicts.remove_prefix(1);
+    if (verdict == RangeVerdict::kSame) {
       continue;
     }
+    const KeyInterval& range = open_.front();
     const Slice own(own_, range);
-    const std::span<const Sibling> theirs = take_within(range, &listed);
     if (verdict == RangeVerdict::kListed) {
-      merge_range(&merged_, range, page.listed, theirs);
-    } else if (verdict == RangeVerdict::kListedInPart && !theirs.empty() &&
-               theirs.back().dot.stamp < range.last) {
-      left.push_back({theirs.back().dot.stamp + 1, range.last});
-      merge_range(&merged_, {range.first, theirs.back().dot.stamp}, page.listed, theirs);
+      remove_deleted(&merged_, own, page.listed);
+    } else if (verdict == RangeVerdict::kListedInPart && is_inside(verdicts, range)) {
+      left.push_back({std::string(std::exchange(verdicts, {})), range.end});
+      remove_deleted(&merged_, Slice(own_, {range.first, left.back().first}), page.listed);
     } else if (own.is_short(limits_.listed_max)) {
       return false;  // The peer should have listed this range.
     } else if (verdict != RangeVerdict::kEmpty || own.size() > limits_.elements_max) {
       own.split(limits_.parts, &left);
     } else if (examined < limits_.elements_max) {
       examined += own.size();
-      merge_range(&merged_, range, page.listed, {});
+      remove_deleted(&merged_, own, page.listed);
     } else {
       left.push_back(range);  // Defer the range to limit the work per page.
     }
   }
   open_.insert(open_.begin(), left.begin(), left.end());
-  if (is_done()) {
-    merged_.join_head(page.listed);
+  if (!add_unseen(&merged_, page.listed)) {
+    return false;
   }
-  return listed.empty();
+  if (is_done()) {
+    merge_head(&merged_, page.listed);
+  }
+  return true;
 }
 
 }  // namespace kindred::types

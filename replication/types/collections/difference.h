@@ -8,18 +8,23 @@
 #include "replication/types/collections/collection.h"
 
 // Merges two replicas of a large collection at a cost proportional to their difference, by
-// range-based set reconciliation (Meyer 2023). Elements are grouped into ranges by write timestamp.
+// range-based set reconciliation (Meyer 2023). Elements are grouped into ranges by primary key.
 // The replicas compare a checksum of each range, and split the ranges that differ until they are
 // small enough to send. See docs/design/large-collections.md.
 
 namespace kindred::types {
 
-/// Returns the element versions that were removed and added between `before` and `after`. The
-/// `added` pointers refer into `after`. Gives up and returns nullopt on finding that more than
-/// `count_max` differ.
-[[nodiscard]] std::optional<Collection::Joined> difference(const Collection& before,
-                                                           const Collection& after,
-                                                           size_t count_max = SIZE_MAX);
+// All functions here read pages and may throw pages::PageFault.
+
+/// The elements and TTL markers that were removed from and added to a collection, sorted by dot.
+struct Difference {
+  std::vector<Sibling> removed;
+  std::vector<Sibling> added;
+};
+/// Compares two collections of one type. If they share most pages, as two snapshots of one stored
+/// collection do, the cost depends only on the size of the difference.
+[[nodiscard]] Difference difference(const Collection& before, const Collection& after);
+
 /// Merges `other` into a collection of the same type, with the same result as merge().
 void merge_into(Collection* into, const Collection& other);
 /// Merges a state or delta into a collection. Requires `into->can_merge(other)`.
@@ -39,19 +44,21 @@ struct DifferenceLimits {
   size_t parts = 8;  // The number of subranges that a differing range is split into, at least 2.
 };
 
-/// An inclusive range of timestamps.
-struct StampRange {
-  Stamp first = 0;
-  Stamp last = ~Stamp{0};
+/// The primary keys from `first` (inclusive) to `end` (exclusive). An empty `end` means no limit.
+struct KeyInterval {
+  std::string first;
+  std::string end;
 };
 
 /// The reply to a query from a `DifferenceWalk`.
 struct DifferencePage {
   /// One byte per queried range that says whether the range differs. If the reply is full, the last
-  /// ranges have no entry.
+  /// ranges have no entry. If the last range is listed only in part, the key at which the listing
+  /// stopped follows.
   std::string verdicts;
-  /// The collection's version metadata, and its elements in the ranges that the requester asked to
-  /// have listed. The values of writes that the requester has already seen are omitted.
+  /// The collection's version metadata and TTL markers, and its elements in the ranges that the
+  /// requester asked to have listed. The values of writes that the requester has already seen are
+  /// omitted.
   State listed;
 };
 
@@ -63,7 +70,8 @@ struct DifferencePage {
                                                               std::string_view query,
                                                               const DifferenceLimits& limits);
 
-/// Merges a snapshot of a collection with another node's snapshot, one page at a time.
+/// Merges a snapshot of a collection with another node's snapshot, one page at a time. The
+/// object is cheap to copy, and must be discarded if a method throws.
 class DifferenceWalk {
  public:
   DifferenceWalk(const Collection& own, const DifferenceLimits& limits);
@@ -79,11 +87,11 @@ class DifferenceWalk {
   const Collection& merged() const { return merged_; }
 
  private:
-  const Collection own_;
-  const DifferenceLimits limits_;
+  Collection own_;
+  DifferenceLimits limits_;
   /// The result so far. The peer's writes are recorded as seen only after the last page.
   Collection merged_;
-  std::deque<StampRange> open_;  // The ranges left to compare, in ascending order.
+  std::deque<KeyInterval> open_;  // The ranges left to compare, in ascending order.
 };
 
 }  // namespace kindred::types

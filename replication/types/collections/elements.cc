@@ -102,7 +102,7 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
   shown.is_register = true;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type == kTypeString || sibling.type == kTypeExpiryMarker ||
-        (may_be_dead && !expiry.is_alive(sibling, now_ms))) {
+        ((may_be_dead || sibling.type == kTypeChunk) && !expiry.is_alive(sibling, now_ms))) {
       continue;
     }
     shown.type = std::min(shown.type, sibling.type);

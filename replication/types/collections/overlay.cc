@@ -13,9 +13,9 @@ void Overlay::apply(const Siblings& before, const Siblings& after) {
     if (std::ranges::binary_search(left, sibling.dot)) {
       continue;
     }
-    all_.remove(all_.find(sibling.dot));
+    all_.remove(sibling);
     if (sibling.dot.stamp <= last_read_) {
-      removed_.push_back(sibling.dot);
+      removed_.push_back(sibling);
     }
   }
   for (const Sibling& sibling : after) {
@@ -27,36 +27,33 @@ void Overlay::apply(const Siblings& before, const Siblings& after) {
   }
 }
 
-void Overlay::append_from(size_t rank, Siblings* siblings) const {
-  siblings->reserve(siblings->size() + all_.size() - rank);
-  all_.by_dot().visit(rank, [&](const Sibling& sibling) {
-    const bool is_new = sibling.dot.stamp > last_read_;
+Siblings Overlay::without_temporary_dots(Siblings sorted) const {
+  for (auto sibling = sorted.begin(); sibling != sorted.end(); ++sibling) {
+    if (sibling->dot.stamp <= last_read_) {
+      continue;
+    }
+    sibling->dot = Dot();
     // A new TTL marker goes first, so that the last new entry is an element.
     // `set_collection_expiry()` explains why.
-    const bool stands_first = is_new && sibling.type == kTypeExpiryMarker;
-    const auto added =
-        siblings->insert(stands_first ? siblings->begin() : siblings->end(), sibling);
-    added->dot = is_new ? Dot{} : sibling.dot;
-    return true;
-  });
+    if (sibling->type == kTypeExpiryMarker) {
+      std::rotate(sorted.begin(), sibling, sibling + 1);
+    }
+  }
+  return sorted;
 }
 
 Siblings Overlay::changed() const {
-  Siblings siblings;
-  for (const Sibling* marker : all_.expiry_markers()) {
-    if (marker->dot.stamp <= last_read_) {
-      siblings.push_back(*marker);
-    }
-  }
-  const auto was_read = [this](Stamp stamp, const Sibling&) { return stamp <= last_read_; };
-  append_from(all_.by_dot().count_before(was_read), &siblings);
-  return siblings;
+  Siblings siblings(all_.expiry_markers().begin(), all_.expiry_markers().end());
+  all_.primary().visit_dots({last_read_ + 1, 0}, all_.highest_dot(), [&](const Sibling& added) {
+    siblings.push_back(added);
+    return true;
+  });
+  sort_by_dot({siblings.data(), siblings.size()});
+  return without_temporary_dots(std::move(siblings));
 }
 
 Siblings Overlay::all() const {
-  Siblings siblings;
-  append_from(0, &siblings);
-  return siblings;
+  return without_temporary_dots(all_.full_state().siblings);
 }
 
 }  // namespace kindred::types

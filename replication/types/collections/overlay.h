@@ -26,16 +26,16 @@ class Overlay {
   /// Returns the entire collection. The temporary write ids of new entries are reset to zero, so
   /// that the caller can assign real ones.
   [[nodiscard]] Siblings all() const;
-  /// Returns the write ids of the original elements that have been removed.
-  const std::vector<Dot>& removed() const { return removed_; }
+  /// Returns the original elements that have been removed.
+  const std::vector<Sibling>& removed() const { return removed_; }
 
  private:
-  void append_from(size_t rank, Siblings* siblings) const;
+  Siblings without_temporary_dots(Siblings sorted) const;
 
   Collection all_;
   const Stamp last_read_;
   Stamp last_temporary_;
-  std::vector<Dot> removed_;
+  std::vector<Sibling> removed_;
 };
 
 }  // namespace kindred::types

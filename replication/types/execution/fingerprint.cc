@@ -3,33 +3,44 @@
 #include <algorithm>
 
 #include "replication/types/collections/collection.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
 uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
+  if (chunk_header(state) != nullptr) {
+    // Use the ordinary version that clients see, so that WATCH does not notice a split.
+    State joined = join_chunks(state, /*with_value=*/false);
+    joined.floor = last_client_write(state);
+    std::ranges::find(joined.siblings, chunked_version(state).dot, &Sibling::dot)->dot =
+        joined.floor;
+    return version_fingerprint(joined, now_ms);
+  }
   const ExpiryTimes expiry(state);
+  // A collection that has expired only in part is hashed with its expired elements, because a paged
+  // collection could not leave them out without reading its pages.
+  const uint64_t passed_ms = expiry.last_passed_expiry_ms(now_ms);
+  const bool hashes_all = expiry.has_expiry_markers() && state.has_live_sibling(now_ms);
   State seen;
   seen.floor = state.floor;
   for (const Sibling& sibling : state.siblings) {
     // Include the marker that holds a collection's future expiry time, so that WATCH detects
     // EXPIRE.
-    if (expiry.is_alive(sibling, now_ms) ||
+    if (hashes_all || expiry.is_alive(sibling, now_ms) ||
         (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms)) {
       seen.siblings.emplace_back().dot = sibling.dot;
     }
   }
-  return digest(seen);
+  return digest(seen) + (hashes_all ? passed_ms : 0);
 }
 
 uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
-  const auto is_in_future = [now_ms](const Sibling* marker) {
-    return marker->expire_at_ms > now_ms;
-  };
-  if (all.size() >= kManyElements && std::ranges::all_of(all.expiry_markers(), is_in_future)) {
-    return digest_of_many({}, all.head().floor, all.by_dot().sum_before(all.size()));
+  const State summary = all.summary();
+  if (all.type() == kTypeChunk || !summary.has_live_sibling(now_ms)) {
+    return version_fingerprint(summary, now_ms);
   }
-  return version_fingerprint(all.is_fully_expired(now_ms) ? all.summary() : all.full_state(),
-                             now_ms);
+  return digest_of_many({}, all.head().floor, all.sum_of_dots()) +
+         all.expiry_times().last_passed_expiry_ms(now_ms);
 }
 
 uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {

@@ -5,6 +5,7 @@
 
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
+#include "replication/types/outcomes.h"
 #include "replication/types/string/string_read.h"
 
 namespace kindred::types {
@@ -40,7 +41,11 @@ void answer_string_query(std::string_view bytes, const Sibling* shown, uint64_t 
     return;
   }
   const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (is_collection && query.what == StringQuery::What::kEncoding) {
+  if (shown != nullptr && query.what == StringQuery::What::kSize) {
+    const State& state = outcome->state;
+    const size_t count = is_collection ? data_type(shown->type).count(state, now_ms) : 1;
+    take_answer(size_outcome(count, value_bytes(state)), outcome);
+  } else if (is_collection && query.what == StringQuery::What::kEncoding) {
     outcome->has_value = true;
     outcome->value = Value::copied(data_type(shown->type).object_encoding(outcome->state, now_ms));
   } else if (is_collection && query.what == StringQuery::What::kContents) {

@@ -2,6 +2,7 @@
 
 #include "replication/types/collections/elements.h"
 #include "replication/types/execution/read_answer.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
@@ -28,6 +29,10 @@ ReadConflict resolve_versions(const ReadQuery& query, const Resolve& resolvers, 
 }  // namespace
 
 ReadConflict build_read_reply(const ReadQuery& query, const Resolve& resolvers, Outcome* outcome) {
+  // A read of the state keeps the chunks, because a client's context must cover them.
+  if ((query.flags & op_flag::kWantState) == 0 && shows_chunks(outcome->state, query.now_ms)) {
+    outcome->state = join_chunks(outcome->state, (query.flags & op_flag::kWithoutValues) == 0);
+  }
   const bool holds_elements = has_elements(outcome->state);
   const bool is_live_collection = holds_elements && is_collection(outcome->state, query.now_ms);
   const bool wants_state = (query.flags & op_flag::kWantState) != 0;

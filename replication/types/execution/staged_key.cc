@@ -6,10 +6,13 @@
 #include <utility>
 
 #include "replication/types/collections/collection_subset.h"
+#include "replication/types/collections/difference.h"
 #include "replication/types/execution/fingerprint.h"
+#include "replication/types/execution/large_strings.h"
 #include "replication/types/execution/read_answer.h"
 #include "replication/types/execution/read_reply.h"
 #include "replication/types/outcomes.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
@@ -39,8 +42,9 @@ Outcome read_staged_state(const Operation& operation, const State& state,
                           const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
   Outcome outcome;
-  if (!read_elements_in_place(operation, state, now_ms, &outcome)) {
+  if (shows_chunks(state, now_ms) || !read_elements_in_place(operation, state, now_ms, &outcome)) {
     outcome.state.siblings = state.siblings;
+    outcome.state.floor = state.floor;  // It identifies the header of a split string.
     if (!needs_no_reply_processing(operation.flags, state)) {
       build_read_reply({OpKind::kRead, operation.flags, operation.key, operation.value.bytes(),
                         context.keyspace, now_ms},
@@ -69,20 +73,37 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
   return answer ? std::move(*answer) : read_staged_state(operation, all.full_state(), context);
 }
 
-/// Returns the first index in [low, high) for which `holds` is false, or `high` if there is none.
-/// This is a binary search, so `holds` must be true up to some index and false from there on.
-template <typename Predicate>
-size_t end_of_prefix(size_t low, size_t high, Predicate holds) {
-  // Try `low` first. The caller searches for one removed element after another, and they are often
-  // adjacent.
-  for (size_t probe = low; low < high; probe = low + (high - low) / 2) {
-    if (holds(probe)) {
-      low = probe + 1;
-    } else {
-      high = probe;
-    }
+/// Compares the elements of two states.
+Difference difference_of_states(const State& before, const State& after) {
+  Difference found;
+  std::ranges::set_difference(before.siblings, after.siblings, std::back_inserter(found.removed),
+                              {}, &Sibling::dot, &Sibling::dot);
+  std::ranges::set_difference(after.siblings, before.siblings, std::back_inserter(found.added), {},
+                              &Sibling::dot, &Sibling::dot);
+  return found;
+}
+
+/// Returns what changed between two snapshots of a key, or nullopt if the key is not a collection
+/// or keeps so few of its old elements that its full state is smaller.
+std::optional<Difference> changed_elements(const StagedKey& before, const StagedKey& after) {
+  const Collection* all = after.collection();
+  if (all == nullptr && (before.is_large() || !has_elements(after.head()))) {
+    return std::nullopt;
   }
-  return low;
+  const Dot oldest =
+      all != nullptr ? all->primary().root().oldest : after.head().siblings.front().dot;
+  if (oldest > before.highest_dot()) {
+    return std::nullopt;
+  }
+  Difference found = before.is_large() ? difference(*before.collection(), *all)
+                     : all != nullptr  ? difference_of_states(before.head(), all->full_state())
+                                       : difference_of_states(before.head(), after.head());
+  const size_t kept =
+      (all != nullptr ? all->size() : after.head().siblings.size()) - found.added.size();
+  if (found.removed.size() * sizeof(Dot) > kept * sizeof(Sibling) + after.value_bytes()) {
+    return std::nullopt;
+  }
+  return found;
 }
 
 /// Returns whether `after` is just `before` with one writer's version vector entry advanced to
@@ -173,12 +194,12 @@ Mutation compute_write(const Operation& operation, const State& state,
                        const OmittedElements& omitted, const StagingContext& context) {
   const MutationTime& time = context.time;
   if (operation.kind == OpKind::kSet) {
-    return compute_set(operation, omitted.count > 0 || state.has_live_sibling(time.now_ms),
+    return compute_set(operation, omitted.siblings > 0 || state.has_live_sibling(time.now_ms),
                        context);
   }
   const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
-  const bool is_simple = operation.modification == Modification::kElements || omitted.count > 0 ||
-                         state.siblings.empty() ||
+  const bool is_simple = operation.modification == Modification::kElements ||
+                         omitted.siblings > 0 || state.siblings.empty() ||
                          (is_one_string && state.siblings.front().is_register) ||
                          is_collection(state, time.earliest_now_ms);
   if (!is_simple) {
@@ -201,7 +222,7 @@ Mutation compute_by_moving(const Operation& operation, State* state, const Omitt
                            const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
   if ((operation.modification != Modification::kElements && !changes_ttl(operation)) ||
-      (omitted.count == 0 && !is_collection(*state, now_ms)) ||
+      (omitted.siblings == 0 && !is_collection(*state, now_ms)) ||
       ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
     return compute_write(operation, *state, omitted, context);
   }
@@ -237,15 +258,15 @@ void stamp_mutation(Mutation& mutation, const StagingContext& context, State* st
   state->own();
 }
 
-/// Copies the result of a command back into the large collection `all`. `read` lists the write ids
-/// of the elements that the command was given, and `after` is that subset as the command left it.
-void write_back_subset(std::span<const Dot> read, const State& after, Collection* all) {
+/// Copies the result of a command back into the large collection `all`. `read` holds the elements
+/// that the command was given, and `after` is that subset as the command left it.
+void write_back_subset(const Siblings& read, const State& after, Collection* all) {
   auto next = after.siblings.begin();
-  for (const Dot& dot : read) {
-    if (next != after.siblings.end() && next->dot == dot) {
+  for (const Sibling& sibling : read) {
+    if (next != after.siblings.end() && next->dot == sibling.dot) {
       ++next;
     } else {
-      all->remove(all->find(dot));
+      all->remove(sibling);
     }
   }
   for (; next != after.siblings.end(); ++next) {
@@ -276,39 +297,29 @@ uint64_t StagedKey::fingerprint(uint64_t now_ms) const {
   return is_large() ? version_fingerprint(*large_, now_ms) : version_fingerprint(head(), now_ms);
 }
 
-// Elements are sorted by write id, so this snapshot consists of the surviving elements of `base`
-// followed by the new ones. Each removed element is found by binary search, so the cost depends
-// mainly on the number of changes and not on the size of the collection.
 StagedEffect StagedKey::effect_since(const StagedKey& base, ActorId actor) const {
-  const Dot newest_of_base = base.highest_dot();
-  const size_t kept = end_of_prefix(
-      0, sibling_count(), [&](size_t rank) { return sibling_at(rank).dot <= newest_of_base; });
-  const size_t removed = base.sibling_count() - kept;
   const Dot through{head().context.stamp_of(actor), actor};
+  std::optional<Difference> changed = changed_elements(base, *this);
   StagedEffect result;
-  if (kept == 0 || !(is_large() || has_elements(head())) ||
-      (removed > kept && removed * sizeof(Dot) > kept * sizeof(Sibling) + value_bytes()) ||
-      !differs_by_raise(base.head().context, head().context, through)) {
+  if (!changed || !differs_by_raise(base.head().context, head().context, through)) {
     result.state = full_state();
     return result;
   }
   State& delta = result.state;
-  for (size_t found = 0, gap = 0; found < removed; ++found) {
-    gap = end_of_prefix(gap, kept, [&](size_t rank) {
-      const Sibling& own = sibling_at(rank);
-      const Sibling& old = base.sibling_at(rank + found);
-      return &own == &old || own.dot == old.dot;
-    });
-    delta.context.add_dot(base.sibling_at(gap + found).dot);
+  for (const Sibling& removed : changed->removed) {
+    delta.context.add_dot(removed.dot);
   }
-  delta.siblings.reserve(sibling_count() - kept);
-  for (size_t rank = kept; rank < sibling_count(); ++rank) {
-    delta.context.add_dot(delta.siblings.emplace_back(sibling_at(rank)).dot);
+  delta.siblings.reserve(changed->added.size());
+  for (Sibling& added : changed->added) {
+    delta.context.add_dot(delta.siblings.emplace_back(std::move(added)).dot);
   }
   delta.context.add_dot(through);
   delta.floor = head().floor;
   result.through = through;
   result.after = base.head().context.stamp_of(actor);
+  if (base.is_large()) {
+    result.locators = locators_of(changed->removed);
+  }
   return result;
 }
 
@@ -327,9 +338,7 @@ uint64_t StagedKey::last_expiry_ms(uint64_t now_ms) const {
     last_ms = sibling.expired(now_ms) ? std::max(last_ms, sibling.expire_at_ms) : last_ms;
   };
   if (is_large()) {
-    for (const Sibling* marker : large_->expiry_markers()) {
-      consider(*marker);
-    }
+    std::ranges::for_each(large_->expiry_markers(), consider);
   } else {
     std::ranges::for_each(head().siblings, consider);
   }
@@ -348,14 +357,6 @@ uint64_t StagedKey::value_bytes() const {
   return is_large() ? large_->value_bytes() : kindred::value_bytes(head());
 }
 
-size_t StagedKey::sibling_count() const {
-  return is_large() ? large_->size() : head().siblings.size();
-}
-
-const Sibling& StagedKey::sibling_at(size_t rank) const {
-  return is_large() ? *large_->by_dot().at(rank) : small_->siblings[rank];
-}
-
 Outcome StagedKey::write(const Operation& operation, const StagingContext& context) {
   if (!is_write(operation.kind) || operation.modification == Modification::kMigrate ||
       lacks_stamps(head(), std::max(context.stamp_above, operation.context.highest_stamp()))) {
@@ -363,6 +364,15 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   }
   if (operation.kind == OpKind::kPut || operation.kind == OpKind::kRemove) {
     return put_version(operation, context);
+  }
+  if (const auto request = element_write_of(operation)) {
+    // A packed key is changed in place and cannot be interrupted, so the work is counted first.
+    constexpr size_t kWorkPerElement = 4;
+    pages::charge_work(kWorkPerElement * (request->arguments + head().siblings.size()),
+                       operation.value.size());
+  }
+  if (std::optional<Outcome> outcome = write_large_string(operation, context, this)) {
+    return std::move(*outcome);
   }
   Outcome outcome = is_large() ? write_large(operation, context) : write_small(operation, context);
   set_field_reply_context(operation, &outcome);
@@ -396,19 +406,12 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
 Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
   const bool has_ended = large_->has_passed_expiry(context.time.now_ms);
   CollectionSubset subset(*large_);
-  OmittedElements omitted =
-      !has_ended && subset.add(operation) ? subset.omitted() : OmittedElements();
-  State part;
-  if (omitted.count > 0) {
-    subset.prefetch();
-    part = subset.state();
-  } else {
-    omitted = OmittedElements();
-    part = large_->is_fully_expired(context.time.now_ms) ? large_->summary() : large_->full_state();
-  }
-  constexpr size_t kUsualDots = 8;
-  boost::container::small_vector<Dot, kUsualDots> read;
-  std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
+  const bool is_subset = !has_ended && subset.add(operation);
+  const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
+  State part = is_subset                                       ? subset.state()
+               : large_->is_fully_expired(context.time.now_ms) ? large_->summary()
+                                                               : large_->full_state();
+  const Siblings read = part.siblings;
   Mutation mutation = compute_by_moving(operation, &part, omitted, context);
   if (mutation.effect == Mutation::Effect::kNothing) {
     return std::move(mutation.outcome);
@@ -416,17 +419,17 @@ Outcome StagedKey::write_large(const Operation& operation, const StagingContext&
   const bool replaces_all =
       has_ended || mutation.effect != Mutation::Effect::kElements || mutation.elements.drops_unread;
   stamp_mutation(mutation, context, &part);
-  if (replaces_all || (omitted.count == 0 && 2 * part.siblings.size() < read.size())) {
+  if (replaces_all || (omitted.siblings == 0 && 2 * part.siblings.size() < read.size())) {
     assign(std::move(part), context);
     return std::move(mutation.outcome);
   }
-  if (large_.use_count() > 1) {
-    large_ = std::make_shared<Collection>(*large_);
-  }
-  write_back_subset({read.data(), read.size()}, part, large_.get());
-  if (large_->size() < context.large_elements_min / 2 ||
-      large_->size() == large_->expiry_markers().size()) {
-    assign(large_->full_state(), context);
+  // Change a copy, so that the key stays as it was if a page is not available.
+  auto changed = std::make_shared<Collection>(*large_);
+  write_back_subset(read, part, changed.get());
+  if (changed->should_pack(context.paging)) {
+    *this = StagedKey(changed->full_state());
+  } else {
+    large_ = std::move(changed);
   }
   return std::move(mutation.outcome);
 }
@@ -445,7 +448,7 @@ Outcome StagedKey::put_version(const Operation& operation, const StagingContext&
   outcome.dot = {above + 1, context.actor};
   const NewVersion version{outcome.dot, expiry_or_default(operation.expire_at_ms, context),
                            operation.value};
-  apply_put(state, operation.context, outcome.dot, adds ? &version : nullptr);
+  put_whole_version(state, operation.context, outcome.dot, adds ? &version : nullptr);
   if (const size_t count = strings_in(state); count > allowed) {
     return sibling_error(OutcomeCode::kTooManySiblings, context.limits.siblings_max, count);
   }
@@ -461,8 +464,10 @@ void StagedKey::assign(State state, const StagingContext& context) {
 }
 
 void StagedKey::promote_if_large(const StagingContext& context) {
-  if (Collection::should_index(*small_, context.large_elements_min)) {
-    large_ = std::make_shared<Collection>(*small_);
+  if (Collection::should_page(*small_, context.paging)) {
+    // The write has already happened, so this must not be interrupted. It reads no pages.
+    const pages::WorkScope unlimited(pages::WorkScope::kMayBlock);
+    large_ = std::make_shared<Collection>(*small_, context.paging.pages);
     small_.reset();
   }
 }

@@ -18,8 +18,7 @@ struct StagingContext {
   MutationLimits limits;
   const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
   const Resolve* resolve = nullptr;    // Must not be null.
-  /// A key with at least this many elements is kept in the indexed form (see Collection).
-  size_t large_elements_min = kManyElements;
+  PagingLimits paging;
   /// The writer id for new versions. Their timestamps are chosen above `stamp_above` and above
   /// every timestamp already in the key.
   ActorId actor = 0;
@@ -32,6 +31,7 @@ struct StagedEffect {
   State state;
   Dot through;
   Stamp after = 0;
+  std::string locators = {};  // Set for a delta; see Collection::join().
 };
 
 /// The state of a key as its partition's leader sees it, including writes that are not committed
@@ -43,11 +43,15 @@ class StagedKey {
   StagedKey() = default;
   explicit StagedKey(State state);
   explicit StagedKey(const Collection& collection);
+  explicit StagedKey(std::shared_ptr<const Collection> collection)
+      : large_(std::move(collection)) {}
 
   /// Executes a kRead, kSet, kModify, kPut or kRemove operation on this key. Scripts, transactions
   /// (Modification::kProcedure) and key migrations are not supported. The outcome is the same as
   /// for an operation that runs without a leader, and owns its values. Its `dot` is the highest
   /// write id that the operation used, or zero if the key did not change.
+  /// On a large collection, or with very many arguments, it may throw pages::PageFault, and then
+  /// changes nothing. So may effect_since() and full_state().
   Outcome run(const Operation& operation, const StagingContext& context);
   /// The version fingerprint for WATCH; see version_fingerprint().
   [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
@@ -64,6 +68,9 @@ class StagedKey {
   /// elements.
   const State& head() const;
   bool is_large() const { return large_ != nullptr; }
+  /// Returns the large collection, or null. The pointer is valid until the next write.
+  const Collection* collection() const { return large_.get(); }
+  const std::shared_ptr<const Collection>& shared_collection() const { return large_; }
   /// Returns the most recent expiry time stored in the key that has passed by `now_ms`, or 0 if
   /// none has.
   uint64_t last_expiry_ms(uint64_t now_ms) const;
@@ -73,10 +80,6 @@ class StagedKey {
   uint64_t value_bytes() const;
 
  private:
-  size_t sibling_count() const;
-  /// Returns the stored version at index `rank`, counting from the oldest write.
-  const Sibling& sibling_at(size_t rank) const;
-
   Outcome write(const Operation& operation, const StagingContext& context);
   Outcome write_small(const Operation& operation, const StagingContext& context);
   Outcome write_large(const Operation& operation, const StagingContext& context);
@@ -87,7 +90,7 @@ class StagedKey {
   // The key's data, as a plain state or as an indexed large collection. At most one of the two is
   // set. Snapshots share the data until one of them writes.
   std::shared_ptr<State> small_;
-  std::shared_ptr<Collection> large_;
+  std::shared_ptr<const Collection> large_;
 };
 
 }  // namespace kindred::types

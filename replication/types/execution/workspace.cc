@@ -20,11 +20,12 @@ bool resets_ttl(const Operation& operation, const Sibling* old) {
                             !operation.has_flag(op_flag::kKeepExpiry));
 }
 
-/// Returns whether the request is a DPUT or DDEL on a field. These depend on the real write ids of
-/// elements, so they cannot run on an Overlay, which gives new elements temporary ids.
+/// Returns whether the request is a DPUT or DDEL on a field, an LSET or an LINSERT. These depend on
+/// the real write ids of elements, so they cannot run on an Overlay, which uses temporary ones.
 bool differs_on_overlay(const Operation& action) {
   const auto write = element_write_of(action);
-  return write && write->needs_own_dot();
+  return write && (write->needs_own_dot() || write->what == ElementRequest::What::kSetAt ||
+                   write->what == ElementRequest::What::kInsertAt);
 }
 
 }  // namespace
@@ -33,9 +34,11 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
                      uint64_t ttl_ms, ReadCoverage coverage, const OmittedElements& omitted)
     : time_(time), ttl_ms_(ttl_ms), coverage_(coverage), omitted_(omitted) {
   // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
-  if (omitted.count > 0 || (has_elements(state) && (coverage == ReadCoverage::kPart ||
-                                                    is_collection(state, time_.earliest_now_ms)))) {
+  if (omitted.siblings > 0 ||
+      (has_elements(state) &&
+       (coverage == ReadCoverage::kPart || is_collection(state, time_.earliest_now_ms)))) {
     state_.siblings = state.siblings;
+    state_.floor = state.floor;  // It identifies the header of a chunked string.
   } else if (old != nullptr) {
     state_.siblings.push_back(*old);
   }
@@ -69,7 +72,7 @@ void Workspace::begin_write() {
 }
 
 bool Workspace::has_collection() const {
-  return omitted_.count > 0 || is_collection(state_, time_.now_ms);
+  return omitted_.siblings > 0 || is_collection(state_, time_.now_ms);
 }
 
 void Workspace::drop_omitted() {
@@ -143,7 +146,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   // below without a scan of the elements.
   Sibling large;
   large.type = omitted_.type;
-  const Sibling* old = omitted_.count > 0 ? &large : value();
+  const Sibling* old = omitted_.siblings > 0 ? &large : value();
   const bool exists = old != nullptr;
   const bool replaces = request.what == ElementRequest::What::kReplace;
   if (request.type == kTypeString) {
@@ -247,7 +250,7 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
 
 const Sibling* Workspace::value_at(uint64_t now_ms) const {
   collection_ = collection_of(state_, now_ms);
-  if (omitted_.count > 0 && !collection_) {
+  if (omitted_.siblings > 0 && !collection_) {
     collection_.emplace();
     collection_->type = omitted_.type;
     collection_->is_register = true;
@@ -265,7 +268,8 @@ Mutation Workspace::result() {
     result.effect = Mutation::Effect::kElements;
     if (overlay_) [[unlikely]] {
       state_.siblings = overlay_->changed();
-      read_outside_subset_ = overlay_->removed();
+      std::ranges::transform(overlay_->removed(), std::back_inserter(read_outside_subset_),
+                             &Sibling::dot);
     }
     result.elements.left = std::move(state_.siblings);
     result.elements.read_outside_subset = std::move(read_outside_subset_);
@@ -290,7 +294,7 @@ Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t t
     : Workspace(CollectionSubset(all).state(), nullptr, time, ttl_ms, coverage,
                 CollectionSubset(all).omitted()) {
   overlay_ = std::make_unique<Overlay>(all);
-  if (omitted_.count == 0) {
+  if (omitted_.siblings == 0) {
     leave_overlay();
   }
 }
@@ -306,7 +310,7 @@ Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLim
   CollectionSubset part(all);
   omitted_ = is_read || differs_on_overlay(action) || !part.add(action) ? OmittedElements()
                                                                         : part.omitted();
-  if (omitted_.count == 0) {
+  if (omitted_.siblings == 0) {
     leave_overlay();
     return compute(action, limits);
   }
@@ -329,7 +333,8 @@ Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLim
 void Workspace::leave_overlay() {
   state_.siblings = overlay_->all();
   omitted_ = OmittedElements();
-  read_outside_subset_ = overlay_->removed();
+  std::ranges::transform(overlay_->removed(), std::back_inserter(read_outside_subset_),
+                         &Sibling::dot);
   for (const Sibling& sibling : state_.siblings) {
     if (!sibling.dot.is_zero()) {
       read_outside_subset_.push_back(sibling.dot);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "replication/types/collections/collection_subset.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/packing.h"
 #include "replication/types/zset/sorted_set.h"
@@ -76,6 +77,8 @@ class SearchedCells {
       }
     }
   }
+
+  const std::vector<GeoScores>& ranges() const { return ranges_; }
 
   /// Returns the index of the range that contains the score, or kNone.
   size_t find(double score) const {
@@ -222,6 +225,40 @@ Outcome run_geo_search(const ElementRequest& request, const State& state, uint64
   outcome.integer = static_cast<int64_t>(matches.size());
   outcome.value = Value::copied(items.bytes());
   return outcome;
+}
+
+bool select_geo_matches(const ElementRequest& request, CollectionSubset* subset) {
+  GeoSearch search;
+  if (request.arguments.size() != 1 || !decode_search(request.arguments.front(), &search)) {
+    return false;
+  }
+  const pages::ElementTree& by_score = subset->source().secondary();
+  if (search.member) {
+    const auto score = find_score(subset->source(), *search.member);
+    if (!score) {
+      subset->add_ranks(by_score, 0, 1);  // Any member shows that the key exists.
+      return true;
+    }
+    subset->add_name(*search.member);
+    search.center = geo_point(*score);
+  }
+  const SearchedCells cells(search, search.center);
+  size_t left = search.is_any ? static_cast<size_t>(search.count) : SIZE_MAX;
+  for (size_t cell = 0; cell < cells.ranges().size() && left > 0; ++cell) {
+    by_score.visit(by_score.lower_bound(score_key(cells.ranges()[cell].first)),
+                   [&](const Sibling& member) {
+                     const double score = score_of(element_of(member).value);
+                     if (cells.find(score) != cell) {
+                       return false;
+                     }
+                     if (distance_within(search, search.center, geo_point(score))) {
+                       subset->add_element(member);
+                       --left;
+                     }
+                     return left > 0;
+                   });
+  }
+  return true;
 }
 
 }  // namespace kindred::types

@@ -14,6 +14,8 @@
 
 namespace kindred::types {
 
+class CollectionSubset;
+
 /// The parameters of GEOSEARCH and GEORADIUS.
 struct GeoSearch {
   enum class Order : uint8_t { kNone, kNearest, kFarthest };
@@ -52,5 +54,9 @@ struct GeoMatch {
 inline constexpr int64_t kNoSuchMember = -1;
 [[nodiscard]] Outcome run_geo_search(const ElementRequest& request, const State& state,
                                      uint64_t now_ms);
+
+/// Selects the members of a large sorted set that run_geo_search() needs. It reads only the grid
+/// cells around the search area. Returns false if the request is malformed.
+[[nodiscard]] bool select_geo_matches(const ElementRequest& request, CollectionSubset* subset);
 
 }  // namespace kindred::types

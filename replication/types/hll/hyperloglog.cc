@@ -311,7 +311,7 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
     is_changed = false;
     string_expiry_ms = sibling.type == kTypeString ? sibling.expire_at_ms : 0;
   }
-  if (is_changed && living_strings(*state, now_ms) > 0) {
+  if (is_changed && state->has_live_sibling(now_ms)) {
     return hyperloglog_error(kNoHyperLogLog);
   }
   for (const std::string_view argument : request.arguments) {

@@ -113,10 +113,13 @@ Outcome pop(const ElementRequest& request, State* state, const Order& order, siz
   return outcome;
 }
 
-Outcome set_at(const ElementRequest& request, State* state, const Order& order) {
-  const auto selected = list_part_of(order, request.integer, request.integer);
+/// Executes LSET on a list of `length` elements. For a large list, `order` has only the target.
+Outcome set_at(const ElementRequest& request, State* state, const Order& order, size_t length) {
+  const auto selected = order.size() < length
+                            ? std::span(order)
+                            : list_part_of(order, request.integer, request.integer);
   if (selected.empty()) {
-    return count_outcome(order.size());
+    return count_outcome(length);
   }
   Sibling& old = state->siblings[selected.front()];
   Sibling written = replacement_element(old, request.arguments.front());
@@ -126,15 +129,12 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
     remove_from_list(state, {selected.front()});
     state->siblings.push_back(std::move(written));
   }
-  return write_outcome(order.size());
+  return write_outcome(length);
 }
 
-/// Inserts an element between two neighbours by giving it a position (sort key) between theirs.
-/// Returns false if that key would be too long. A neighbour that was pushed earlier in the same
-/// batch has no final position yet, so in that case the element is stored as another push next to
-/// it.
-bool insert_between(State* state, uint32_t before, uint32_t after, std::string_view element,
-                    const ElementRequest& request) {
+/// A neighbour that was pushed earlier in the same batch has no final position yet, so an insertion
+/// is stored as another push next to it. Returns false if neither neighbour is such an element.
+bool insert_as_push(State* state, uint32_t before, uint32_t after, std::string_view element) {
   const auto is_pushed_now = [state](uint32_t index, ListEnd end) {
     const Sibling& sibling = state->siblings[index];
     return sibling.dot.is_zero() && is_pushed(sibling, end);
@@ -149,41 +149,68 @@ bool insert_between(State* state, uint32_t before, uint32_t after, std::string_v
                            pushed_element(ListEnd::kFirst, element));
     return true;
   }
+  return false;
+}
+
+/// Replaces the `moved` elements with copies, among which `element` is inserted at index `at`.
+/// `encode(bytes)` is called for each of them in list order.
+template <typename Encode>
+void rewrite_with(State* state, std::span<const uint32_t> moved, size_t at,
+                  std::string_view element, Encode encode) {
+  std::vector<Sibling> written;
+  for (size_t i = 0; i <= moved.size(); ++i) {
+    written.push_back(
+        encode(i == at ? element : bytes_of_element(state->siblings[moved[i < at ? i : i - 1]])));
+  }
+  remove_from_list(state, Order(moved.begin(), moved.end()));
+  state->siblings.insert(state->siblings.end(), written.begin(), written.end());
+}
+
+/// Inserts the element of an LINSERT between `order[at - 1]` and `order[at]`.
+void insert_between(const ElementRequest& request, State* state, std::span<const uint32_t> order,
+                    size_t at) {
+  const std::string_view element = request.arguments[1];
+  const auto element_at = [&](size_t index) { return state->siblings[order[index]]; };
+  const auto window = insertion_window(at, order.size(), element_at);
+  if (!window) {
+    rewrite_with(state, order, at, element,
+                 [](std::string_view bytes) { return pushed_element(ListEnd::kLast, bytes); });
+    return;
+  }
   const auto side = (request.cursor & 1U) == 0 ? ListEnd::kFirst : ListEnd::kLast;
-  std::string position = position_between(list_position_of(state->siblings[before]),
-                                          list_position_of(state->siblings[after]), side);
+  std::string position =
+      position_between(list_position_of(element_at(window->first)),
+                       list_position_of(element_at(window->first + window->count - 1)), side);
   // A random suffix gives concurrent insertions at the same spot different sort keys, so that
   // neither overwrites the other.
   put(&position, static_cast<uint32_t>(request.cursor >> 1U));
-  if (position.size() > kPositionBytesMax) {
-    return false;
-  }
-  state->siblings.push_back(positioned_element(position, element));
-  return true;
+  const auto moved = order.subspan(window->first + 1, window->count - 2);
+  uint32_t number = 0;
+  rewrite_with(state, moved, at - window->first - 1, element, [&](std::string_view bytes) {
+    return positioned_element(
+        moved.empty() ? position : position + pack_fields(__builtin_bswap32(++number)), bytes);
+  });
 }
 
-Outcome insert_at(const ElementRequest& request, State* state, Order order, uint64_t now_ms) {
+/// Executes LINSERT on a list of `length` elements. For a large list, `order` has only the
+/// insertion_window().
+Outcome insert_at(const ElementRequest& request, State* state, const Order& order, size_t length) {
   const std::string_view pivot = request.arguments.front();
   const auto found = std::ranges::find_if(
       order, [&](uint32_t index) { return bytes_of_element(state->siblings[index]) == pivot; });
   if (found == order.end()) {
     Outcome outcome;
-    outcome.integer = order.empty() ? 0 : -1;
+    outcome.integer = length == 0 ? 0 : -1;
     return outcome;
   }
   const std::string_view element = request.arguments[1];
-  Outcome outcome = write_outcome(order.size() + 1);
   const auto at = static_cast<size_t>(found - order.begin()) + (request.cursor & 1U);
   if (at == 0 || at == order.size()) {
     state->siblings.push_back(pushed_element(at == 0 ? ListEnd::kFirst : ListEnd::kLast, element));
-    return outcome;
+  } else if (!insert_as_push(state, order[at - 1], order[at], element)) {
+    insert_between(request, state, order, at);
   }
-  if (!insert_between(state, order[at - 1], order[at], element, request)) {
-    renew_list(state, now_ms);
-    order = list_order(*state, now_ms);
-    static_cast<void>(insert_between(state, order[at - 1], order[at], element, request));
-  }
-  return outcome;
+  return write_outcome(length + 1);
 }
 
 Outcome remove_equal(const ElementRequest& request, State* state, const Order& order) {
@@ -232,8 +259,7 @@ Trimmed trimmed_off(const ElementRequest& trim, size_t length) {
           within(last < 0 ? -(last + 1) : size - 1 - last)};
 }
 
-Outcome find_in_list(const ElementRequest& request, size_t length,
-                     const std::function<const Sibling*(size_t)>& element_at) {
+Outcome find_in_list(const ElementRequest& request, size_t length, const ListScan& scan) {
   int64_t wanted = 0;
   int64_t compared_max = 0;
   if (request.arguments.size() != 3 || !parse_integer(request.arguments[1], &wanted) ||
@@ -247,18 +273,18 @@ Outcome find_in_list(const ElementRequest& request, size_t length,
       compared_max == 0 ? length : std::min(length, static_cast<size_t>(compared_max));
   ItemWriter items;
   int64_t found = 0;
-  for (size_t i = 0; i < compared && (wanted == 0 || found < wanted); ++i) {
-    const size_t index = is_backwards ? length - 1 - i : i;
-    if (bytes_of_element(*element_at(index)) != request.arguments.front()) {
-      continue;
-    }
-    if (skipped > 0) {
+  size_t i = 0;
+  const auto compare = [&](const Sibling& element) {
+    const bool matches = bytes_of_element(element) == request.arguments.front();
+    if (matches && skipped > 0) {
       --skipped;
-      continue;
+    } else if (matches) {
+      items.add(std::to_string(is_backwards ? length - 1 - i : i));
+      ++found;
     }
-    items.add(std::to_string(index));
-    ++found;
-  }
+    return ++i < compared && (wanted == 0 || found < wanted);
+  };
+  scan(compare, is_backwards);
   return value_outcome(items.take());
 }
 
@@ -274,8 +300,13 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
       return list_elements_reply(
           list_part_of(order, request.integer, static_cast<int64_t>(request.cursor)), state);
     case What::kListFind:
-      return find_in_list(request, order.size(),
-                          [&](size_t index) { return &state.siblings[order[index]]; });
+      return find_in_list(request, order.size(), [&](const ListVisitor& visitor, bool from_end) {
+        for (size_t i = 0; i < order.size(); ++i) {
+          if (!visitor(state.siblings[order[from_end ? order.size() - 1 - i : i]])) {
+            break;
+          }
+        }
+      });
     case What::kListEnd:
       return list_elements_reply(taken_from(order, end_of(request), 1), state);
     default:
@@ -291,7 +322,7 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     return malformed_request();
   }
   const bool replaces = request.what == What::kReplace;
-  Order order = replaces ? Order() : list_order(*state, now_ms);
+  const Order order = replaces ? Order() : list_order(*state, now_ms);
   if (const OutcomeCode code = check_list_size(request, *state, order, limits);
       code != OutcomeCode::kOk) {
     return failure(code);
@@ -307,9 +338,9 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     case What::kPop:
       return pop(request, state, order, length);
     case What::kSetAt:
-      return set_at(request, state, order);
+      return set_at(request, state, order, length);
     case What::kInsertAt:
-      return insert_at(request, state, std::move(order), now_ms);
+      return insert_at(request, state, order, length);
     case What::kRemoveEqual:
       return remove_equal(request, state, order);
     case What::kTrim:
@@ -317,17 +348,6 @@ Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
     default:
       return malformed_request();
   }
-}
-
-void renew_list(State* state, uint64_t now_ms) {
-  const Order order = list_order(*state, now_ms);
-  std::vector<Sibling> renewed;
-  renewed.reserve(order.size());
-  for (const uint32_t index : order) {
-    renewed.push_back(pushed_element(ListEnd::kLast, bytes_of_element(state->siblings[index])));
-  }
-  remove_from_list(state, order);
-  state->siblings.insert(state->siblings.end(), renewed.begin(), renewed.end());
 }
 
 }  // namespace kindred::types

@@ -29,12 +29,12 @@ struct Trimmed {
 [[nodiscard]] Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
                                  const MutationLimits& limits);
 
-/// Rewrites all elements as if they had just been pushed in order. This shortens their positions
-/// (sort keys), which grow with repeated LINSERTs at the same spot.
-void renew_list(State* state, uint64_t now_ms);
-
+/// Receives one element of a list, and returns false to stop.
+using ListVisitor = std::function<bool(const Sibling&)>;
+/// Visits the elements of a list, starting at its head or at its tail.
+using ListScan = std::function<void(const ListVisitor&, bool from_end)>;
 /// Executes LPOS on a list of `length` elements.
 [[nodiscard]] Outcome find_in_list(const ElementRequest& request, size_t length,
-                                   const std::function<const Sibling*(size_t)>& element_at);
+                                   const ListScan& scan);
 
 }  // namespace kindred::types

@@ -160,6 +160,34 @@ std::string position_between(std::string_view before, std::string_view after, Li
   return position;
 }
 
+// This is list labelling as in Bender et al., "Two simplified algorithms for maintaining order in a
+// list" (2002). A wider window must allow shorter positions, so rewriting W elements makes room for
+// a proportional number of insertions, and an insertion rewrites O(log N) elements on average.
+std::optional<IndexRange> insertion_window(size_t at, size_t length,
+                                           const std::function<Sibling(size_t)>& element_at) {
+  constexpr size_t kWidening = 4;
+  constexpr size_t kSpareBytesPerWidening = 16;  // This exceeds the suffix of a new position.
+  IndexRange window;
+  for (size_t reach = 1, spare = kSpareBytesPerWidening; window.count < length;
+       reach *= kWidening, spare += kSpareBytesPerWidening) {
+    window.first = at - std::min(at, reach);
+    window.count = std::min(length, at + reach) - window.first;
+    const Sibling low = element_at(window.first);
+    const Sibling high = element_at(window.first + window.count - 1);
+    // An element that was pushed earlier in the same batch has no final position yet.
+    const auto is_final = [](const Sibling& one) {
+      return !one.dot.is_zero() || has_explicit_position(kind_of(one));
+    };
+    if (is_final(low) && is_final(high) &&
+        position_between(list_position_of(low), list_position_of(high), ListEnd::kFirst).size() +
+                spare <=
+            kPositionBytesMax) {
+      return window;
+    }
+  }
+  return std::nullopt;
+}
+
 std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
   const ExpiryTimes expiry(state);
   const bool may_be_dead = expiry.has_expiry_markers();

@@ -1,11 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "replication/causal/state.h"
+#include "replication/types/integers.h"
 
 // List elements are sorted by their position, a byte string that is compared lexicographically. A
 // pushed element's position is derived from its dot (unique write id) and the end that it was
@@ -40,6 +43,13 @@ inline constexpr size_t kPositionBytesMax = 255;
 /// neighbour that `nearer` selects, which leaves space for later insertions on the other side.
 [[nodiscard]] std::string position_between(std::string_view before, std::string_view after,
                                            ListEnd nearer);
+
+/// Returns the elements that an insertion before index `at` involves, where 0 < at < length. The
+/// first and the last of them keep their positions, and those in between get new ones. Usually the
+/// window has just the two neighbours. It widens when repeated insertions have made their positions
+/// too long. Returns nullopt if the entire list must be rewritten.
+[[nodiscard]] std::optional<IndexRange> insertion_window(
+    size_t at, size_t length, const std::function<Sibling(size_t)>& element_at);
 
 /// `selected` holds indexes into `state.siblings`. This adds the indexes of all other versions of
 /// the same list elements. Concurrent LSETs leave such hidden versions, which would reappear if

@@ -1,8 +1,8 @@
 #include <algorithm>
-#include <cstring>
 
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
+#include "replication/types/collections/visible_elements.h"
 #include "replication/types/integers.h"
 #include "replication/types/list/list_commands.h"
 #include "replication/types/list/list_positions.h"
@@ -15,38 +15,73 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// Maps the first eight bytes of a list element's position (its sort key) to an integer with the
-/// same sort order.
-uint64_t order_of(std::string_view position) {
-  uint64_t number = 0;
-  std::memcpy(&number, position.data(), std::min(position.size(), sizeof number));
-  return __builtin_bswap64(number);
+/// Returns the elements from index `first` to `last`, following the rules of LRANGE. They are
+/// counted from the nearer end, because hidden versions make that a scan.
+VisibleElements list_slice_of(const Collection& all, int64_t first, int64_t last) {
+  const IndexRange range = index_range(first, last, all.count());
+  const size_t behind = all.count() - range.first - range.count;
+  const bool from_end = behind < range.first;
+  return VisibleElements(all)
+      .take((from_end ? behind : range.first) + range.count, from_end)
+      .take(range.count, !from_end);
+}
+
+Outcome list_slice_reply(const VisibleElements& elements) {
+  ItemWriter items;
+  elements.visit([&items](const Sibling& element) {
+    items.add(bytes_of_element(element));
+    return true;
+  });
+  return value_outcome(items.take());
 }
 
 /// Selects the list elements that an LREM request removes.
-bool select_equal(const ElementRequest& request, CollectionSubset* subset) {
-  if (request.arguments.empty()) {
-    return false;
-  }
+void select_equal(const ElementRequest& request, CollectionSubset* subset) {
   const auto count = static_cast<uint64_t>(request.integer);
   const uint64_t wanted = request.integer < 0 ? 0 - count : count;
   uint64_t found = 0;
   const auto select = [&](const Sibling& element) {
     if (bytes_of_element(element) == request.arguments.front()) {
-      subset->add_element(&element);
+      subset->add_element(element);
       ++found;
     }
     return wanted == 0 || found < wanted;
   };
-  if (request.integer >= 0) {
-    subset->source().by_position().visit(0, select);
-    return true;
+  VisibleElements(subset->source()).visit(select, /*from_end=*/request.integer < 0);
+}
+
+/// Selects the elements around the point at which LINSERT inserts; see insertion_window().
+void select_around_pivot(const ElementRequest& request, CollectionSubset* subset) {
+  const Collection& all = subset->source();
+  size_t pivot = 0;
+  VisibleElements(all).visit([&](const Sibling& element) {
+    const bool differs = bytes_of_element(element) != request.arguments.front();
+    pivot += differs ? 1 : 0;
+    return differs;
+  });
+  if (pivot == all.count()) {
+    return;
   }
-  for (size_t rank = subset->source().by_position().size();
-       rank > 0 && select(*subset->source().by_position().at(rank - 1));) {
-    --rank;
+  const auto slice = [&all](IndexRange indexes) {
+    return VisibleElements(all)
+        .take(indexes.first + indexes.count)
+        .take(indexes.count, /*from_end=*/true);
+  };
+  const auto element_at = [&slice](size_t index) {
+    Sibling found;
+    slice({index, 1}).visit([&found](const Sibling& element) {
+      found = element;
+      return false;
+    });
+    return found;
+  };
+  const size_t at = pivot + (request.cursor & 1U);
+  if (at == 0 || at == all.count()) {
+    slice({pivot, 1}).add_to(subset);
+  } else {
+    slice(insertion_window(at, all.count(), element_at).value_or(IndexRange{0, all.count()}))
+        .add_to(subset);
   }
-  return true;
 }
 
 /// A list element is identified by its position (see list_positions.h) instead of by a name.
@@ -58,7 +93,7 @@ class ListType final : public CollectionType {
                         .name = "list",
                         .events = event_class::kList,
                         .has_names = false,
-                        .is_ordered = true}) {}
+                        .encoding = "quicklist"}) {}
 
   Element decode(const Sibling& stored) const override { return {bytes_of_element(stored), {}}; }
 
@@ -115,75 +150,52 @@ class ListType final : public CollectionType {
     }
   }
 
-  std::string_view object_encoding(const State&, uint64_t) const override { return "quicklist"; }
-
-  std::optional<Outcome> read_indexed(const ElementRequest& request,
-                                      const Collection& all) const override {
-    if (all.has_no_hidden_versions() && request.what == What::kListFind) {
-      return find_in_list(request, all.count(),
-                          [&all](size_t index) { return all.by_position().at(index); });
+  std::optional<Outcome> read_indexed(const ElementRequest& request, const Collection& all,
+                                      uint64_t) const override {
+    switch (request.what) {
+      case What::kAll:
+        return list_slice_reply(VisibleElements(all));
+      case What::kListRange:
+        return list_slice_reply(
+            list_slice_of(all, request.integer, static_cast<int64_t>(request.cursor)));
+      case What::kListFind:
+        return find_in_list(request, all.count(),
+                            [&all](const ListVisitor& visitor, bool from_end) {
+                              VisibleElements(all).visit(visitor, from_end);
+                            });
+      default:
+        return std::nullopt;
     }
-    if (!all.has_no_hidden_versions() || request.what != What::kListRange) {
-      return std::nullopt;
-    }
-    const IndexRange range =
-        index_range(request.integer, static_cast<int64_t>(request.cursor), all.count());
-    ItemWriter items;
-    for (const Sibling* element : all.elements_at(range.first, range.count)) {
-      items.add(bytes_of_element(*element));
-    }
-    return value_outcome(items.take());
   }
 
   bool select(const ElementRequest& request, CollectionSubset* subset) const override {
-    if (!subset->source().has_no_hidden_versions()) {
-      return false;
+    const Collection& all = subset->source();
+    const VisibleElements list(all);
+    if (request.what == What::kPop || request.what == What::kListEnd) {
+      const int64_t count = request.what == What::kPop ? std::max<int64_t>(request.integer, 0) : 1;
+      list.take(static_cast<size_t>(count), /*from_end=*/request.cursor != 0).add_to(subset);
+    } else if (request.what == What::kTrim) {
+      const auto [first, last] = trimmed_off(request, all.count());
+      list.take(first).add_to(subset);
+      list.take(std::min(last, all.count() - first), /*from_end=*/true).add_to(subset);
+    } else if (request.what == What::kSetAt) {
+      list_slice_of(all, request.integer, request.integer).add_to(subset);
+    } else if (request.what == What::kRemoveEqual && !request.arguments.empty()) {
+      select_equal(request, subset);
+    } else if (request.what == What::kInsertAt && !request.arguments.empty()) {
+      select_around_pivot(request, subset);
+    } else {
+      return request.what == What::kCount || request.what == What::kPush;
     }
-    switch (request.what) {
-      case What::kCount:
-      case What::kPush:
-        return true;
-      case What::kRemoveEqual:
-        return select_equal(request, subset);
-      case What::kPop:
-      case What::kListEnd:
-        return subset->add_ends(request.what == What::kPop ? request.integer : 1,
-                                request.cursor != 0);
-      case What::kTrim: {
-        const auto [first, last] = trimmed_off(request, subset->source().by_position().size());
-        return subset->add_ends(static_cast<int64_t>(first), /*from_last=*/false) &&
-               subset->add_ends(static_cast<int64_t>(last), /*from_last=*/true);
-      }
-      default:
-        return false;
-    }
+    return true;
   }
 
-  uint64_t position_key(const Sibling& element) const override {
-    return order_of(list_position_of(element));
-  }
-
-  bool sorts_before(const Sibling& a, const Sibling& b) const override {
-    const int order = compare_positions(a, b);
-    return order != 0 ? order < 0 : a.dot > b.dot;
+  std::string primary_key(const Sibling& element) const override {
+    return list_position_of(element);
   }
 
   bool is_same_element(const Sibling& a, const Sibling& b) const override {
     return compare_positions(a, b) == 0;
-  }
-
-  bool has_version(const Collection& all, const Sibling& element) const override {
-    // A pushed element's position comes from its unique write id, so there is no need to search.
-    if (is_pushed(element, ListEnd::kFirst) || is_pushed(element, ListEnd::kLast)) {
-      return false;
-    }
-    const std::string position = list_position_of(element);
-    const uint64_t head = order_of(position);
-    const size_t first = all.by_position().count_before([&](uint64_t key, const Sibling& other) {
-      return key != head ? key < head : list_position_of(other) < position;
-    });
-    return first < all.by_position().size() &&
-           list_position_of(*all.by_position().at(first)) == position;
   }
 };
 

@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "replication/pages/varints.h"
 #include "replication/types/data_type.h"
 #include "replication/types/packing.h"
 
@@ -32,6 +33,12 @@ std::string name_in_group(Kind kind, std::string_view group) {
   std::string name = element_name_of(kind);
   put_bytes(&name, group);
   return name;
+}
+
+std::string with_sortable_id(std::string key, const StreamId& id) {
+  pages::put_sortable(&key, id.ms);
+  pages::put_sortable(&key, id.sequence);
+  return key;
 }
 
 /// Sorts by id and keeps only the last of any duplicates.
@@ -74,6 +81,43 @@ std::string consumer_name(std::string_view group, std::string_view consumer) {
 
 std::string pending_name(std::string_view group, const StreamId& id) {
   return name_in_group(Kind::kPending, group).append(bytes_of(id));
+}
+
+std::string stream_key(std::string_view name) {
+  PackedDecoder decoder(name);
+  const auto kind = static_cast<Kind>(decoder.take<uint8_t>());
+  if (kind == Kind::kMetadata || kind == Kind::kGroup || kind == Kind::kConsumer) {
+    return std::string(name);
+  }
+  std::string prefix =
+      kind == Kind::kPending ? name_in_group(kind, decoder.take_bytes()) : std::string(1, '\0');
+  const auto id = decoder.take<StreamId>();
+  const bool is_valid =
+      (kind == Kind::kEntry || kind == Kind::kPending) && decoder.ok() && decoder.at_end();
+  return is_valid ? with_sortable_id(std::move(prefix), id) : std::string(1, '\xff').append(name);
+}
+
+std::string owned_key(std::string_view group, std::string_view consumer, const StreamId& id) {
+  std::string key = consumer_name(group, {});
+  put_bytes(&key, consumer);
+  return with_sortable_id(std::move(key), id);
+}
+
+std::optional<PendingEntry> pending_of(const Element& element, std::string_view* group) {
+  PackedDecoder name(element.name);
+  if (static_cast<Kind>(name.take<uint8_t>()) != Kind::kPending) {
+    return std::nullopt;
+  }
+  const std::string_view its_group = name.take_bytes();
+  if (group != nullptr) {
+    *group = its_group;
+  }
+  PackedDecoder value(element.value);
+  PendingEntry pending;
+  pending.id = name.take<StreamId>();
+  value.read(&pending.delivered_ms, &pending.deliveries);
+  pending.consumer = value.take_rest();
+  return name.ok() && name.at_end() && value.ok() ? std::optional(pending) : std::nullopt;
 }
 
 StreamId last_delivered(const Element& group) {
@@ -181,7 +225,7 @@ bool StreamReader::add(const Element& element) {
     metadata.entries_added = std::max(metadata.entries_added, value.take<uint64_t>());
     metadata.max_deleted_id = std::max(metadata.max_deleted_id, value.take<StreamId>());
     stream_.exists = true;
-    return value.ok() && value.at_end();
+    return name.at_end() && value.ok() && value.at_end();
   }
   if (kind > Kind::kPending) {
     return false;
@@ -203,21 +247,17 @@ bool StreamReader::add(const Element& element) {
     }
     return name.ok() && value.ok() && value.at_end();
   }
-  PendingEntry pending;
-  pending.id = name.take<StreamId>();
-  value.read(&pending.delivered_ms, &pending.deliveries);
-  pending.consumer = value.take_rest();
-  if (!name.ok() || !name.at_end() || !value.ok()) {
-    return false;
+  const auto pending = pending_of(element);
+  if (pending) {
+    group_of(its_group).pending.push_back(*pending);
   }
-  group_of(its_group).pending.push_back(pending);
-  return true;
+  return pending.has_value();
 }
 
-Stream StreamReader::finish() {
+Stream StreamReader::finish(size_t omitted) {
   put_in_order(stream_.entries);
-  stream_.length = stream_.entries.size();
-  if (stream_.length > 0) {
+  stream_.length = stream_.entries.size() + omitted;
+  if (!stream_.entries.empty()) {
     stream_.exists = true;
     StreamMetadata& metadata = stream_.metadata;
     metadata.last_id = std::max(metadata.last_id, stream_.entries.back().id);
@@ -240,7 +280,7 @@ Stream StreamReader::finish() {
   return std::move(stream_);
 }
 
-Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts) {
+Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts, size_t omitted) {
   StreamReader reader(parts);
   const ExpiryTimes expiry(state);
   for (const Sibling& sibling : state.siblings) {
@@ -248,7 +288,7 @@ Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts part
       reader.add(element_of(sibling));
     }
   }
-  return reader.finish();
+  return reader.finish(omitted);
 }
 
 void StreamChange::put_metadata(const StreamMetadata& metadata) {

@@ -47,6 +47,15 @@ inline constexpr StreamId kHighestStreamId{UINT64_MAX, UINT64_MAX};
 [[nodiscard]] std::string group_name(std::string_view group);
 [[nodiscard]] std::string consumer_name(std::string_view group, std::string_view consumer);
 [[nodiscard]] std::string pending_name(std::string_view group, const StreamId& id);
+/// Returns the primary key of a large stream's element. The entries come first, by id. They are
+/// followed by the metadata, which XADD also writes, and then by the groups, the consumers by
+/// group, and the pending entries by group and id. The key of a group or a consumer equals its
+/// name.
+[[nodiscard]] std::string stream_key(std::string_view name);
+/// Returns the secondary key of a pending entry, which starts with the group's consumer_name()
+/// for an empty consumer. Each consumer's entries are adjacent and ordered by id.
+[[nodiscard]] std::string owned_key(std::string_view group, std::string_view consumer,
+                                    const StreamId& id);
 /// Returns the last delivered id stored in a group element.
 [[nodiscard]] StreamId last_delivered(const Element& group);
 
@@ -67,7 +76,14 @@ struct PendingEntry {
   std::string_view consumer;
   uint64_t delivered_ms = 0;
   int64_t deliveries = 0;
+
+  /// Returns the time since the delivery, which is negative if the clock has gone back.
+  int64_t idle_ms(uint64_t now_ms) const { return static_cast<int64_t>(now_ms - delivered_ms); }
 };
+
+/// Decodes a pending entry and the name of its group, or returns nullopt for any other element.
+[[nodiscard]] std::optional<PendingEntry> pending_of(const Element& element,
+                                                     std::string_view* group = nullptr);
 
 struct StreamGroup {
   static constexpr int64_t kUnknown = -1;
@@ -111,7 +127,8 @@ class StreamReader {
   explicit StreamReader(Parts parts) : parts_(parts) {}
   /// Returns false if the element is malformed.
   bool add(const Element& element);
-  [[nodiscard]] Stream finish();
+  /// `omitted` is the number of entries that the stream has besides the added ones.
+  [[nodiscard]] Stream finish(size_t omitted = 0);
 
  private:
   StreamGroup& group_of(std::string_view name);
@@ -122,7 +139,8 @@ class StreamReader {
   StreamGroup* last_group_ = nullptr;
 };
 
-[[nodiscard]] Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts);
+[[nodiscard]] Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts,
+                                 size_t omitted = 0);
 
 /// Collects a command's changes to a stream and applies them in one pass.
 class StreamChange {

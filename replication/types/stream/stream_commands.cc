@@ -7,6 +7,8 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/stream/stream_groups.h"
 #include "replication/types/stream/stream_outcomes.h"
+#include "replication/types/stream/stream_report.h"
+#include "replication/types/stream/stream_selector.h"
 
 namespace kindred::types {
 
@@ -19,7 +21,7 @@ using Parts = StreamReader::Parts;
 constexpr size_t kEntriesPerNode = 100;
 
 /// Returns how many of the oldest entries a trim removes. For a large stream, only the oldest
-/// entries are loaded into `stream`, and `omitted` is the number of the others.
+/// entries and the last one are loaded into `stream`, and `omitted` is the number of the others.
 size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t omitted) {
   const size_t size = stream.entries.size() + omitted;
   size_t over = 0;
@@ -55,7 +57,7 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
   if (!given || !decode(request.arguments[1], &trim)) {
     return malformed_request();
   }
-  Stream stream = read_stream(*state, now_ms, Parts::kEntries);
+  Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
   if (!stream.exists && (request.cursor & stream_flag::kOnlyIfPresent) != 0) {
     return {};
   }
@@ -93,7 +95,7 @@ Outcome trim_entries(const ElementRequest& request, State* state, uint64_t now_m
   if (request.arguments.size() != 1 || !decode(request.arguments.front(), &trim)) {
     return malformed_request();
   }
-  const Stream stream = read_stream(*state, now_ms, Parts::kEntries);
+  const Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
   const size_t over = entries_over(trim, stream, limits.omitted.count);
   if (over == 0) {
     return {};
@@ -112,7 +114,7 @@ Outcome remove_entries(const ElementRequest& request, State* state, uint64_t now
   }
   std::sort(ids->begin(), ids->end());
   ids->erase(std::unique(ids->begin(), ids->end()), ids->end());
-  Stream stream = read_stream(*state, now_ms, Parts::kEntries);
+  Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
   StreamChange change;
   size_t removed = 0;
   for (const StreamId& id : *ids) {
@@ -135,11 +137,11 @@ Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms
   if (request.arguments.size() != 1 || !decode(request.arguments.front(), &given)) {
     return malformed_request();
   }
-  Stream stream = read_stream(*state, now_ms, Parts::kEntries);
+  Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
   if (!stream.exists) {
     return stream_error_outcome(StreamError::kNoKey);
   }
-  if (stream.length > 0 && given.last_id < stream.entries.back().id) {
+  if (!stream.entries.empty() && given.last_id < stream.entries.back().id) {
     return stream_error_outcome(StreamError::kBelowTopEntry);
   }
   const bool has_added = given.entries_added >= 0;
@@ -169,7 +171,7 @@ Outcome run_xrange(const ElementRequest& request, const Stream& stream) {
   size_t first = stream.index_of(ids->front());
   const auto above = id_after(ids->back());
   size_t end = above ? stream.index_of(*above) : stream.entries.size();
-  const auto wanted = request.integer == 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
+  const size_t wanted = entries_wanted(request);
   const bool is_reversed = (request.cursor & stream_flag::kReversed) != 0;
   for (size_t returned = 0; first < end && returned < wanted; ++returned) {
     encode_stream_entry(stream.entries[is_reversed ? --end : first++], &items);
@@ -189,29 +191,24 @@ Outcome check_stream_exists(const ElementRequest& request, const Stream& stream)
                 : stream_error_outcome(StreamError::kNoGroup);
 }
 
-Outcome run_xinfo(const ElementRequest& request, const Stream& stream) {
-  if (!stream.exists) {
-    return stream_error_outcome(StreamError::kNoKey);
+/// `state` is the entire stream if `all` is null. Otherwise it is a subset of `all` that lacks
+/// `omitted` entries.
+Outcome answer_stream_read(const ElementRequest& request, const State& state, uint64_t now_ms,
+                           const Collection* all, size_t omitted) {
+  const Parts parts = request.what == What::kEntries ? Parts::kEntries : Parts::kAll;
+  const Stream stream = read_stream(state, now_ms, parts, omitted);
+  switch (request.what) {
+    case What::kEntries:
+      return run_xrange(request, stream);
+    case What::kExistence:
+      return check_stream_exists(request, stream);
+    case What::kStreamParts:
+      return report_stream(request, stream, StreamCounts(stream, all));
+    case What::kPendingEntries:
+      return list_pending_entries(request, stream, StreamCounts(stream, all), now_ms);
+    default:
+      return malformed_request();
   }
-  StreamChange parts;
-  parts.put_metadata(stream.metadata);
-  const size_t wanted = request.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
-  const size_t count = std::min(wanted, stream.entries.size());
-  for (size_t i = 0; i < count; ++i) {
-    parts.put_entry(stream.entries[i]);
-  }
-  if (count < stream.entries.size()) {
-    parts.put_entry(stream.entries.back());
-  }
-  for (const auto& [name, group] : stream.groups) {
-    parts.put_group(name, group);
-    if ((request.cursor & stream_flag::kFullGroups) != 0) {
-      put_parts_of_group(name, group, &parts);
-    }
-  }
-  Outcome outcome = value_outcome(parts.items().bytes());
-  outcome.integer = static_cast<int64_t>(stream.length);
-  return outcome;
 }
 
 }  // namespace
@@ -227,20 +224,13 @@ size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size) {
 }
 
 Outcome run_stream_read(const ElementRequest& request, const State& state, uint64_t now_ms) {
-  const Parts parts = request.what == What::kEntries ? Parts::kEntries : Parts::kAll;
-  const Stream stream = read_stream(state, now_ms, parts);
-  switch (request.what) {
-    case What::kEntries:
-      return run_xrange(request, stream);
-    case What::kExistence:
-      return check_stream_exists(request, stream);
-    case What::kStreamParts:
-      return run_xinfo(request, stream);
-    case What::kPendingEntries:
-      return list_pending_entries(request, stream, now_ms);
-    default:
-      return malformed_request();
-  }
+  return answer_stream_read(request, state, now_ms, /*all=*/nullptr, /*omitted=*/0);
+}
+
+Outcome run_stream_read(const ElementRequest& request, const Collection& all, uint64_t now_ms) {
+  CollectionSubset subset(all);
+  StreamSelector(request, &subset).select_for_read(now_ms);
+  return answer_stream_read(request, subset.state(), now_ms, &all, subset.omitted().count);
 }
 
 Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t now_ms,

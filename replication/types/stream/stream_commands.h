@@ -15,6 +15,11 @@ namespace kindred::types {
 [[nodiscard]] Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t now_ms,
                                       const MutationLimits& limits);
 
+class Collection;
+/// Executes a stream read on a large stream. It may throw pages::PageFault.
+[[nodiscard]] Outcome run_stream_read(const ElementRequest& request, const Collection& all,
+                                      uint64_t now_ms);
+
 struct StreamTrim;
 /// Returns how many of a stream's `size` entries to remove, given that `over` of them are beyond
 /// the MAXLEN or MINID threshold. Approximate trimming ("~") may remove fewer than `over`.

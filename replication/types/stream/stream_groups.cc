@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -14,10 +15,6 @@ namespace {
 
 using What = ElementRequest::What;
 
-int64_t idle_ms(const PendingEntry& pending, uint64_t now_ms) {
-  return static_cast<int64_t>(now_ms) - static_cast<int64_t>(pending.delivered_ms);
-}
-
 /// Executes one write request on a consumer group.
 class GroupWrite {
  public:
@@ -27,9 +24,8 @@ class GroupWrite {
         state_(state),
         now_ms_(now_ms),
         limits_(limits),
-        stream_(read_stream(*state, now_ms, StreamReader::Parts::kAll)),
+        stream_(read_stream(*state, now_ms, StreamReader::Parts::kAll, limits.omitted.count)),
         name_(argument(1)) {
-    stream_.length += limits.omitted.count;
     if (const StreamGroup* group = stream_.find_group(name_); group != nullptr) {
       group_ = *group;
     }
@@ -120,7 +116,8 @@ class GroupWrite {
       return {};
     }
     ItemWriter items;
-    for (size_t left = wanted(); index < stream_.entries.size() && left > 0; ++index, --left) {
+    for (size_t left = entries_wanted(request_); index < stream_.entries.size() && left > 0;
+         ++index, --left) {
       const StreamEntry& entry = stream_.entries[index];
       note_read(entry.id);
       encode_stream_entry(entry, &items);
@@ -182,7 +179,6 @@ class GroupWrite {
 
   /// Executes XAUTOCLAIM. The outcome's `integer` is the number of claimed entries.
   Outcome claim_next() {
-    constexpr int64_t kAttemptsPerEntry = 10;
     StreamClaim claim;
     if (!decode(argument(3), &claim) || claim.count <= 0) {
       return malformed_request();
@@ -195,7 +191,7 @@ class GroupWrite {
     ItemWriter entries;
     ItemWriter lost;
     int64_t claimed_count = 0;
-    for (int64_t tries = kAttemptsPerEntry * claim.count;
+    for (int64_t tries = StreamClaim::kAttemptsPerEntry * claim.count;
          tries > 0 && left > 0 && next != group_.pending.end(); --tries, ++next) {
       const StreamEntry* entry = stream_.find_entry(next->id);
       if (entry == nullptr) {
@@ -220,14 +216,9 @@ class GroupWrite {
   }
 
  private:
-  std::string_view argument(size_t index) const {
-    return index < request_.arguments.size() ? request_.arguments[index] : std::string_view();
-  }
+  std::string_view argument(size_t index) const { return stream_argument(request_, index); }
   std::string_view consumer() const { return argument(2); }
   bool has_flag(uint64_t flag) const { return (request_.cursor & flag) != 0; }
-  size_t wanted() const {
-    return request_.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request_.integer);
-  }
   bool is_missing() const { return !group_.exists; }
   Outcome missing() const {
     return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
@@ -260,7 +251,7 @@ class GroupWrite {
   }
 
   bool is_idle_for(int64_t least_ms, const PendingEntry& pending) const {
-    return least_ms <= 0 || idle_ms(pending, now_ms_) >= least_ms;
+    return least_ms <= 0 || pending.idle_ms(now_ms_) >= least_ms;
   }
 
   void note_read(const StreamId& id) {
@@ -275,7 +266,7 @@ class GroupWrite {
   /// Redelivers the consumer's pending entries after an id. Deleted entries have nil fields.
   Outcome redeliver(const StreamId& after) {
     ItemWriter items;
-    size_t left = wanted();
+    size_t left = entries_wanted(request_);
     for (const PendingEntry& existing : group_.pending) {
       if (existing.id <= after || existing.consumer != consumer() || left == 0) {
         continue;
@@ -342,35 +333,37 @@ class GroupWrite {
   bool has_changed_ = false;
 };
 
-Outcome pending_summary(const StreamGroup& group) {
+Outcome pending_summary(std::string_view name, const StreamGroup& group,
+                        const StreamCounts& counts) {
   ItemWriter items;
   if (!group.pending.empty()) {
-    std::map<std::string_view, size_t> counts;
+    std::set<std::string_view> consumers;
     for (const PendingEntry& pending : group.pending) {
-      ++counts[pending.consumer];
+      consumers.insert(pending.consumer);
     }
     items.add(bytes_of(group.pending.front().id));
     items.add(bytes_of(group.pending.back().id));
-    for (const auto& [consumer, count] : counts) {
+    for (const std::string_view consumer : consumers) {
       items.add(consumer);
-      items.add(std::to_string(count));
+      items.add(std::to_string(counts.pending(name, consumer)));
     }
   }
   Outcome outcome = value_outcome(items.bytes());
-  outcome.integer = static_cast<int64_t>(group.pending.size());
+  outcome.integer = static_cast<int64_t>(counts.pending(name));
   return outcome;
 }
 
 }  // namespace
 
-Outcome list_pending_entries(const ElementRequest& request, const Stream& stream, uint64_t now_ms) {
+Outcome list_pending_entries(const ElementRequest& request, const Stream& stream,
+                             const StreamCounts& counts, uint64_t now_ms) {
   const StreamGroup* group =
       request.arguments.size() < 2 ? nullptr : stream.find_group(request.arguments[1]);
   if (group == nullptr) {
     return stream_error_outcome(stream.exists ? StreamError::kNoGroup : StreamError::kNoKey);
   }
   if (request.arguments.size() == 2) {
-    return pending_summary(*group);
+    return pending_summary(request.arguments[1], *group, counts);
   }
   PendingRange range;
   if (!decode(request.arguments[2], &range)) {
@@ -379,14 +372,10 @@ Outcome list_pending_entries(const ElementRequest& request, const Stream& stream
   ItemWriter items;
   int64_t left = range.count;
   for (const PendingEntry& pending : group->pending) {
-    const int64_t idle = idle_ms(pending, now_ms);
-    const bool matches = pending.id >= range.from && pending.id <= range.to &&
-                         (range.idle_min_ms == 0 || idle >= range.idle_min_ms) &&
-                         (!range.consumer || *range.consumer == pending.consumer);
-    if (matches && left > 0) {
+    if (left > 0 && range.matches(pending, now_ms)) {
       items.add(bytes_of(pending.id));
       items.add(pending.consumer);
-      items.add(std::to_string(std::max<int64_t>(idle, 0)));
+      items.add(std::to_string(std::max<int64_t>(pending.idle_ms(now_ms), 0)));
       items.add(std::to_string(pending.deliveries));
       --left;
     }
@@ -418,15 +407,6 @@ Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t no
       return write.claim_next();
     default:
       return malformed_request();
-  }
-}
-
-void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamChange* change) {
-  for (const auto& [consumer, seen_ms] : group.consumers) {
-    change->put_consumer(name, consumer, seen_ms);
-  }
-  for (const PendingEntry& pending : group.pending) {
-    change->put_pending(name, pending);
   }
 }
 

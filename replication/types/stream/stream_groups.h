@@ -5,6 +5,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 #include "replication/types/stream/stream.h"
+#include "replication/types/stream/stream_counts.h"
 
 namespace kindred::types {
 
@@ -12,13 +13,10 @@ namespace kindred::types {
 /// count. Without one, it returns the total in `integer`, and as items the lowest id, the highest
 /// id and each consumer with its count.
 [[nodiscard]] Outcome list_pending_entries(const ElementRequest& request, const Stream& stream,
-                                           uint64_t now_ms);
+                                           const StreamCounts& counts, uint64_t now_ms);
 
 /// Executes XGROUP, XREADGROUP, XACK, XCLAIM or XAUTOCLAIM.
 [[nodiscard]] Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t now_ms,
                                       const MutationLimits& limits);
-
-/// Adds a group's consumers and pending entries to `change`.
-void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamChange* change);
 
 }  // namespace kindred::types

@@ -38,9 +38,25 @@ inline constexpr uint64_t kOnlyIfPresent = 8;  // XADD NOMKSTREAM.
 inline constexpr uint64_t kMakesStream = 16;   // XGROUP CREATE MKSTREAM.
 inline constexpr uint64_t kNotPending = 32;    // XREADGROUP NOACK.
 inline constexpr uint64_t kOfLastEntry = 64;   // XGROUP CREATE or SETID with the id "$".
-/// Makes XINFO include each group's consumers and pending entries.
-inline constexpr uint64_t kFullGroups = 128;
 }  // namespace stream_flag
+
+/// The form of XINFO, stored in the `cursor` field of a kStreamParts request.
+enum class StreamDetail : uint8_t {
+  kStream,     // Only the metadata and entries.
+  kGroups,     // Also the groups.
+  kConsumers,  // The group in the second argument, and its consumers.
+  kFull,       // All groups and consumers, and the first `integer` pending entries of each.
+};
+
+/// Returns an argument of the request, or an empty string if there are too few.
+inline std::string_view stream_argument(const ElementRequest& request, size_t index) {
+  return index < request.arguments.size() ? request.arguments[index] : std::string_view();
+}
+
+/// Returns the request's COUNT, or SIZE_MAX if there is no limit.
+inline size_t entries_wanted(const ElementRequest& request) {
+  return request.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
+}
 
 /// The trimming options of XADD and XTRIM.
 struct StreamTrim {
@@ -63,6 +79,9 @@ struct StreamSetIdArgs {
 
 /// The options of XCLAIM and XAUTOCLAIM.
 struct StreamClaim {
+  /// XAUTOCLAIM examines at most this many pending entries for each one that it may claim.
+  static constexpr int64_t kAttemptsPerEntry = 10;
+
   int64_t idle_min_ms = 0;
   std::optional<int64_t> idle_ms = {};       // XCLAIM's IDLE option.
   std::optional<int64_t> delivered_ms = {};  // XCLAIM's TIME option.
@@ -81,6 +100,12 @@ struct PendingRange {
   int64_t count = 0;
   int64_t idle_min_ms = 0;
   std::optional<std::string_view> consumer = {};
+
+  bool matches(const PendingEntry& pending, uint64_t now_ms) const {
+    return pending.id >= from && pending.id <= to &&
+           (idle_min_ms == 0 || pending.idle_ms(now_ms) >= idle_min_ms) &&
+           (!consumer || *consumer == pending.consumer);
+  }
 };
 
 /// These convert options to and from request arguments. Decoding returns false for malformed input.

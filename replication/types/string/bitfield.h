@@ -23,6 +23,12 @@ struct BitfieldOp {
   int64_t value = 0;         // The value to set, or the increment.
 
   bool writes() const { return kind != Kind::kGet; }
+  /// These give the bytes that hold the integer, and the same operation on only those bytes.
+  uint64_t first_byte() const { return offset_bits / 8; }
+  uint64_t byte_count() const { return (offset_bits % 8 + bits + 7) / 8; }
+  BitfieldOp within_its_bytes() const {
+    return {kind, overflow, is_signed, bits, offset_bits % 8, value};
+  }
   friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;
 };
 

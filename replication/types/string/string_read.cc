@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cstring>
 #include <optional>
 #include <vector>
 
@@ -40,31 +41,55 @@ std::optional<BitSpan> span_of(const StringQuery& query, size_t bytes) {
 
 /// Returns a substring by the rules of GETRANGE: negative offsets count from the end, and both
 /// offsets are clamped to the string.
-std::string_view slice(std::string_view value, int64_t first, int64_t last) {
-  const auto span = span_of({.first = first, .last = last}, value.size());
+Value slice(const StringSource& string, int64_t first, int64_t last) {
+  const auto span = span_of({.first = first, .last = last}, string.size);
   if (!span || (first < 0 && last < 0 && first > last)) {
     return {};
   }
-  return value.substr(span->first / 8, (span->last - span->first + 1) / 8);
+  return string.read(span->first / 8, (span->last - span->first + 1) / 8);
 }
 
-/// Returns the byte of `value` at index `byte`, with the bits outside `span` cleared.
-uint8_t masked(std::string_view value, uint64_t byte, const BitSpan& span) {
-  auto bits = static_cast<uint8_t>(value[byte]);
-  if (byte == span.first / 8) {
-    bits = static_cast<uint8_t>(bits & (0xffU >> (span.first % 8)));
+/// Divides a range of bits into blocks, and calls `visit(bytes, bits, start)` for each until it
+/// returns false. `bytes` begin at the bit offset `start`, and `bits` is relative to them.
+template <typename Visit>
+void visit_blocks(const StringSource& string, const BitSpan& span, Visit visit) {
+  constexpr uint64_t kBlockBits = 8 * 8192;
+  for (uint64_t first = span.first; first <= span.last;) {
+    const uint64_t last = std::min(span.last, first | (kBlockBits - 1));
+    const uint64_t start = first - first % 8;
+    const Value block = string.read(start / 8, (last - start) / 8 + 1);
+    if (!visit(block.bytes(), BitSpan{first - start, last - start}, start)) {
+      return;
+    }
+    first = last + 1;
   }
-  if (byte == span.last / 8) {
-    bits = static_cast<uint8_t>(bits & (0xffU << (7 - span.last % 8)));
-  }
-  return bits;
 }
 
-int64_t count_bits(std::string_view value, const BitSpan& span) {
+/// Counts the set bits in `span`, which begins in the first of the bytes and ends in the last.
+int64_t count_bits(std::string_view bytes, const BitSpan& span) {
+  const unsigned before = static_cast<uint8_t>(bytes.front()) & ~(0xffU >> span.first);
+  const unsigned after = static_cast<uint8_t>(bytes.back()) & (0x7fU >> span.last % 8);
+  int64_t count = -std::popcount(before) - std::popcount(after);
+  for (uint64_t word = 0; bytes.size() >= sizeof word; bytes.remove_prefix(sizeof word)) {
+    std::memcpy(&word, bytes.data(), sizeof word);
+    count += std::popcount(word);
+  }
+  for (const char byte : bytes) {
+    count += std::popcount(static_cast<uint8_t>(byte));
+  }
+  return count;
+}
+
+int64_t bit_count(const StringSource& string, const StringQuery& query) {
+  const auto span = span_of(query, string.size);
+  if (!span || (query.first < 0 && query.last < 0 && query.first > query.last)) {
+    return 0;
+  }
   int64_t count = 0;
-  for (uint64_t byte = span.first / 8; byte <= span.last / 8; ++byte) {
-    count += std::popcount(masked(value, byte, span));
-  }
+  visit_blocks(string, *span, [&count](std::string_view bytes, const BitSpan& bits, uint64_t) {
+    count += count_bits(bytes, bits);
+    return true;
+  });
   return count;
 }
 
@@ -85,35 +110,53 @@ std::optional<uint64_t> find_bit(std::string_view value, const BitSpan& span, bo
 
 /// Executes BITPOS. As in Redis, a search for 0 without an end offset treats the string as padded
 /// with zeros.
-int64_t bit_position(std::string_view value, const StringQuery& query) {
-  const auto span = span_of(query, value.size());
+int64_t bit_position(const StringSource& string, const StringQuery& query) {
+  const auto span = span_of(query, string.size);
   if (!span) {
     return -1;
   }
-  const auto found = find_bit(value, *span, query.is_set_wanted);
-  if (found) {
-    return static_cast<int64_t>(*found);
+  int64_t position =
+      query.is_set_wanted || query.is_end_given ? -1 : static_cast<int64_t>(string.size) * 8;
+  visit_blocks(string, *span, [&](std::string_view bytes, const BitSpan& bits, uint64_t start) {
+    const auto found = find_bit(bytes, bits, query.is_set_wanted);
+    position = found ? static_cast<int64_t>(start + *found) : position;
+    return !found;
+  });
+  return position;
+}
+
+BitfieldResult field_at(const StringSource& string, const BitfieldOp& field) {
+  const uint64_t first = std::min(field.first_byte(), string.size);
+  const Value bytes = string.read(first, std::min(field.byte_count(), string.size - first));
+  const BitfieldOp local = field.within_its_bytes();
+  return read_bitfield({&local, 1}, bytes.bytes()).front();
+}
+
+std::string_view encoding_of(const StringSource& string) {
+  if (string.size > kEmbeddedBytesMax) {
+    return "raw";
   }
-  return query.is_set_wanted || query.is_end_given ? -1 : static_cast<int64_t>(value.size()) * 8;
-}
-
-int64_t bit_at(std::string_view value, int64_t offset) {
-  const auto bit = static_cast<uint64_t>(offset);
-  const uint64_t byte = bit / 8;
-  return byte < value.size() ? (static_cast<uint8_t>(value[byte]) >> (7 - bit % 8)) & 1 : 0;
-}
-
-std::string_view encoding_of(std::string_view value) {
   int64_t number = 0;
-  if (parse_integer(value, &number)) {
-    return "int";
-  }
-  return value.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
+  return parse_integer(string.read(0, string.size).bytes(), &number) ? "int" : "embstr";
 }
 
-void set_reply_value(Outcome* outcome, std::string_view value) {
+void set_reply_value(Outcome* outcome, Value value) {
   outcome->has_value = true;
-  outcome->value = Value::copied(value);
+  outcome->value = std::move(value);
+  outcome->value.own();
+}
+
+void read_fields(const StringSource& string, std::string_view program, Outcome* outcome) {
+  std::vector<BitfieldOp> fields;
+  if (!decode_bitfield(program, &fields) || bytes_written(fields) > 0) {
+    outcome->code = OutcomeCode::kStorageFailed;
+    return;
+  }
+  std::vector<BitfieldResult> results;
+  for (const BitfieldOp& field : fields) {
+    results.push_back(field_at(string, field));
+  }
+  set_reply_value(outcome, Value::taken(encode_results(results)));
 }
 
 }  // namespace
@@ -143,44 +186,49 @@ void evaluate_string_query(const StringQuery& query, const Sibling* found, Outco
     outcome->code = OutcomeCode::kWrongType;
     return;
   }
+  using What = StringQuery::What;
+  if (found == nullptr && query.what == What::kBitPosition) {
+    outcome->integer = query.is_set_wanted ? -1 : 0;
+    return;
+  }
+  if (found == nullptr && query.what != What::kRange && query.what != What::kBitfield) {
+    outcome->integer = 0;
+    return;
+  }
   const std::string_view value = found == nullptr ? std::string_view() : found->value.bytes();
+  const auto read = [value](uint64_t offset, uint64_t count) {
+    return Value::borrowed(value.substr(offset, count));
+  };
+  evaluate_string_query(query, StringSource{value.size(), read}, outcome);
+}
+
+void evaluate_string_query(const StringQuery& query, const StringSource& string, Outcome* outcome) {
   switch (query.what) {
     case StringQuery::What::kLength:
-      outcome->integer = static_cast<int64_t>(value.size());
+      outcome->integer = static_cast<int64_t>(string.size);
       return;
     case StringQuery::What::kRange:
-      return set_reply_value(outcome, slice(value, query.first, query.last));
+      return set_reply_value(outcome, slice(string, query.first, query.last));
     case StringQuery::What::kBit:
-      outcome->integer = bit_at(value, query.first);
+      outcome->integer = *field_at(string, {.offset_bits = static_cast<uint64_t>(query.first)});
       return;
-    case StringQuery::What::kBitCount: {
-      const bool is_empty = query.first < 0 && query.last < 0 && query.first > query.last;
-      const auto span = is_empty ? std::nullopt : span_of(query, value.size());
-      outcome->integer = span ? count_bits(value, *span) : 0;
+    case StringQuery::What::kBitCount:
+      outcome->integer = bit_count(string, query);
       return;
-    }
     case StringQuery::What::kBitPosition:
-      outcome->integer = found != nullptr      ? bit_position(value, query)
-                         : query.is_set_wanted ? -1
-                                               : 0;
+      outcome->integer = bit_position(string, query);
       return;
-    case StringQuery::What::kBitfield: {
-      std::vector<BitfieldOp> ops;
-      if (!decode_bitfield(query.program, &ops) || bytes_written(ops) > 0) {
-        outcome->code = OutcomeCode::kStorageFailed;
-        return;
-      }
-      return set_reply_value(outcome, encode_results(read_bitfield(ops, value)));
-    }
+    case StringQuery::What::kBitfield:
+      return read_fields(string, query.program, outcome);
     case StringQuery::What::kEncoding:
+      return set_reply_value(outcome, Value::borrowed(encoding_of(string)));
     case StringQuery::What::kContents:
-      if (found != nullptr) {
-        const bool is_encoding = query.what == StringQuery::What::kEncoding;
-        set_reply_value(outcome, is_encoding ? encoding_of(value) : value);
-      }
-      return;
+      return set_reply_value(outcome, string.read(0, string.size));
+    case StringQuery::What::kSize:
+      outcome->integer = 1;
+      return set_reply_value(outcome, Value::taken(std::to_string(string.size)));
     case StringQuery::What::kDistinct:
-      outcome->integer = found == nullptr ? 0 : count_of_hyperloglog(value);
+      outcome->integer = count_of_hyperloglog(string.read(0, string.size).bytes());
       return;
   }
 }

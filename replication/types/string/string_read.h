@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -21,7 +22,10 @@ struct StringQuery {
     kBitfield,     // A read-only BITFIELD, with the output of encode_bitfield() in `program`.
     kEncoding,     // OBJECT ENCODING, for a key of any type.
     kContents,     // DUMP. Returns the string or all elements, with the type in `integer`.
-    kDistinct,     // PFCOUNT. Returns the cardinality or a `HyperLogLogError`.
+    /// For a key of any type, returns the number of elements in `integer`, and the size of all
+    /// stored versions in `value`, as a decimal number of bytes.
+    kSize,
+    kDistinct,  // PFCOUNT. Returns the cardinality or a `HyperLogLogError`.
   };
   What what = What::kLength;
   int64_t first = 0;  // Negative offsets count from the end.
@@ -42,5 +46,15 @@ struct StringQuery {
 /// Evaluates a query and stores the result in the outcome's `integer` or `value`. `found` is the
 /// key's visible value, or null if the key does not exist.
 void evaluate_string_query(const StringQuery& query, const Sibling* found, Outcome* outcome);
+
+/// An existing string whose bytes need not be in memory.
+struct StringSource {
+  uint64_t size = 0;
+  /// Returns `count` bytes, which lie within the string.
+  std::function<Value(uint64_t offset, uint64_t count)> read;
+};
+
+/// Evaluates a query, and reads only the bytes that it needs.
+void evaluate_string_query(const StringQuery& query, const StringSource& string, Outcome* outcome);
 
 }  // namespace kindred::types

@@ -1,9 +1,12 @@
 #include "replication/types/zset/sorted_set.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <map>
 
+#include "replication/pages/varints.h"
+#include "replication/types/collections/collection.h"
 #include "replication/types/integers.h"
 #include "replication/types/packing.h"
 
@@ -42,15 +45,6 @@ bool is_below(std::string_view name, const SortedRange::NameBound& bound) {
   return bound.is_open ? name < bound.name : name <= bound.name;
 }
 
-bool is_in_range(const SortedRange& range, const Element& element) {
-  if (range.by == SortedRange::By::kName) {
-    return is_above(element.name, range.from) && is_below(element.name, range.to);
-  }
-  const double score = score_of(element.value);
-  return (range.is_low_open ? score > range.low : score >= range.low) &&
-         (range.is_high_open ? score < range.high : score <= range.high);
-}
-
 /// Returns up to `count` elements from index `first`, or all the rest if `count` is negative.
 std::vector<Element> part_of(const std::vector<Element>& all, int64_t first, int64_t count) {
   const auto size = static_cast<int64_t>(all.size());
@@ -74,6 +68,36 @@ double score_of(std::string_view value) {
 
 bool is_score(std::string_view value) {
   return value.size() == sizeof(double) && !std::isnan(PackedDecoder(value).take<double>());
+}
+
+std::string score_key(double score, std::string_view name) {
+  // Map the score to an unsigned integer with the same sort order.
+  constexpr uint64_t kSign = uint64_t{1} << 63;
+  const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
+  std::string key;
+  pages::put_sortable(&key, (bits & kSign) != 0 ? ~bits : bits | kSign);
+  key.append(name);
+  return key;
+}
+
+std::optional<double> find_score(const Collection& all, std::string_view name) {
+  std::optional<double> newest;
+  all.visit_versions(name, [&newest](const Sibling& version) {
+    newest = newest.value_or(score_of(element_of(version).value));
+  });
+  return newest;
+}
+
+bool is_in_range(const SortedRange& range, const Element& element) {
+  if (range.by == SortedRange::By::kRank) {
+    return true;
+  }
+  if (range.by == SortedRange::By::kName) {
+    return is_above(element.name, range.from) && is_below(element.name, range.to);
+  }
+  const double score = score_of(element.value);
+  return (range.is_low_open ? score > range.low : score >= range.low) &&
+         (range.is_high_open ? score < range.high : score <= range.high);
 }
 
 std::string encode_range(const SortedRange& range) {
@@ -111,9 +135,7 @@ std::vector<Element> sorted_members(const State& state, uint64_t now_ms) {
 }
 
 std::vector<Element> members_in(const SortedRange& range, std::vector<Element> sorted) {
-  if (range.by != SortedRange::By::kRank) {
-    std::erase_if(sorted, [&](const Element& element) { return !is_in_range(range, element); });
-  }
+  std::erase_if(sorted, [&](const Element& element) { return !is_in_range(range, element); });
   if (range.is_reversed) {
     std::reverse(sorted.begin(), sorted.end());
   }

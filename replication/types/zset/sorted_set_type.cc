@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <bit>
 #include <cmath>
 
 #include "replication/types/collections/collection_subset.h"
@@ -75,32 +74,48 @@ Outcome read_member_rank(const ElementRequest& request, const State& state, uint
 
 // The following functions use the indexes of a large sorted set.
 
+/// Counts the members below `score`, and also those with that score if `includes_equal` is set.
 size_t rank_of_score(const Collection& all, double score, bool includes_equal) {
-  return all.by_position().count_before([&](uint64_t, const Sibling& member) {
-    const double its = score_of(element_of(member).value);
-    return includes_equal ? its <= score : its < score;
-  });
-}
-
-size_t rank_of_name(const Collection& all, const SortedRange::NameBound& bound,
-                    bool includes_equal) {
-  if (bound.is_lowest || bound.is_highest) {
-    return bound.is_lowest ? 0 : all.by_position().size();
+  if (includes_equal && score == HUGE_VAL) {
+    return all.secondary().size();
   }
-  return all.by_position().count_before([&](uint64_t, const Sibling& member) {
-    const std::string_view name = element_of(member).name;
-    return includes_equal ? name <= bound.name : name < bound.name;
-  });
+  return all.secondary().lower_bound(
+      score_key(includes_equal ? std::nextafter(score, HUGE_VAL) : score));
 }
 
 double score_at(const Collection& all, size_t rank) {
-  return score_of(element_of(*all.by_position().at(rank)).value);
+  return score_of(element_of(all.secondary().at(rank)).value);
 }
 
-/// Converts a range to ranks. Returns nullopt for a lexicographic range if the scores differ,
-/// because the matching members need not be consecutive.
-std::optional<IndexRange> find_ranks(const Collection& all, const SortedRange& range) {
-  const size_t size = all.by_position().size();
+/// Like rank_of_score(), for a bound of a lexicographic range. As in Redis, the search assumes that
+/// the names ascend, so the result is unspecified if different scores order them otherwise.
+size_t rank_of_name(const Collection& all, const SortedRange::NameBound& bound,
+                    bool includes_equal) {
+  const pages::ElementTree& members = all.secondary();
+  size_t low = 0;
+  size_t high = members.size();
+  if (bound.is_lowest || bound.is_highest || high == 0) {
+    return bound.is_lowest ? low : high;
+  }
+  if (const double score = score_at(all, 0); score == score_at(all, high - 1)) {
+    const std::string key = score_key(score, bound.name);
+    return includes_equal ? members.upper_bound(key) : members.lower_bound(key);
+  }
+  while (low < high) {
+    const size_t middle = low + (high - low) / 2;
+    const int order = element_of(members.at(middle)).name.compare(bound.name);
+    if (order < 0 || (order == 0 && includes_equal)) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
+}
+
+/// Converts a range to ranks in the secondary index.
+IndexRange find_ranks(const Collection& all, const SortedRange& range) {
+  const size_t size = all.secondary().size();
   if (range.by == SortedRange::By::kRank) {
     const IndexRange indexes = index_range(range.first, range.last, size);
     return IndexRange{range.is_reversed ? size - indexes.first - indexes.count : indexes.first,
@@ -112,9 +127,6 @@ std::optional<IndexRange> find_ranks(const Collection& all, const SortedRange& r
     low = rank_of_score(all, range.low, range.is_low_open);
     high = rank_of_score(all, range.high, !range.is_high_open);
   } else {
-    if (size > 0 && score_at(all, 0) != score_at(all, size - 1)) {
-      return std::nullopt;
-    }
     low = rank_of_name(all, range.from, range.from.is_open);
     high = rank_of_name(all, range.to, !range.to.is_open);
   }
@@ -131,65 +143,67 @@ std::optional<IndexRange> find_ranks(const Collection& all, const SortedRange& r
   return ranks;
 }
 
-std::optional<IndexRange> requested_ranks(const Collection& all, const ElementRequest& request,
-                                          SortedRange* range) {
-  if (!all.has_no_hidden_versions() || !requested_range(request, range)) {
-    return std::nullopt;
+/// Calls `visit` for each stored member that the range selects, in the range's direction. It stops
+/// at a name outside the range, which it can meet only in the unspecified case of rank_of_name().
+template <typename Visit>
+void visit_member_range(const Collection& all, const SortedRange& range, Visit visit) {
+  const IndexRange ranks = find_ranks(all, range);
+  size_t left = ranks.count;
+  const auto step = [&](const Sibling& member) {
+    if (!is_in_range(range, element_of(member))) {
+      return false;
+    }
+    visit(member);
+    return --left > 0;
+  };
+  if (left > 0 && range.is_reversed) {
+    all.secondary().visit_reverse(ranks.first + ranks.count, step);
+  } else if (left > 0) {
+    all.secondary().visit(ranks.first, step);
   }
-  return find_ranks(all, *range);
 }
 
-std::optional<Outcome> read_indexed_range(const Collection& all, const ElementRequest& request) {
+Outcome read_indexed_range(const Collection& all, const ElementRequest& request) {
   SortedRange range;
-  const auto ranks = requested_ranks(all, request, &range);
-  if (!ranks) {
-    return std::nullopt;
+  if (request.what != What::kAll && !requested_range(request, &range)) {
+    return malformed_request();
   }
-  Outcome outcome;
-  if (request.what == What::kRange) {
-    std::vector<Element> members;
-    for (const Sibling* member : all.elements_at(ranks->first, ranks->count)) {
-      members.push_back(element_of(*member));
-    }
-    if (range.is_reversed) {
-      std::ranges::reverse(members);
-    }
-    outcome = encode_element_reply(kTypeSortedSet, members);
+  if (request.what == What::kRangeCount) {
+    return count_outcome(find_ranks(all, range).count);
   }
-  outcome.integer = static_cast<int64_t>(ranks->count);
+  ItemWriter items;
+  int64_t count = 0;
+  visit_member_range(all, range, [&](const Sibling& stored) {
+    const Element member = element_of(stored);
+    items.add(member.name);
+    items.add(member.value);
+    ++count;
+  });
+  Outcome outcome = value_outcome(items.take());
+  outcome.integer = request.what == What::kRange ? count : 0;
   return outcome;
 }
 
-std::optional<Outcome> read_indexed_rank(const Collection& all, const ElementRequest& request) {
-  if (!all.has_no_hidden_versions() || request.arguments.empty()) {
-    return std::nullopt;
+Outcome read_indexed_rank(const Collection& all, const ElementRequest& request) {
+  const auto score =
+      request.arguments.empty() ? std::nullopt : find_score(all, request.arguments.front());
+  if (!score) {
+    return {};
   }
-  const Sibling* member = nullptr;
-  all.visit_versions(request.arguments.front(),
-                     [&member](const Sibling& version) { member = &version; });
-  Outcome outcome;
-  if (member == nullptr) {
-    return outcome;
-  }
-  const TypeOrder order{&sorted_set_type()};
-  const uint64_t its_key = order.key(*member);
-  const size_t rank = all.by_position().count_before([&](uint64_t key, const Sibling& other) {
-    return key != its_key ? key < its_key : order.sorts_before(other, *member);
-  });
+  const size_t rank = all.secondary().lower_bound(score_key(*score, request.arguments.front()));
+  Outcome outcome = count_outcome(request.cursor == 0 ? rank : all.secondary().size() - 1 - rank);
   outcome.has_value = true;
-  outcome.integer =
-      static_cast<int64_t>(request.cursor == 0 ? rank : all.by_position().size() - 1 - rank);
   return outcome;
 }
 
 /// Selects exactly the members that the request removes.
 bool select_member_range(const ElementRequest& request, CollectionSubset* subset) {
   SortedRange range;
-  const auto ranks = requested_ranks(subset->source(), request, &range);
-  if (!ranks || ranks->count > subset->source().count() / CollectionSubset::kPartMax) {
+  if (!requested_range(request, &range)) {
     return false;
   }
-  subset->add_ranks(ranks->first, ranks->count);
+  visit_member_range(subset->source(), range,
+                     [subset](const Sibling& member) { subset->add_element(member); });
   return true;
 }
 
@@ -204,7 +218,7 @@ class SortedSetType final : public CollectionType {
                         .has_values = true,
                         .has_scores = true,
                         .has_fields = true,
-                        .is_ordered = true}) {}
+                        .encoding = "skiplist"}) {}
 
   Element decode(const Sibling& stored) const override {
     const std::string_view bytes = stored.value.bytes();
@@ -294,7 +308,8 @@ class SortedSetType final : public CollectionType {
   }
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {
-    return fits_listpack(elements(state, now_ms), kPackedElementsMax) ? "listpack" : "skiplist";
+    return fits_listpack(elements(state, now_ms), kPackedElementsMax) ? "listpack"
+                                                                      : traits().encoding;
   }
 
   OutcomeCode parse_value(std::string* value) const override {
@@ -314,16 +329,17 @@ class SortedSetType final : public CollectionType {
     return CollectionType::can_restore(items) && has_valid_scores(items);
   }
 
-  std::optional<Outcome> read_indexed(const ElementRequest& request,
-                                      const Collection& all) const override {
+  std::optional<Outcome> read_indexed(const ElementRequest& request, const Collection& all,
+                                      uint64_t now_ms) const override {
     switch (request.what) {
+      case What::kAll:
       case What::kRange:
       case What::kRangeCount:
         return read_indexed_range(all, request);
       case What::kRank:
         return read_indexed_rank(all, request);
       default:
-        return std::nullopt;
+        return CollectionType::read_indexed(request, all, now_ms);
     }
   }
 
@@ -333,17 +349,16 @@ class SortedSetType final : public CollectionType {
         return subset->add_names(request, 1, 2);
       case What::kTakeRange:
         return select_member_range(request, subset);
+      case What::kGeoSearch:
+        return select_geo_matches(request, subset);
       default:
         return CollectionType::select(request, subset);
     }
   }
 
-  uint64_t position_key(const Sibling& element) const override {
-    // Map the score to an unsigned integer with the same sort order.
-    constexpr uint64_t kSign = uint64_t{1} << 63;
-    const double score = score_of(decode(element).value);
-    const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
-    return (bits & kSign) != 0 ? ~bits : bits | kSign;
+  std::string secondary_key(const Sibling& element) const override {
+    const Element member = decode(element);
+    return score_key(score_of(member.value), member.name);
   }
 };
 

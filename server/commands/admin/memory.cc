@@ -4,10 +4,10 @@
 #include <string>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
-#include "server/commands/common/stages.h"
 #include "server/commands/handlers.h"
 #include "server/io/allocator.h"
 
@@ -73,7 +73,7 @@ void render_memory_stats(Call& call, std::string& info) {
 /// The estimated record and index overhead of a key on one replica.
 constexpr size_t kKeyOverheadBytes = 64;
 
-/// Replies with a size estimate, based on either the key's full state or a string's length.
+/// Replies with a size estimate, based on the number and the total size of the key's values.
 void render_memory(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -81,42 +81,11 @@ void render_memory(Call& call, Outcome& outcome) {
   if (found_sibling(outcome, call.now_ms()) == nullptr) {
     return call.reply().null();
   }
-  size_t bytes = kKeyOverheadBytes + call.slot().key.size();
-  for (const Sibling& sibling : outcome.state.siblings) {
-    bytes += sizeof(Sibling) + sibling.value.size();
-  }
-  call.reply().integer(static_cast<int64_t>(bytes) + (outcome.is_answered ? outcome.integer : 0));
+  const auto values = static_cast<size_t>(outcome.integer);
+  const size_t overhead = kKeyOverheadBytes + call.slot().key.size() + values * sizeof(Sibling);
+  call.reply().integer(static_cast<int64_t>(overhead) +
+                       resp::parse_int64(outcome.value.bytes()).value_or(0));
 }
-
-/// Implements MEMORY USAGE. For an ordinary string it fetches only the length. It fetches the full
-/// contents only for collections and for keys with several concurrent versions (siblings).
-class MemoryUsage final : public Stages {
- private:
-  void begin(Call& call) override {
-    query_ = types::encode_string_query({.what = types::StringQuery::What::kLength});
-    Operation length = operation(call, OpKind::kRead, 2);
-    // kWantState returns all concurrent versions of the key instead of one resolved value. Each of
-    // them uses memory.
-    length.flags = op_flag::kWantAnswer | op_flag::kWantState;
-    length.value = Value::borrowed(query_);
-    submit_one(call, length, [this](Call& later, Outcome& outcome) {
-      if (outcome.code == OutcomeCode::kWrongType ||
-          (outcome.is_answered && outcome.state.siblings.size() > 1)) {
-        fetch(later);
-      } else {
-        render_memory(later, outcome);
-      }
-    });
-  }
-
-  void fetch(Call& call) {
-    Operation all = operation(call, OpKind::kRead, 2);
-    all.flags = op_flag::kWantState;
-    submit_one(call, all, [](Call& later, Outcome& outcome) { render_memory(later, outcome); });
-  }
-
-  std::string query_;
-};
 
 void run_memory_stats(Call& call) {
   const auto request = [](session::NodeService& service, ClientToken token) {
@@ -160,7 +129,10 @@ void run_memory_usage(Call& call) {
     }
   }
   call.slot().key = call.arg(2);
-  call.start(std::make_unique<MemoryUsage>());
+  Operation read = query_operation(call.key(2), types::StringQuery::What::kSize);
+  read.flags |=
+      op_flag::kWantState;  // Concurrent versions must be measured before they are resolved.
+  call.submit(read, render_memory);
 }
 
 constexpr CommandSpec kMemorySubcommands[] = {

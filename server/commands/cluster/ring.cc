@@ -198,7 +198,7 @@ constexpr std::string_view kNondeterministic = "nondeterministic_output";
 
 /// Builds the table entry of a read-only RING subcommand.
 constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
-                                 std::string_view summary, std::string_view complexity) {
+                                 std::string_view summary, Complexity complexity) {
   return {.name = name,
           .run = run,
           .needs_cluster = true,

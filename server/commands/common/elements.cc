@@ -83,8 +83,9 @@ Operation request_operation(const KeyRef& key, const types::ElementRequest& requ
   return operation_of(key, request, Value::borrowed(*bytes));
 }
 
-void submit_request(Call& call, const types::ElementRequest& request,
-                    session::OutcomeRenderer render, size_t key_index) {
+void submit_request(Call& call, types::ElementRequest request, session::OutcomeRenderer render,
+                    size_t key_index) {
+  request.reply_bytes_max = call.memory_limit();
   if (is_slow_to_encode(call, request)) {
     if (!call.stall_until_first()) {
       call.start(std::make_unique<LargeElementWrite>(request, render, key_index));
@@ -130,7 +131,7 @@ void render_one(Call& call, Outcome& outcome) {
 
 namespace {
 
-void write_items(Outcome& outcome, resp::ReplyWriter& reply) {
+void write_items(const Outcome& outcome, resp::ReplyWriter& reply) {
   types::ItemReader items(outcome.value.bytes());
   for (size_t left = items.count(); left > 0; --left) {
     write_bulk_or_null(reply, items.next());
@@ -186,14 +187,11 @@ void render_scan_option_error(Call& call, Outcome& outcome) {
 }
 
 /// Replies with the elements that match the pattern, including hash values or scores.
-void render_page(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
+void write_matching(std::string_view sent, const Outcome& outcome, resp::ReplyWriter& reply) {
   const std::vector<std::string_view> items = items_of(outcome);
   // Recover the type and the pattern from the request that was sent.
   types::ElementRequest request;
-  static_cast<void>(types::decode_request(call.slot().key, &request));
+  static_cast<void>(types::decode_request(sent, &request));
   const bool has_scores = types::data_type(request.type).traits().has_scores;
   const size_t stride = types::data_type(request.type).traits().items_per_element();
   std::vector<std::string_view> matching;
@@ -209,23 +207,31 @@ void render_page(Call& call, Outcome& outcome) {
       matching.push_back(items[i + 1]);
     }
   }
-  write_page(items.empty() ? std::string_view("0") : items.front(), matching, call.reply());
+  write_page(items.empty() ? std::string_view("0") : items.front(), matching, reply);
+}
+
+void render_page(Call& call, Outcome& outcome) {
+  format_outcome(call, outcome, std::bind_front(write_matching, call.slot().key));
 }
 
 }  // namespace
 
+void write_item_array(const Outcome& outcome, resp::ReplyWriter& reply) {
+  reply.array(types::ItemReader(outcome.value.bytes()).count());
+  write_items(outcome, reply);
+}
+
+void write_item_set(const Outcome& outcome, resp::ReplyWriter& reply) {
+  reply.set(types::ItemReader(outcome.value.bytes()).count());
+  write_items(outcome, reply);
+}
+
 void render_items(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().array(types::ItemReader(outcome.value.bytes()).count());
-    write_items(outcome, call.reply());
-  }
+  format_outcome(call, outcome, write_item_array);
 }
 
 void render_items_as_set(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().set(types::ItemReader(outcome.value.bytes()).count());
-    write_items(outcome, call.reply());
-  }
+  format_outcome(call, outcome, write_item_set);
 }
 
 void run_random_elements(Call& call, uint8_t type, std::string_view values_word,

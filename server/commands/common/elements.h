@@ -16,8 +16,8 @@ inline constexpr std::string_view kCountOutOfRange =
 
 /// Submits a request that reads or changes the collection at argument `key_index`. `render` writes
 /// the reply.
-void submit_request(Call& call, const types::ElementRequest& request,
-                    session::OutcomeRenderer render, size_t key_index = 1);
+void submit_request(Call& call, types::ElementRequest request, session::OutcomeRenderer render,
+                    size_t key_index = 1);
 
 /// Builds the operation for a collection request. The request is encoded into `bytes`, which must
 /// stay valid until the operation is submitted.
@@ -34,6 +34,10 @@ void render_exists(Call& call, Outcome& outcome);  // Replies 1 if the item exis
 void render_one(Call& call, Outcome& outcome);     // Replies with the only item, or null.
 void render_items(Call& call, Outcome& outcome);   // Replies with an array of all items.
 void render_items_as_set(Call& call, Outcome& outcome);
+
+/// These write all items of an outcome. Any thread may call them.
+void write_item_array(const Outcome& outcome, resp::ReplyWriter& reply);
+void write_item_set(const Outcome& outcome, resp::ReplyWriter& reply);
 
 /// Returns views of the outcome's items. A missing item becomes an empty string.
 [[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);

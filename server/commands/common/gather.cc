@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <algorithm>
+#include "server/commands/common/read.h"
 #include "server/session/service/outcome_text.h"
 
 namespace kindred::commands {
@@ -9,6 +11,10 @@ namespace kindred::commands {
 void Gather::start(Call& call) {
   args_ = call.args();
   total_ = (args_.size() - first_ + stride_ - 1) / stride_;
+  if (keeps_values()) {
+    memory_ = call.memory();
+    window_ = read_window(0);
+  }
   begin(call);
   submit_next(call);
 }
@@ -24,7 +30,7 @@ Operation Gather::operation(Call& call, size_t index) {
 /// within the batch, so a batch starts only after the previous one has completed.
 void Gather::submit_next(Call& call) {
   pump_.run([&] {
-    if (submitted_ == total_) {
+    if (submitted_ == total_ || submitted_ - completed_ >= window_ || is_over_limit_) {
       return false;
     }
     if (submitted_ - batch_begin_ == session::kPartsMax) {
@@ -33,6 +39,11 @@ void Gather::submit_next(Call& call) {
       }
       batch_begin_ = submitted_;
     }
+    if (repeats_.is_repeat(submitted_)) {
+      ++submitted_;
+      ++completed_;
+      return true;
+    }
     const size_t index = first_ + submitted_ * stride_;
     const Operation next = operation(call, index);
     const auto part = static_cast<uint32_t>(submitted_ - batch_begin_);
@@ -40,7 +51,7 @@ void Gather::submit_next(Call& call) {
     call.ask(next, part);
     return true;
   });
-  if (completed_ == total_ && !ended_) {
+  if (completed_ == (is_over_limit_ ? submitted_ : total_) && !ended_) {
     ended_ = true;
     end(call);
   }
@@ -48,8 +59,21 @@ void Gather::submit_next(Call& call) {
 
 void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   ++completed_;
-  record_outcome(call, batch_begin_ + part, outcome);
+  if (keeps_values()) {
+    count_memory(batch_begin_ + part, outcome);
+    is_over_limit_ |= memory_.exceeds(call.memory_limit());
+  }
+  if (!is_over_limit_) {
+    record_outcome(call, batch_begin_ + part, outcome);
+  }
   submit_next(call);
+}
+
+void Gather::count_memory(size_t part, const Outcome& outcome) {
+  const size_t bytes = value_bytes(outcome.state);
+  memory_.add_value(bytes);
+  memory_.add(bytes * (repeats_.times(part) - 1));
+  window_ = std::min(window_, read_window(bytes));
 }
 
 void Gather::record_outcome(Call& call, size_t part, Outcome& outcome) {
@@ -62,6 +86,9 @@ void Gather::record_outcome(Call& call, size_t part, Outcome& outcome) {
 }
 
 void Gather::end(Call& call) {
+  if (is_over_limit_) {
+    failure_ = failure(OutcomeCode::kRequestTooLarge);
+  }
   if (failure_.code == OutcomeCode::kOk) {
     finish(call);
     return;

@@ -128,23 +128,28 @@ void PopFirst::try_next(Call& call) {
 
 void PopFirst::pop_done(Call& call, uint32_t key, Outcome& outcome) {
   const bool has_failed = outcome.code != OutcomeCode::kOk;
-  const Items items = has_failed ? Items() : items_of(outcome);
-  if (!has_failed && items.empty() && wait_ && wait_->is_behind_others()) {
+  const bool is_empty = outcome.value.size() == 0;
+  if (!has_failed && is_empty && wait_ && wait_->is_behind_others()) {
     // The pop may have returned nothing only because other blocked clients are ahead of this one.
     // Block instead of trying the next key: if those clients leave elements in this key, the
     // command must return one of them.
     return wait_->found_nothing(call);
   }
-  if (has_failed ? wait_ && wait_->should_keep_waiting(outcome) : items.empty()) {
+  if (has_failed ? wait_ && wait_->should_keep_waiting(outcome) : is_empty) {
     return try_next(call);
   }
   if (call.failed(outcome)) {
     return;
   }
   if (wait_ && wait_->is_client_gone(call)) {
-    return put_back(call, key, items);
+    return put_back(call, key, items_of(outcome));
   }
-  write_reply(call, arg(options_.first_key + key), items);
+  const auto write = [write_popped = format(), id = call.spec().id,
+                      name = std::string(arg(options_.first_key + key))](const Outcome& popped,
+                                                                         resp::ReplyWriter& reply) {
+    write_popped(id, name, items_of(popped), reply);
+  };
+  format_outcome(call, outcome, write);
 }
 
 void PopFirst::put_back(Call& call, uint32_t key, const Items& items) {

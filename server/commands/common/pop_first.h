@@ -45,8 +45,10 @@ class PopFirst : public Stages {
   /// Returns the request that restores popped elements if the client has disconnected. It may point
   /// into `items`.
   virtual types::ElementRequest restore_request(const Items& items) const = 0;
-  /// Writes the reply for the `items` that were popped from `key`.
-  virtual void write_reply(Call& call, std::string_view key, const Items& items) = 0;
+  /// Writes the reply for the `items` that were popped from `key`. Any thread may call it.
+  using Format = void (*)(CommandId id, std::string_view key, const Items& items,
+                          resp::ReplyWriter& reply);
+  virtual Format format() const = 0;
 
  private:
   void begin(Call& call) final;

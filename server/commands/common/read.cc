@@ -2,11 +2,12 @@
 
 #include <iterator>
 
+#include <algorithm>
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
 #include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/replies.h"
 
 namespace kindred::commands {
 
@@ -39,35 +40,9 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
 
 namespace {
 
-/// Encodes the DUMP payload of a large value on a background thread.
-class DumpPayloadTask final : public Stages {
- public:
-  DumpPayloadTask(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
-
-  bool holds_arguments() const override { return false; }
-  void begin(Call& call) override {
-    make_value(
-        call, contents_.size(),
-        [type = type_, contents = contents_] {
-          return rdb::encode_payload(type, contents.bytes());
-        },
-        [](Call& later, const Value& payload) { later.reply().bulk(payload.bytes()); });
-  }
-
- private:
-  uint8_t type_;
-  Value contents_;
-};
-
-void render_payload(Call& call, const Outcome& outcome) {
+void write_payload(const Outcome& outcome, resp::ReplyWriter& reply) {
   const auto type = static_cast<uint8_t>(outcome.integer);
-  if (outcome.value.size() < kBackgroundBytesMin || !call.may_wait()) {
-    return call.reply().bulk(rdb::encode_payload(type, outcome.value.bytes()));
-  }
-  auto task = std::make_unique<DumpPayloadTask>(type, Value::kept(outcome.value.bytes()));
-  DumpPayloadTask& started = *task;
-  call.slot().task = std::move(task);
-  started.begin(call);
+  reply.bulk(Value::taken(rdb::encode_payload(type, outcome.value.bytes())).bytes());
 }
 
 void render_answer(Call& call, Outcome& outcome) {
@@ -84,7 +59,7 @@ void render_answer(Call& call, Outcome& outcome) {
     case types::StringQuery::What::kEncoding:
       return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
     case types::StringQuery::What::kContents:
-      return outcome.has_value ? render_payload(call, outcome) : call.reply().null();
+      return outcome.has_value ? format_outcome(call, outcome, write_payload) : call.reply().null();
     default:
       return call.reply().integer(outcome.integer);
   }
@@ -128,6 +103,20 @@ bool find_string(Call& call, Outcome& outcome, Value* value) {
                        (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
   *value = is_kept ? sibling->value : Value::copied(sibling->value.bytes());
   return true;
+}
+
+Operation query_operation(const KeyRef& key, types::StringQuery::What what) {
+  Operation read;
+  read.key = key;
+  read.flags = op_flag::kWantAnswer;
+  read.value = Value::taken(types::encode_string_query({.what = what}));
+  return read;
+}
+
+size_t read_window(size_t largest_bytes) {
+  constexpr size_t kBytesMax = size_t{16} << 20;
+  constexpr size_t kReadsMax = 128;
+  return std::clamp<size_t>(kBytesMax / (largest_bytes + 1), 1, kReadsMax);
 }
 
 }  // namespace kindred::commands

@@ -41,4 +41,11 @@ void render_bitfield_results(Call& call, Outcome& outcome);
 /// with the result.
 void submit_string_query(Call& call, const types::StringQuery& query, size_t key_index = 1);
 
+/// Builds the read for a query without parameters, such as kSize or kContents.
+[[nodiscard]] Operation query_operation(const KeyRef& key, types::StringQuery::What what);
+
+/// Returns how many reads a command should have in flight, given the largest result so far in
+/// bytes. That bounds the memory of the results that the command has not counted yet.
+[[nodiscard]] size_t read_window(size_t largest_bytes);
+
 }  // namespace kindred::commands

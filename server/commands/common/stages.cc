@@ -51,18 +51,10 @@ void Stages::operation_done(Call& call, uint32_t part, Outcome& outcome) {
 
 void Stages::make_value(Call& call, size_t bytes, std::function<std::string()> make,
                         std::function<void(Call& call, const Value& made)> next) {
-  if (bytes < kBackgroundBytesMin || !call.may_wait()) {
-    return next(call, Value::taken(make()));
-  }
   const auto made = std::make_shared<Value>();
-  next_ = [made, next = std::move(next)](Call& later, std::vector<Outcome>&) {
-    next(later, *made);
-  };
-  call.run_in_background([made, make = std::move(make)] { *made = Value::taken(make()); });
-}
-
-void Stages::number_done(Call& call, uint64_t) {
-  advance(call);
+  call.compute(
+      bytes, [made, make = std::move(make)] { *made = Value::taken(make()); },
+      [made, next = std::move(next)](Call& later) { next(later, *made); });
 }
 
 /// Runs the next stage. It loops instead of recursing, because thousands of stages may complete
@@ -103,11 +95,12 @@ namespace {
 
 class SingleRead final : public session::Task {
  public:
-  SingleRead(size_t key_index, std::function<void(Call&, Outcome&)> render)
-      : key_index_(key_index), render_(std::move(render)) {}
+  SingleRead(size_t key_index, std::function<void(Call&, Outcome&)> render, uint16_t flags)
+      : key_index_(key_index), render_(std::move(render)), flags_(flags) {}
 
   void start(Call& call) override {
-    const Operation operation = call.operation(OpKind::kRead, key_index_);
+    Operation operation = call.operation(OpKind::kRead, key_index_);
+    operation.flags = flags_;
     call.ask(operation, 0);
   }
   void operation_done(Call& call, uint32_t, Outcome& outcome) override { render_(call, outcome); }
@@ -115,12 +108,14 @@ class SingleRead final : public session::Task {
  private:
   size_t key_index_;
   std::function<void(Call&, Outcome&)> render_;
+  uint16_t flags_;
 };
 
 }  // namespace
 
-void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> render) {
-  call.start(std::make_unique<SingleRead>(key_index, std::move(render)));
+void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> render,
+              uint16_t flags) {
+  call.start(std::make_unique<SingleRead>(key_index, std::move(render), flags));
 }
 
 }  // namespace kindred::commands

@@ -27,7 +27,6 @@ class Stages : public session::Task {
   void start(Call& call) final;
   bool holds_arguments() const override { return true; }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
-  void number_done(Call& call, uint64_t number) override;
 
  protected:
   using Next = std::function<void(Call& call, std::vector<Outcome>& outcomes)>;
@@ -62,10 +61,9 @@ class Stages : public session::Task {
       }
     });
   }
-  /// Calls `make` and passes its result to `next`. If the estimated size `bytes` is large, `make`
-  /// runs on a background thread, so it must own all its data.
-  void make_value(Call& call, size_t bytes, std::function<std::string()> make,
-                  std::function<void(Call& call, const Value& made)> next);
+  /// Runs `make` as Call::compute() does, and passes its result to `next`.
+  static void make_value(Call& call, size_t bytes, std::function<std::string()> make,
+                         std::function<void(Call& call, const Value& made)> next);
   /// If any outcome is a failure, writes the first error and returns true. Set `some_written` if
   /// the command has already written, so that the error does not claim that nothing was applied.
   [[nodiscard]] static bool any_failed(Call& call, std::span<const Outcome> outcomes,
@@ -87,8 +85,9 @@ class Stages : public session::Task {
   Next next_;
 };
 
-/// Reads the key at argument `key_index`, and calls the function with the outcome to write the
-/// reply.
-void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> render);
+/// Reads the key at argument `key_index` with these op_flag bits, and calls the function with the
+/// outcome to write the reply.
+void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> render,
+              uint16_t flags = 0);
 
 }  // namespace kindred::commands

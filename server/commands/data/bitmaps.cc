@@ -10,6 +10,7 @@
 #include "replication/types/string/bitfield.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
+#include "server/commands/common/repeats.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/common/stages.h"
 
@@ -196,7 +197,7 @@ void submit_bit_query(Call& call, const types::StringQuery& query, std::string_v
     submit_string_query(call, query);
     return;
   }
-  read_key(call, 1, [query, range_error](Call& later, Outcome& outcome) {
+  const auto render = [query, range_error](Call& later, Outcome& outcome) {
     std::string_view value;
     const StringRead read = read_string(later, outcome, &value);
     if (read == StringRead::kFound) {
@@ -205,7 +206,8 @@ void submit_bit_query(Call& call, const types::StringQuery& query, std::string_v
       types::evaluate_string_query(query, nullptr, &outcome);
       later.reply().integer(outcome.integer);
     }
-  });
+  };
+  read_key(call, 1, render, op_flag::kWithoutValues);
 }
 
 // --- BITOP ---
@@ -226,6 +228,7 @@ std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
   return std::nullopt;
 }
 
+/// Implements BITOP. It holds only the result so far and one source, and reads each key once.
 class CombineBits final : public Stages {
  public:
   explicit CombineBits(types::BitwiseOp op) : op_(op) {}
@@ -234,34 +237,40 @@ class CombineBits final : public Stages {
   static constexpr size_t kFirstSource = 3;
 
   void begin(Call& call) override {
-    std::vector<Operation> reads;
-    for (size_t i = kFirstSource; i < args().size(); ++i) {
-      reads.push_back(operation(call, OpKind::kRead, i));
-    }
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      combine_read(later, outcomes);
-    });
+    repeats_ = Repeats(args().subspan(kFirstSource));
+    read_from(call, 0, Value());
   }
 
-  void combine_read(Call& call, std::vector<Outcome>& outcomes) {
-    std::vector<std::string_view> values(outcomes.size());
-    for (size_t i = 0; i < outcomes.size(); ++i) {
-      if (read_string(call, outcomes[i], &values[i]) == StringRead::kFailed) {
-        return;
+  void read_from(Call& call, size_t source, const Value& result) {
+    const size_t sources = args().size() - kFirstSource;
+    while (source < sources && repeats_.is_repeat(source)) {
+      ++source;
+    }
+    if (source == sources) {
+      return write_result(call, result);
+    }
+    submit_one(call, operation(call, OpKind::kRead, kFirstSource + source),
+               [this, source, result](Call& later, Outcome& outcome) {
+                 if (std::string_view value;
+                     read_string(later, outcome, &value) != StringRead::kFailed) {
+                   combine(later, source, result, Value::kept(value));
+                 }
+               });
+  }
+
+  void combine(Call& call, size_t source, const Value& result, const Value& value) {
+    // Only the parity of a key's repetitions can affect the result.
+    const size_t times = repeats_.times(source) % 2 == 0 ? 2 : 1;
+    const auto job = [op = op_, source, times, result, value] {
+      std::vector<std::string_view> operands(times, value.bytes());
+      if (source != 0) {
+        operands.push_back(result.bytes());
       }
-    }
-    std::vector<Value> kept;
-    size_t bytes = 0;
-    for (const std::string_view value : values) {
-      bytes += kept.emplace_back(Value::kept(value)).size();
-    }
-    const auto combine = [op = op_, kept = std::move(kept)] {
-      std::vector<std::string_view> sources;
-      std::ranges::transform(kept, std::back_inserter(sources), &Value::bytes);
-      return types::combine_bits(op, sources);
+      return types::combine_bits(op, operands);
     };
-    make_value(call, bytes, combine,
-               [this](Call& later, const Value& result) { write_result(later, result); });
+    make_value(
+        call, result.size() + value.size(), job,
+        [this, source](Call& later, const Value& next) { read_from(later, source + 1, next); });
   }
 
   void write_result(Call& call, const Value& result) {
@@ -276,6 +285,7 @@ class CombineBits final : public Stages {
   }
 
   types::BitwiseOp op_;
+  Repeats repeats_;
 };
 
 void run_setbit(Call& call) {
@@ -349,10 +359,6 @@ void run_bitop(Call& call) {
   if (*op == types::BitwiseOp::kNot && call.arg_count() != 4) {
     return call.error("ERR BITOP NOT must be called with a single source key.");
   }
-  if (call.arg_count() - 3 > session::kPartsMax) {
-    return call.error("ERR BITOP takes at most " + std::to_string(session::kPartsMax) +
-                      " source keys");
-  }
   call.start(std::make_unique<CombineBits>(*op));
 }
 
@@ -363,7 +369,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.6.0",
-     .complexity = "O(N) in the length of the range",
+     .complexity = {"O(N) in the length of the range", Growth::kReads},
      .summary = "Counts the bits that are set in a value.",
      .syntax = "key [start end [BYTE | BIT]]"},
     {.name = "bitfield",
@@ -374,7 +380,9 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .keys =
          single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate, KeyFlag::kVariableFlags}),
      .since = "3.2.0",
-     .complexity = "O(1) for each operation",
+     .complexity =
+         {"O(log N) for each operation", Growth::kNone,
+          "The first edit after a SET also splits a long value into chunks, which takes O(N) once"},
      .summary = "Reads, sets and increments integer fields within a string.",
      .syntax = "key [<GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset "
                "value | INCRBY encoding offset increment>> ...]"},
@@ -395,7 +403,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = key_range(2, -1, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.6.0",
-     .complexity = "O(N) in the length of the longest value",
+     .complexity = {"O(N) in the length of the longest value", Growth::kWrites},
      .summary = "Performs a bitwise operation on strings and stores the result.",
      .syntax = "<AND | OR | XOR | NOT> destkey key [key ...]"},
     {.name = "bitpos",
@@ -404,7 +412,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.8.7",
-     .complexity = "O(N) in the length of the range",
+     .complexity = {"O(N) in the length of the range", Growth::kReads},
      .summary = "Finds the first bit that is set or clear.",
      .syntax = "key bit [start [end [BYTE | BIT]]]"},
     {.name = "getbit",
@@ -422,7 +430,9 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
      .since = "2.2.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity =
+         {"O(log N) in the length of the value", Growth::kNone,
+          "The first edit after a SET also splits a long value into chunks, which takes O(N) once"},
      .summary = "Sets or clears a bit in a string and returns its previous value.",
      .syntax = "key offset value"},
 };

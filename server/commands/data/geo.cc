@@ -19,34 +19,30 @@ namespace {
 
 using What = types::ElementRequest::What;
 
-/// Calls `write(score)` for each requested member, or `none()` if the member is missing.
-template <typename Write, typename None>
-void render_each(Call& call, Outcome& outcome, Write write, None none) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  types::ItemReader items(outcome.value.bytes());
-  const size_t count = items.count();
-  call.reply().array(count);
-  for (size_t i = 0; i < count; ++i) {
-    if (const auto score = items.next(); score) {
-      write(types::score_of(*score));
-    } else {
-      none();
+/// Replies with an array for which `write` formats the score of each requested member, if it has
+/// one.
+void render_each(Call& call, Outcome& outcome,
+                 void (*write)(std::optional<std::string_view>, resp::ReplyWriter&)) {
+  format_outcome(call, outcome, [write](const Outcome& found, resp::ReplyWriter& reply) {
+    types::ItemReader items(found.value.bytes());
+    const size_t count = items.count();
+    reply.array(count);
+    for (size_t i = 0; i < count; ++i) {
+      write(items.next(), reply);
     }
-  }
+  });
 }
 
 void render_points(Call& call, Outcome& outcome) {
-  render_each(
-      call, outcome, [&](double score) { write_point(types::geo_point(score), call.reply()); },
-      [&] { call.reply().null_array(); });
+  render_each(call, outcome, [](auto score, resp::ReplyWriter& reply) {
+    score ? write_point(types::geo_point(types::score_of(*score)), reply) : reply.null_array();
+  });
 }
 
 void render_texts(Call& call, Outcome& outcome) {
-  render_each(
-      call, outcome, [&](double score) { call.reply().bulk(types::geo_text(score)); },
-      [&] { call.reply().null(); });
+  render_each(call, outcome, [](auto score, resp::ReplyWriter& reply) {
+    score ? reply.bulk(types::geo_text(types::score_of(*score))) : reply.null();
+  });
 }
 
 /// Replies to GEODIST. run_geodist() has stored the length of the requested unit, in metres, in

@@ -240,15 +240,10 @@ bool check_center_member(Call& call, const Outcome& outcome) {
   return outcome.integer != types::kNoSuchMember;
 }
 
-void render_geo_matches(Call& call, Outcome& outcome) {
-  if (call.failed(outcome) || !check_center_member(call, outcome)) {
-    return;
-  }
+void write_geo_matches(int64_t details, const Outcome& outcome, resp::ReplyWriter& reply) {
   const std::vector<std::string_view> items = items_of(outcome);
-  const int64_t details = call.slot().number;
   const auto has = [details](GeoDetail what) { return (details & what) != 0; };
   const size_t parts = 1 + (has(kDistance) ? 1 : 0) + (has(kScore) ? 1 : 0) + (has(kPoint) ? 1 : 0);
-  resp::ReplyWriter& reply = call.reply();
   reply.array(items.size() / kItemsPerGeoMatch);
   for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
     if (parts > 1) {
@@ -265,6 +260,12 @@ void render_geo_matches(Call& call, Outcome& outcome) {
     if (has(kPoint)) {
       write_point(types::geo_point(score), reply);
     }
+  }
+}
+
+void render_geo_matches(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome) && check_center_member(call, outcome)) {
+    format_outcome(call, outcome, std::bind_front(write_geo_matches, call.slot().number));
   }
 }
 
@@ -290,21 +291,21 @@ class StoreGeoMatches final : public StoreCollection {
     submit_one(call, request_operation(source, search_request(search_), &bytes_),
                [this](Call& later, Outcome& outcome) {
                  if (!later.failed(outcome) && check_center_member(later, outcome)) {
-                   found_ = std::move(outcome);
-                   store_found(later);
+                   store_found(later, outcome);
                  }
                });
   }
 
-  void store_found(Call& call) {
-    const std::vector<std::string_view> items = items_of(found_);
-    std::vector<std::string_view> members;
-    members.reserve(items.size());
-    for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
-      members.push_back(items[i]);
-      members.push_back(items[i + value_at_]);
-    }
-    store(call, store_at_, kTypeSortedSet, std::move(members));
+  void store_found(Call& call, const Outcome& found) {
+    store(call, store_at_, kTypeSortedSet, found.value.size(), [found, value_at = value_at_] {
+      const std::vector<std::string_view> items = items_of(found);
+      types::ItemWriter members;
+      for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
+        members.add(items[i]);
+        members.add(items[i + value_at]);
+      }
+      return members.take();
+    });
   }
 
   std::string search_;
@@ -313,7 +314,6 @@ class StoreGeoMatches final : public StoreCollection {
   // Selects what is stored as each member's score: 1 for its geohash, or 2 for its distance
   // (STOREDIST).
   size_t value_at_;
-  Outcome found_;
 };
 
 void run_search(Call& call) {
@@ -345,7 +345,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 6},
      .since = "3.2.0",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns or stores the members within a radius of a point.",
      .syntax = "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] "
                "[COUNT count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
@@ -358,7 +359,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "3.2.10",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns the members within a radius of a point.",
      .syntax = "key longitude latitude radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] "
                "[COUNT count [ANY]] [ASC | DESC]",
@@ -377,7 +379,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 5},
      .since = "3.2.0",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns or stores the members within a radius of another member.",
      .syntax = "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT "
                "count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
@@ -389,7 +392,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "3.2.10",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns the members within a radius of another member.",
      .syntax = "key member radius <M | KM | FT | MI> [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT "
                "count [ANY]] [ASC | DESC]",
@@ -402,7 +406,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "6.2.0",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns the members within a circle or box.",
      .syntax = "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | "
                "FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] "
@@ -415,7 +420,8 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = key_range(1, 2, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "6.2.0",
-     .complexity = "O(N + M log M) for N members, M of which match",
+     .complexity =
+         "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Stores the members within a circle or box in another key.",
      .syntax = "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS "
                "radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] "

@@ -1,6 +1,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
 #include "replication/types/floats.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
@@ -18,14 +19,13 @@ types::ElementRequest hash_request(Call& call, What what, size_t first = 2) {
 
 /// Replies with every second item, starting at `first`, which selects either fields or values.
 void render_half(Call& call, Outcome& outcome, size_t first) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  const std::vector<std::string_view> items = items_of(outcome);
-  call.reply().array(items.size() / 2);
-  for (size_t i = first; i < items.size(); i += 2) {
-    call.reply().bulk(items[i]);
-  }
+  format_outcome(call, outcome, [first](const Outcome& all, resp::ReplyWriter& reply) {
+    const std::vector<std::string_view> items = items_of(all);
+    reply.array(items.size() / 2);
+    for (size_t i = first; i < items.size(); i += 2) {
+      reply.bulk(items[i]);
+    }
+  });
 }
 
 void render_fields(Call& call, Outcome& outcome) {
@@ -36,37 +36,39 @@ void render_values(Call& call, Outcome& outcome) {
   render_half(call, outcome, 1);
 }
 
-void render_map(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
+void write_field_map(const Outcome& outcome, resp::ReplyWriter& reply) {
   const std::vector<std::string_view> items = items_of(outcome);
-  call.reply().map(items.size() / 2);
+  reply.map(items.size() / 2);
   for (const std::string_view item : items) {
-    call.reply().bulk(item);
+    reply.bulk(item);
   }
 }
 
+void render_map(Call& call, Outcome& outcome) {
+  format_outcome(call, outcome, write_field_map);
+}
+
 /// Replies to HRANDFIELD WITHVALUES, with pairs in RESP3 and a flat array in RESP2.
-void render_pairs(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
+void write_field_pairs(const Outcome& outcome, resp::ReplyWriter& reply) {
   const std::vector<std::string_view> items = items_of(outcome);
-  const bool in_pairs = call.session().resp_version() == resp::RespVersion::kResp3;
-  call.reply().array(in_pairs ? items.size() / 2 : items.size());
+  const bool in_pairs = reply.version() == resp::RespVersion::kResp3;
+  reply.array(in_pairs ? items.size() / 2 : items.size());
   for (size_t i = 0; i < items.size(); ++i) {
     if (in_pairs && i % 2 == 0) {
-      call.reply().array(2);
+      reply.array(2);
     }
-    call.reply().bulk(items[i]);
+    reply.bulk(items[i]);
   }
+}
+
+void render_pairs(Call& call, Outcome& outcome) {
+  format_outcome(call, outcome, write_field_pairs);
 }
 
 void render_length(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     const auto value = types::ItemReader(outcome.value.bytes()).next();
-    call.reply().integer(static_cast<int64_t>(value ? value->size() : 0));
+    call.reply().integer(resp::parse_int64(value.value_or("")).value_or(0));
   }
 }
 
@@ -110,11 +112,11 @@ void run_hmget(Call& call) {
 }
 
 void run_hexists(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), render_exists);
+  submit_request(call, hash_request(call, What::kLengths), render_exists);
 }
 
 void run_hstrlen(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), render_length);
+  submit_request(call, hash_request(call, What::kLengths), render_length);
 }
 
 void run_hlen(Call& call) {
@@ -197,7 +199,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(N) in the number of elements", Growth::kSends},
      .summary = "Returns all fields with their values.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
@@ -225,7 +227,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(N) in the number of elements", Growth::kSends},
      .summary = "Returns all fields of a hash.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
@@ -313,7 +315,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(N) in the number of elements", Growth::kSends},
      .summary = "Returns all values of a hash.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},

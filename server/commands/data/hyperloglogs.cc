@@ -7,9 +7,9 @@
 
 #include "protocol/command/errors.h"
 #include "server/commands/common/elements.h"
-#include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
+#include "server/commands/common/repeats.h"
 #include "server/commands/common/stages.h"
 
 namespace kindred::commands {
@@ -42,60 +42,64 @@ void run_pfadd(Call& call) {
   submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), render_pfadd);
 }
 
-/// Merges the HyperLogLogs of several keys in any order. If several keys are invalid, it reports
-/// the error of the one that comes first in the command.
-class Union {
+/// Reads the HyperLogLogs from argument `first` onwards, one at a time, and merges them.
+class ReadUnion : public Stages {
  public:
-  void take(size_t key, const Outcome& outcome, uint64_t now_ms) {
-    const Sibling* found = found_sibling(outcome, now_ms);
-    if (found == nullptr) {
-      return;
-    }
-    const std::string_view error = join(*found);
-    if (!error.empty() && (error_.empty() || key < invalid_key_)) {
-      error_ = error;
-      invalid_key_ = key;
-    }
-  }
+  explicit ReadUnion(size_t first) : first_(first) {}
 
-  std::string_view error() const { return error_; }
-  const types::HyperLogLog& log() const { return log_; }
+ protected:
+  virtual void finish(Call& call, const types::HyperLogLog& merged) = 0;
 
  private:
-  std::string_view join(const Sibling& found) {
-    if (found.type != kTypeString) {
-      return error_text::kWrongType;
-    }
-    if (!types::HyperLogLog::is_payload(found.value.bytes())) {
-      return kNotAHyperLogLog;
-    }
-    return log_.merge(found.value.bytes()) ? std::string_view{} : kCorruptedError;
+  void begin(Call& call) final {
+    repeats_ = Repeats(args().subspan(first_));
+    read_from(call, first_);
   }
 
-  types::HyperLogLog log_;
-  std::string_view error_;
-  size_t invalid_key_ = 0;
+  void read_from(Call& call, size_t index) {
+    while (index < args().size() && repeats_.is_repeat(index - first_)) {
+      ++index;
+    }
+    if (index == args().size()) {
+      return finish(call, merged_);
+    }
+    submit_one(call, operation(call, OpKind::kRead, index),
+               [this, index](Call& later, Outcome& outcome) {
+                 if (merge(later, outcome)) {
+                   later.pace(types::HyperLogLog::kRegisters / 8,
+                              [this, index](Call& next) { read_from(next, index + 1); });
+                 }
+               });
+  }
+
+  /// On failure, writes an error reply and returns false.
+  bool merge(Call& call, const Outcome& outcome) {
+    std::string_view payload;
+    if (const StringRead read = read_string(call, outcome, &payload); read != StringRead::kFound) {
+      return read == StringRead::kMissing;
+    }
+    const bool is_payload = types::HyperLogLog::is_payload(payload);
+    if (is_payload && merged_.merge(payload)) {
+      return true;
+    }
+    call.error(is_payload ? kCorruptedError : kNotAHyperLogLog);
+    return false;
+  }
+
+  size_t first_;
+  Repeats repeats_;
+  types::HyperLogLog merged_;
 };
 
-/// Implements PFCOUNT for several keys, which may be in different partitions.
-class CountUnion final : public Gather {
+/// Implements PFCOUNT for several keys.
+class CountUnion final : public ReadUnion {
  public:
-  CountUnion() : Gather(1, 1) {}
+  CountUnion() : ReadUnion(1) {}
 
  private:
-  void prepare(size_t, Operation* operation) override { operation->kind = OpKind::kRead; }
-  void take(Call& call, size_t part, Outcome& outcome) override {
-    union_.take(part, outcome, call.now_ms());
+  void finish(Call& call, const types::HyperLogLog& merged) override {
+    write_count(call, static_cast<int64_t>(merged.count()));
   }
-  void finish(Call& call) override {
-    if (union_.error().empty()) {
-      write_count(call, static_cast<int64_t>(union_.log().count()));
-    } else {
-      call.error(union_.error());
-    }
-  }
-
-  Union union_;
 };
 
 void run_pfcount(Call& call) {
@@ -111,39 +115,14 @@ void run_pfcount(Call& call) {
   call.submit(read, render_pfadd);
 }
 
-/// Implements PFMERGE. It reads the sources a few at a time, and merges their union into the
-/// destination.
-class MergeHyperLogLogs final : public Stages {
+/// Implements PFMERGE.
+class MergeHyperLogLogs final : public ReadUnion {
+ public:
+  MergeHyperLogLogs() : ReadUnion(2) {}
+
  private:
-  static constexpr size_t kBatchSize = 8;
-
-  void begin(Call& call) override { read_next_batch(call); }
-
-  void read_next_batch(Call& call) {
-    std::vector<Operation> reads;
-    for (; next_ < args().size() && reads.size() < kBatchSize; ++next_) {
-      reads.push_back(operation(call, OpKind::kRead, next_));
-    }
-    if (reads.empty()) {
-      return write(call);
-    }
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      if (any_failed(later, outcomes, false)) {
-        return;
-      }
-      for (const Outcome& outcome : outcomes) {
-        union_.take(read_++, outcome, later.now_ms());
-      }
-      if (union_.error().empty()) {
-        read_next_batch(later);
-      } else {
-        later.error(union_.error());
-      }
-    });
-  }
-
-  void write(Call& call) {
-    const std::string payload = union_.log().payload();
+  void finish(Call& call, const types::HyperLogLog& merged) override {
+    const std::string payload = merged.payload();
     types::ElementRequest request{.what = What::kMergeHashed, .type = kTypeHyperLogLog};
     request.arguments = {payload};
     submit_or_fail(call, request_operation(key_argument(call, 1), request, &bytes_),
@@ -156,9 +135,6 @@ class MergeHyperLogLogs final : public Stages {
                    });
   }
 
-  size_t next_ = 2;  // The argument index of the next source key.
-  size_t read_ = 0;  // The number of keys read so far.
-  Union union_;
   std::string bytes_;  // The storage for the encoded request in flight.
 };
 

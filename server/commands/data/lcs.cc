@@ -17,10 +17,6 @@ namespace kindred::commands {
 
 namespace {
 
-/// The size limit of the dynamic programming table, which takes about 4 * len(a) * len(b) bytes. It
-/// also bounds how long LCS blocks the worker's event loop.
-constexpr uint64_t kTableBytesMax = uint64_t{64} << 20;
-
 struct LcsOptions {
   bool only_length = false;
   bool with_ranges = false;
@@ -110,44 +106,47 @@ class Lcs final : public Stages {
     if (any_failed(call, outcomes, false)) {
       return;
     }
-    std::string_view values[2];
+    std::array<Value, 2> values;
     for (size_t i = 0; i < 2; ++i) {
       const Sibling* found = found_sibling(outcomes[i], call.now_ms());
       if (found != nullptr && found->type != kTypeString) {
         return call.error("ERR The specified keys must contain string values");
       }
-      values[i] = found != nullptr ? found->value.bytes() : std::string_view();
+      values[i] = found != nullptr ? found->value : Value();
     }
     const uint64_t cells = uint64_t{values[0].size() + 1} * (values[1].size() + 1);
-    if (cells > kTableBytesMax / sizeof(uint32_t)) {
-      return call.error("ERR String too long for LCS");
-    }
-    LcsTable table(values[0], values[1]);
-    if (options_.only_length) {
-      return call.reply().integer(table.length());
-    }
-    std::vector<LcsMatch> matches;
-    const std::string common = table.trace(&matches);
-    if (options_.with_ranges) {
-      render_matches(table.length(), matches, call.reply());
-    } else {
-      call.reply().bulk(common);
+    if (!call.lacks_memory_for(cells * sizeof(uint32_t))) {
+      format_reply(call, cells, [options = options_, values](resp::ReplyWriter& reply) {
+        compare(options, values[0].bytes(), values[1].bytes(), reply);
+      });
     }
   }
 
-  void render_matches(uint32_t length, std::vector<LcsMatch>& matches,
-                      resp::ReplyWriter& reply) const {
+  static void compare(const LcsOptions& options, std::string_view a, std::string_view b,
+                      resp::ReplyWriter& reply) {
+    LcsTable table(a, b);
+    if (options.only_length) {
+      return reply.integer(table.length());
+    }
+    std::vector<LcsMatch> matches;
+    const std::string common = table.trace(&matches);
+    options.with_ranges ? write_matches(options, table.length(), matches, reply)
+                        : reply.bulk(common);
+  }
+
+  static void write_matches(const LcsOptions& options, uint32_t length,
+                            std::vector<LcsMatch>& matches, resp::ReplyWriter& reply) {
     std::erase_if(matches, [&](const LcsMatch& match) {
-      return options_.length_min > 0 && match.length() < options_.length_min;
+      return options.length_min > 0 && match.length() < options.length_min;
     });
     reply.map(2);
     reply.bulk("matches");
     reply.array(matches.size());
     for (const LcsMatch& match : matches) {
-      reply.array(options_.with_lengths ? 3 : 2);
+      reply.array(options.with_lengths ? 3 : 2);
       write_match_range(match.a_first, match.a_last, reply);
       write_match_range(match.b_first, match.b_last, reply);
-      if (options_.with_lengths) {
+      if (options.with_lengths) {
         reply.integer(match.length());
       }
     }
@@ -199,7 +198,7 @@ constexpr CommandSpec kLcsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "7.0.0",
-     .complexity = "O(N*M) in the lengths of the values",
+     .complexity = {"O(N*M) in the lengths of the values", Growth::kSends},
      .summary = "Finds the longest common subsequence of two values.",
      .syntax = "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]"},
 };

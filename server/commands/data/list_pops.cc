@@ -35,9 +35,10 @@ class PopElements final : public PopFirst {
     return request;
   }
 
-  void write_reply(Call& call, std::string_view key, const Items& items) override {
-    const CommandId id = call.spec().id;
-    resp::ReplyWriter& reply = call.reply();
+  Format format() const override { return write_reply; }
+
+  static void write_reply(CommandId id, std::string_view key, const Items& items,
+                          resp::ReplyWriter& reply) {
     reply.array(2);
     reply.bulk(key);
     if (id == CommandId::kBlpop || id == CommandId::kBrpop) {

@@ -217,13 +217,13 @@ std::optional<FindOptions> find_options(Call& call) {
 }
 
 void render_positions(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    const std::vector<std::string_view> indexes = items_of(outcome);
-    call.reply().array(indexes.size());
+  format_outcome(call, outcome, [](const Outcome& found, resp::ReplyWriter& reply) {
+    const std::vector<std::string_view> indexes = items_of(found);
+    reply.array(indexes.size());
     for (const std::string_view index : indexes) {
-      call.reply().integer(resp::parse_int64(index).value_or(0));
+      reply.integer(resp::parse_int64(index).value_or(0));
     }
-  }
+  });
 }
 
 void render_position(Call& call, Outcome& outcome) {
@@ -281,7 +281,8 @@ constexpr CommandSpec kListsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
      .since = "2.2.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(M + log N) amortized for N elements, M of which precede the pivot",
+                    Growth::kReads},
      .summary = "Inserts an element before or after another element.",
      .syntax = "key <BEFORE | AFTER> pivot element"},
     {.name = "llen",
@@ -320,7 +321,7 @@ constexpr CommandSpec kListsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "6.0.6",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(M + log N) for N elements, M of which are compared", Growth::kReads},
      .summary = "Returns the indexes of matching elements in a list.",
      .syntax = "key element [RANK rank] [COUNT num-matches] [MAXLEN len]"},
     push_command("lpush", CommandId::kLpush, "1.0.0",
@@ -342,7 +343,9 @@ constexpr CommandSpec kListsCommands[] = {
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
      .since = "1.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(1) for each element compared and O(log N) for each one removed, where N is "
+                    "the length of the list",
+                    Growth::kReads},
      .summary = "Removes occurrences of an element from a list.",
      .syntax = "key count element"},
     {.name = "lset",
@@ -352,7 +355,7 @@ constexpr CommandSpec kListsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
      .since = "1.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = "O(log N) in the number of elements",
      .summary = "Sets the element at an index of a list.",
      .syntax = "key index element"},
     {.name = "ltrim",

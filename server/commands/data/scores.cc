@@ -4,6 +4,7 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
@@ -58,6 +59,12 @@ void write_members(const std::vector<std::string_view>& items, Scores scores,
       reply.number(types::score_of(items[i + 1]));
     }
   }
+}
+
+void format_members(Call& call, Outcome& outcome, Scores scores) {
+  format_outcome(call, outcome, [scores](const Outcome& found, resp::ReplyWriter& reply) {
+    write_members(items_of(found), scores, reply);
+  });
 }
 
 types::SortedRange::By range_by(CommandId id) {

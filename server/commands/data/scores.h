@@ -20,6 +20,8 @@ enum class Scores : uint8_t {
 /// Writes an array of members. `items` alternates between members and encoded scores.
 void write_members(const std::vector<std::string_view>& items, Scores scores,
                    resp::ReplyWriter& reply);
+/// Replies with the outcome's members, or with its error. See format_outcome().
+void format_members(Call& call, Outcome& outcome, Scores scores);
 
 /// Returns whether the command selects by rank, by score or lexicographically.
 [[nodiscard]] types::SortedRange::By range_by(CommandId id);

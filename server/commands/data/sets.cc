@@ -40,16 +40,17 @@ void run_sismember(Call& call) {
   submit_request(call, set_request(call, What::kFind), render_exists);
 }
 
-void render_each_exists(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
+void write_each_exists(const Outcome& outcome, resp::ReplyWriter& reply) {
   types::ItemReader items(outcome.value.bytes());
   const size_t count = items.count();
-  call.reply().array(count);
+  reply.array(count);
   for (size_t i = 0; i < count; ++i) {
-    call.reply().integer(items.next() ? 1 : 0);
+    reply.integer(items.next() ? 1 : 0);
   }
+}
+
+void render_each_exists(Call& call, Outcome& outcome) {
+  format_outcome(call, outcome, write_each_exists);
 }
 
 void run_smismember(Call& call) {
@@ -180,7 +181,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "1.0.0",
-     .complexity = "O(N) in the number of elements",
+     .complexity = {"O(N) in the number of elements", Growth::kSends},
      .summary = "Returns all members of a set.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},

@@ -40,9 +40,10 @@ class PopMembers final : public PopFirst {
     return request;
   }
 
-  void write_reply(Call& call, std::string_view key, const Items& items) override {
-    const CommandId id = call.spec().id;
-    resp::ReplyWriter& reply = call.reply();
+  Format format() const override { return write_reply; }
+
+  static void write_reply(CommandId id, std::string_view key, const Items& items,
+                          resp::ReplyWriter& reply) {
     if (id == CommandId::kBzpopmin || id == CommandId::kBzpopmax) {
       reply.array(3);
       reply.bulk(key);

@@ -39,36 +39,31 @@ void render_score(Call& call, Outcome& outcome) {
   return score ? call.reply().number(types::score_of(*score)) : call.reply().null();
 }
 
-void render_scores(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
+void write_each_score(const Outcome& outcome, resp::ReplyWriter& reply) {
   types::ItemReader items(outcome.value.bytes());
   const size_t count = items.count();
-  call.reply().array(count);
+  reply.array(count);
   for (size_t i = 0; i < count; ++i) {
     const auto score = items.next();
-    score ? call.reply().number(types::score_of(*score)) : call.reply().null();
+    score ? reply.number(types::score_of(*score)) : reply.null();
   }
+}
+
+void render_scores(Call& call, Outcome& outcome) {
+  format_outcome(call, outcome, write_each_score);
 }
 
 void render_members(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    write_members(items_of(outcome), Scores::kNone, call.reply());
-  }
+  format_members(call, outcome, Scores::kNone);
 }
 
 void render_members_with_scores(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    write_members(items_of(outcome), Scores::kInPairs, call.reply());
-  }
+  format_members(call, outcome, Scores::kInPairs);
 }
 
 /// Replies to ZPOPMIN or ZPOPMAX without a count, with a flat member and score pair.
 void render_popped(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    write_members(items_of(outcome), Scores::kFlat, call.reply());
-  }
+  format_members(call, outcome, Scores::kFlat);
 }
 
 void render_rank(Call& call, Outcome& outcome) {
@@ -286,7 +281,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.8.9",
-     .complexity = "O(N log N) in the number of members",
+     .complexity = "O(log N) in the number of elements",
      .summary = "Counts the members in a lexicographical range.",
      .syntax = "key min max"},
     {.name = "zmscore",
@@ -345,7 +340,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.8.9",
-     .complexity = "O(N log N) in the number of members",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Returns the members in a lexicographical range.",
      .syntax = "key min max [LIMIT offset count]",
      .deprecated_since = "6.2.0",
@@ -387,7 +382,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
      .since = "2.8.9",
-     .complexity = "O(N log N) in the number of members",
+     .complexity = "O(log N) for each element removed, where N is the size of the collection",
      .summary = "Removes the members in a lexicographical range.",
      .syntax = "key min max"},
     {.name = "zremrangebyrank",
@@ -429,7 +424,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.8.9",
-     .complexity = "O(N log N) in the number of members",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Returns the members in a lexicographical range, in reverse order.",
      .syntax = "key max min [LIMIT offset count]",
      .deprecated_since = "6.2.0",

@@ -59,22 +59,30 @@ class GetMany final : public Gather {
     bool found = false;
   };
 
-  void begin(Call&) override { values_.resize(total()); }
+  bool keeps_values() const override { return true; }
+  void begin(Call&) override {
+    skip_repeats();
+    values_.resize(total());
+  }
   void prepare(size_t, Operation* operation) override { operation->kind = OpKind::kRead; }
   void take(Call& call, size_t part, Outcome& outcome) override {
     // As in Redis, a key of another type is reported as missing.
     values_[part].found = find_string(call, outcome, &values_[part].value);
   }
   void finish(Call& call) override {
-    resp::ReplyWriter& reply = call.reply();
-    reply.array(values_.size());
-    for (const Found& found : values_) {
-      if (found.found) {
-        call.reply().bulk(found.value.bytes());
-      } else {
-        reply.null();
+    size_t bytes = 0;
+    for (size_t part = 0; part < values_.size(); ++part) {
+      if (repeats().is_repeat(part)) {
+        values_[part] = values_[repeats().first(part)];
       }
+      bytes += values_[part].value.size();
     }
+    format_reply(call, bytes, [values = std::move(values_)](resp::ReplyWriter& reply) {
+      reply.array(values.size());
+      for (const Found& found : values) {
+        found.found ? reply.bulk(found.value.bytes()) : reply.null();
+      }
+    });
   }
 
   std::vector<Found> values_;
@@ -265,7 +273,9 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
      .since = "2.0.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity =
+         {"O(M) in the length of the argument", Growth::kNone,
+          "The first edit after a SET also splits a long value into chunks, which takes O(N) once"},
      .summary = "Appends to a string and returns its new length.",
      .syntax = "key value"},
     counter_command("decr", CommandId::kDecr, 2, "Decrements an integer by one.", "key"),
@@ -278,7 +288,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "1.0.0",
-     .complexity = "O(1)",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
      .summary = "Returns the value of a key.",
      .syntax = "key"},
     {.name = "getdel",
@@ -288,7 +298,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
      .since = "6.2.0",
-     .complexity = "O(1)",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
      .summary = "Returns the value of a key and deletes it.",
      .syntax = "key"},
     {.name = "getex",
@@ -298,7 +308,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
      .since = "6.2.0",
-     .complexity = "O(1)",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
      .summary = "Returns the value of a key and optionally changes its expiry time.",
      .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
                "unix-time-milliseconds | PERSIST]"},
@@ -318,7 +328,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
      .since = "1.0.0",
-     .complexity = "O(1)",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
      .summary = "Sets a key and returns its previous value.",
      .syntax = "key value",
      .deprecated_since = "6.2.0",
@@ -342,7 +352,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "1.0.0",
-     .complexity = "O(N) in the number of keys",
+     .complexity = {"O(N) in the number of keys", Growth::kSends},
      .summary = "Returns the values of several keys.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard"},
@@ -404,7 +414,9 @@ constexpr CommandSpec kStringsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
      .since = "2.2.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity =
+         {"O(M) in the length of the argument", Growth::kNone,
+          "The first edit after a SET also splits a long value into chunks, which takes O(N) once"},
      .summary = "Overwrites a part of a value.",
      .syntax = "key offset value"},
     {.name = "strlen",

@@ -2,6 +2,7 @@
 #include <string>
 #include <utility>
 
+#include <memory>
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
 #include "protocol/record/dump.h"
@@ -10,6 +11,7 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/common/stages.h"
 #include "server/commands/handlers.h"
 #include "server/session/service/outcome_text.h"
 
@@ -144,63 +146,102 @@ std::string error_of(rdb::DecodeError error, std::string_view payload) {
   return session::outcome_error(outcome, true, 0);
 }
 
-Operation string_write(Call& call, bool replace, std::string_view value) {
-  Operation write = call.operation(replace ? OpKind::kSet : OpKind::kModify);
-  if (!replace) {
-    write.modification = Modification::kSet;
-  }
-  write.value = Value::borrowed(value);
-  return write;
-}
+/// A decoded RESTORE payload.
+struct Restored {
+  std::string error = {};  // The error reply, or empty on success.
+  bool is_string = true;
+  Value value = {};  // The string, or the request that writes the collection.
+};
 
-/// If decompression enlarges a RESTORE payload by more than this many bytes, the command waits
-/// until the connection's earlier commands have finished. A pipeline therefore cannot hold many
-/// large decompressed values at once.
-constexpr size_t kUnpackedAheadMax = 64 << 10;
-
-/// Converts a RESTORE payload into a write. Decoded data is kept in the reply slot. Returns false
-/// if an error reply was written or the command has to wait.
-bool read_payload(Call& call, std::string_view payload, bool replace, Operation* write) {
+/// Any thread may call this. A string in the result may refer to the payload's memory.
+Restored decode_restored(const Value& payload, uint64_t bytes_max) {
   rdb::Contents contents;
   std::string_view items;
-  uint8_t native_type = kTypeString;
-  if (record::decode_native_dump(payload, &native_type, &items)) {
-    contents.type = native_type;
+  if (uint8_t type = kTypeString; record::decode_native_dump(payload.bytes(), &type, &items)) {
+    contents.type = type;
     contents.string = items;
-  } else if (!rdb::is_payload(payload)) {
-    call.error("ERR DUMP payload version or checksum are wrong");
-    return false;
+  } else if (!rdb::is_payload(payload.bytes())) {
+    return {"ERR DUMP payload version or checksum are wrong"};
   } else {
     // Allow twice the usual number of elements here, because streams have that higher limit. Other
     // types are checked against the usual limit later, when the key is written.
-    const rdb::ContentLimits limits{.bytes_max = call.hub().settings().value_bytes_max(),
-                                    .elements_max = 2 * types::kElementsMax};
-    const rdb::DecodeError error = rdb::decode_payload(payload, limits, &contents);
+    const rdb::DecodeError error =
+        rdb::decode_payload(payload.bytes(), {bytes_max, 2 * types::kElementsMax}, &contents);
     if (error != rdb::DecodeError::kNone) {
-      call.error(error_of(error, payload));
-      return false;
+      return {error_of(error, payload.bytes())};
     }
     items = contents.items.bytes();
-    const size_t unpacked = contents.unpacked.size() + items.size();
-    if (unpacked > payload.size() + kUnpackedAheadMax && call.stall_until_first()) {
-      return false;
+  }
+  if (contents.type == kTypeString) {
+    return {.value = contents.unpacked.empty() ? payload.slice(contents.string)
+                                               : Value::taken(std::move(contents.unpacked))};
+  }
+  types::ElementRequest request;
+  if (!read_elements(contents.type, items, &request)) {
+    return {error_of(rdb::DecodeError::kMalformed, payload.bytes())};
+  }
+  return {.is_string = false, .value = Value::taken(types::encode_request(request))};
+}
+
+/// Completes `write`, which has the key, the condition and the expiry time.
+Operation restore_operation(Operation write, Restored restored, uint64_t now_ms) {
+  if (write.expire_at_ms != 0 && write.expire_at_ms <= now_ms) {
+    // The requested expiry time has already passed, so the restored key must never be visible.
+    // Write an expired empty string instead of the payload. A collection could stay visible for a
+    // few milliseconds, because its expiry also depends on its elements' write timestamps.
+    restored = {};
+  }
+  if (!restored.is_string || write.has_flag(op_flag::kIfAbsent)) {
+    write.kind = OpKind::kModify;
+    write.modification = restored.is_string ? Modification::kSet : Modification::kElements;
+  }
+  write.value = std::move(restored.value);
+  return write;
+}
+
+/// Restores a payload that is too large to decode on the event loop.
+class LargeRestore final : public Stages {
+ public:
+  explicit LargeRestore(Operation write) : write_(std::move(write)) {}
+
+ private:
+  void begin(Call& call) override {
+    const auto restored = std::make_shared<Restored>();
+    const auto decode = [restored, payload = Value::kept(arg(3)),
+                         bytes_max = call.hub().settings().value_bytes_max()] {
+      *restored = decode_restored(payload, bytes_max);
+    };
+    call.compute(arg(3).size(), decode, [this, restored](Call& later) {
+      if (!restored->error.empty()) {
+        return later.error(restored->error);
+      }
+      write_.key = key_argument(later, 1);  // The key's partition may have changed meanwhile.
+      submit_one(later, restore_operation(write_, std::move(*restored), later.now_ms()),
+                 render_restored);
+    });
+  }
+
+  Operation write_;
+};
+
+/// A payload that is large, or that decompression makes large, waits until the connection's earlier
+/// commands have finished. A pipeline therefore cannot hold many large decoded values at once.
+void restore_payload(Call& call, const Operation& write) {
+  const std::string_view payload = call.arg(3);
+  if (payload.size() > Call::kInlineBytesMax) {
+    if (!call.stall_until_first()) {
+      call.start(std::make_unique<LargeRestore>(write));
     }
+    return;
   }
-  if (contents.type != kTypeString) {
-    types::ElementRequest request;
-    if (!read_elements(contents.type, items, &request)) {
-      call.error(error_of(rdb::DecodeError::kMalformed, payload));
-      return false;
-    }
-    *write = request_operation(call.key(1), request, &call.slot().key);
-    return true;
+  Restored restored =
+      decode_restored(Value::borrowed(payload), call.hub().settings().value_bytes_max());
+  if (!restored.error.empty()) {
+    return call.error(restored.error);
   }
-  if (!contents.unpacked.empty()) {
-    call.slot().key = std::move(contents.unpacked);
-    contents.string = call.slot().key;
+  if (restored.value.size() <= Call::kInlineBytesMax || !call.stall_until_first()) {
+    call.submit(restore_operation(write, std::move(restored), call.now_ms()), render_restored);
   }
-  *write = string_write(call, replace, contents.string);
-  return true;
 }
 
 void run_dump(Call& call) {
@@ -233,21 +274,11 @@ void run_restore(Call& call) {
   if (!at_ms) {
     return call.error("ERR Invalid TTL value, must be >= 0");
   }
-  Operation operation;
-  if (!read_payload(call, call.arg(3), options->replace, &operation)) {
-    return;
-  }
-  const uint64_t expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
-  if (expire_at_ms != 0 && expire_at_ms <= call.now_ms()) {
-    // The requested expiry time has already passed, so the restored key must never be visible.
-    // Write an expired empty string instead of the payload. A collection could stay visible for a
-    // few milliseconds, because its expiry also depends on its elements' write timestamps.
-    operation = string_write(call, options->replace, {});
-  }
-  operation.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
-  operation.expire_at_ms = expire_at_ms;
+  Operation write = call.operation(OpKind::kSet);
+  write.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
+  write.expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
   call.slot().number = options->replace ? 1 : 0;
-  call.submit(operation, render_restored);
+  restore_payload(call, write);
 }
 
 constexpr CommandSpec kObjectSubcommands[] = {
@@ -304,7 +335,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.6.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
      .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or "
                 "Redis 7.0 or later for a stream.",
      .syntax = "key",
@@ -322,7 +353,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "2.6.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the length of the value", Growth::kWrites},
      .summary = "Creates a key from a DUMP payload produced by Kindred or Redis.",
      .syntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"},
     {.name = "restore-asking",
@@ -333,7 +364,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "3.0.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the length of the value", Growth::kWrites},
      .summary = "Works like RESTORE. Redis Cluster nodes send it during MIGRATE.",
      .syntax = "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"},
 };

@@ -71,12 +71,15 @@ class CountMany final : public Gather {
   CountMany() : Gather(1, 1) {}
 
  private:
+  void begin(Call&) override { skip_repeats(); }
   void prepare(size_t, Operation* operation) override {
     operation->kind = OpKind::kRead;
     operation->flags = op_flag::kWithoutValues;
   }
-  void take(Call& call, size_t, Outcome& outcome) override {
-    found_ += found_sibling(outcome, call.now_ms()) != nullptr ? 1 : 0;
+  void take(Call& call, size_t part, Outcome& outcome) override {
+    if (found_sibling(outcome, call.now_ms()) != nullptr) {
+      found_ += static_cast<int64_t>(repeats().times(part));
+    }
   }
   void finish(Call& call) override { call.reply().integer(found_); }
 

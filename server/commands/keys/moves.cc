@@ -2,12 +2,11 @@
 #include <string>
 
 #include "protocol/command/errors.h"
-#include "replication/types/collections/elements.h"
-#include "replication/types/data_type.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/stages.h"
+#include "server/commands/common/store_collection.h"
 #include "server/commands/keys/databases.h"
 
 // Implements COPY, MOVE, RENAME, RENAMENX and MSETNX, which always run atomically at a partition
@@ -42,63 +41,66 @@ class CopyTo : public Stages {
   }
 
   void begin(Call& call) final {
-    Operation read = operation(call, OpKind::kRead, 1);
-    read.flags = op_flag::kWantState | op_flag::kWantResolved;
-    submit_one(call, read, [this](Call& later, Outcome& outcome) { write(later, outcome); });
-  }
-
-  void write(Call& call, Outcome& read) {
-    if (call.failed(read)) {
-      return;
+    if (!target_.only_if_absent) {
+      return read_source(call);
     }
-    const Sibling* found = found_sibling(read, call.now_ms());
-    if (found == nullptr) {
-      source_missing(call);
-      return;
-    }
-    const bool is_resolved = read.has_value;
-    const Value resolved = std::move(read.value);
-    source_ = std::move(read.state);
-    found = types::winner(source_, call.now_ms());
-    Operation write;
-    write.kind = target_.only_if_absent ? OpKind::kModify : OpKind::kSet;
-    write.key = target_key(call);
-    const auto collection = types::collection_of(source_, call.now_ms());
-    if (collection && collection->type != kTypeString) {
-      write = write_elements(call, *collection);
-    } else {
-      const Sibling& shown = collection ? *collection : *found;
-      write.modification = target_.only_if_absent ? Modification::kSet : Modification::kNone;
-      write.value = is_resolved ? resolved : shown.value;
-      write.expire_at_ms = shown.expire_at_ms;
-    }
-    write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
-    submit_or_fail(call, write, [this](Call& later, Outcome& outcome) {
-      if (target_.only_if_absent && !outcome.applied) {
-        return later.reply().integer(0);
+    // The condition is checked first, so that a command that fails it does not read the value.
+    Operation reads[] = {operation(call, OpKind::kRead, 1), {}};
+    reads[1].key = target_key(call);
+    reads[0].flags = reads[1].flags = op_flag::kWithoutValues;
+    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
+      if (any_failed(later, outcomes, false)) {
+        return;
       }
-      copied(later);
+      if (found_sibling(outcomes[0], later.now_ms()) == nullptr) {
+        return source_missing(later);
+      }
+      found_sibling(outcomes[1], later.now_ms()) != nullptr ? later.reply().integer(0)
+                                                            : read_source(later);
     });
   }
 
-  Operation write_elements(Call& call, const Sibling& collection) {
-    types::ElementRequest request{.what = types::ElementRequest::What::kReplace,
-                                  .type = collection.type};
-    for (const types::Element& element :
-         types::Elements(source_, collection.type, call.now_ms()).all()) {
-      request.arguments.push_back(element.name);
-      if (types::data_type(collection.type).traits().has_values) {
-        request.arguments.push_back(element.value);
-      }
+  void read_source(Call& call) {
+    submit_or_fail(call,
+                   query_operation(key_argument(call, 1), types::StringQuery::What::kContents),
+                   std::bind_front(&CopyTo::encode, this));
+  }
+
+  void encode(Call& call, const Outcome& read) {
+    const Sibling* const found = found_sibling(read, call.now_ms());
+    if (found == nullptr) {
+      return source_missing(call);
     }
-    Operation write = request_operation(target_key(call), request, &elements_);
-    write.expire_at_ms = collection.expire_at_ms;
-    return write;
+    expire_at_ms_ = found->expire_at_ms;
+    if (found->type == kTypeString) {
+      return write_target(call, target_.only_if_absent ? Modification::kSet : Modification::kNone,
+                          read.value);
+    }
+    make_value(
+        call, read.value.size(),
+        [type = found->type, items = read.value] {
+          return encode_replacement(type, items.bytes());
+        },
+        [this](Call& later, const Value& request) {
+          write_target(later, Modification::kElements, request);
+        });
+  }
+
+  void write_target(Call& call, Modification modification, const Value& value) {
+    Operation write;
+    write.kind = modification == Modification::kNone ? OpKind::kSet : OpKind::kModify;
+    write.modification = modification;
+    write.key = target_key(call);
+    write.value = value;
+    write.expire_at_ms = expire_at_ms_;
+    write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    submit_or_fail(call, write, [this](Call& later, Outcome& outcome) {
+      target_.only_if_absent && !outcome.applied ? later.reply().integer(0) : copied(later);
+    });
   }
 
   CopyTarget target_;
-  State source_;
-  std::string elements_;  // The encoded request that writes a collection's elements.
+  uint64_t expire_at_ms_ = 0;
 };
 
 class CopyKey final : public CopyTo {
@@ -141,7 +143,7 @@ class Rename final : public CopyTo {
 
 /// Handles renaming a key to itself, which only checks that the key exists.
 void rename_to_itself(Call& call, bool returns_number) {
-  read_key(call, 1, [returns_number](Call& later, Outcome& outcome) {
+  const auto render = [returns_number](Call& later, Outcome& outcome) {
     if (later.failed(outcome)) {
       return;
     }
@@ -152,7 +154,8 @@ void rename_to_itself(Call& call, bool returns_number) {
     } else {
       later.reply().ok();
     }
-  });
+  };
+  read_key(call, 1, render, op_flag::kWithoutValues);
 }
 
 /// MSETNX reads all its keys, and then sets them if none exists.
@@ -254,7 +257,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}, {KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "6.2.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites},
      .summary = "Copies the value and expiry of a key to another.",
      .syntax = "source destination [DB destination-db] [REPLACE]"},
     {.name = "move",
@@ -265,7 +268,9 @@ constexpr CommandSpec kMovesCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
      .since = "1.0.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
      .summary = "Moves a key to another database.",
      .syntax = "key db"},
     {.name = "msetnx",
@@ -289,7 +294,9 @@ constexpr CommandSpec kMovesCommands[] = {
      .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
                        {KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "1.0.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
      .summary = "Renames a key.",
      .syntax = "key newkey"},
     {.name = "renamenx",
@@ -301,7 +308,9 @@ constexpr CommandSpec kMovesCommands[] = {
      .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
                        {KeyFlag::kOw, KeyFlag::kInsert}),
      .since = "1.0.0",
-     .complexity = "O(N) in the length of the value",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
      .summary = "Renames a key unless the new name exists.",
      .syntax = "key newkey"},
 };

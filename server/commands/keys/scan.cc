@@ -9,6 +9,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
 #include "replication/ring/slot.h"
+#include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
@@ -75,6 +76,7 @@ class KeyScan : public session::Task {
       }
     }
     wraparounds_ += cursor_ == 0 ? 1 : 0;
+    ended_ = call.lacks_memory_for(kept_bytes());
     advance(call);
   }
 
@@ -90,6 +92,8 @@ class KeyScan : public session::Task {
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
   virtual void take(ScannedKey& key) = 0;
+  /// Returns the size of the keys that have been collected for the reply.
+  virtual size_t kept_bytes() const { return 0; }
   /// Called after each page to decide whether to continue. cursor() is 0 after the last page.
   virtual bool wants_more() const = 0;
   virtual void finish(Call& call) = 0;
@@ -154,49 +158,63 @@ struct Filter {
   }
 };
 
-class Scan final : public KeyScan {
+/// A scan that replies with the keys that pass a filter.
+class FilteredScan : public KeyScan {
  public:
-  Scan(uint64_t cursor, uint32_t count, Filter filter)
-      : KeyScan(cursor, count, TimeoutScope::kForAll), wanted_(count), filter_(std::move(filter)) {}
+  FilteredScan(uint64_t cursor, uint32_t count, TimeoutScope timeout, Filter filter)
+      : KeyScan(cursor, count, timeout), filter_(std::move(filter)) {}
+
+ protected:
+  Outcome take_keys() {
+    Outcome all;
+    all.value = keys_.take();
+    return all;
+  }
 
  private:
-  void take(ScannedKey& key) override {
+  void take(ScannedKey& key) final {
     if (filter_.passes(key)) {
-      keys_.push_back(std::move(key.key));
+      keys_.add(key.key);
     }
   }
+  size_t kept_bytes() const final { return keys_.size(); }
+
+  Filter filter_;
+  types::ItemWriter keys_;
+};
+
+class Scan final : public FilteredScan {
+ public:
+  Scan(uint64_t cursor, uint32_t count, Filter filter)
+      : FilteredScan(cursor, count, TimeoutScope::kForAll, std::move(filter)), wanted_(count) {}
+
+ private:
   bool wants_more() const override { return cursor() != 0 && seen() < wanted_ && !half_spent(); }
   void finish(Call& call) override {
-    resp::ReplyWriter& reply = call.reply();
-    reply.array(2);
-    reply.bulk(std::to_string(cursor()));
-    write_bulks(reply, keys_);
+    Outcome keys = take_keys();
+    format_outcome(call, keys, [next = cursor()](const Outcome& all, resp::ReplyWriter& reply) {
+      reply.array(2);
+      reply.bulk(std::to_string(next));
+      write_item_array(all, reply);
+    });
   }
 
   uint64_t wanted_;
-  Filter filter_;
-  std::vector<std::string> keys_;
 };
 
-class Keys final : public KeyScan {
+class Keys final : public FilteredScan {
  public:
-  explicit Keys(std::string_view pattern) : KeyScan(0, kPageKeys, TimeoutScope::kForWaiting) {
-    filter_.pattern = pattern;
-  }
+  explicit Keys(std::string_view pattern)
+      : FilteredScan(0, kPageKeys, TimeoutScope::kForWaiting, Filter{std::string(pattern), {}}) {}
 
  private:
   static constexpr uint32_t kPageKeys = 1000;
 
-  void take(ScannedKey& key) override {
-    if (filter_.passes(key)) {
-      keys_.push_back(std::move(key.key));
-    }
-  }
   bool wants_more() const override { return cursor() != 0; }
-  void finish(Call& call) override { write_bulks(call.reply(), keys_); }
-
-  Filter filter_;
-  std::vector<std::string> keys_;
+  void finish(Call& call) override {
+    Outcome keys = take_keys();
+    render_items(call, keys);
+  }
 };
 
 /// Scans from a random cursor, wrapping around if necessary, until it finds a key.

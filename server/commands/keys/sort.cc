@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include <tuple>
 #include "protocol/command/errors.h"
 #include "replication/types/string/string_read.h"
 #include "server/commands/common/elements.h"
@@ -104,201 +105,247 @@ std::optional<Lookup> lookup_of(std::string_view pattern, std::string_view eleme
   return lookup;
 }
 
+/// The data of one SORT. Any thread may use it, one at a time.
+struct SortTable {
+  struct Row {
+    std::string_view element;
+    std::optional<std::string_view> weight = {};
+    double number = 0;
+  };
+
+  void load(bool has_scores) {
+    types::ItemReader items(contents.bytes());
+    rows.resize(items.count() / (has_scores ? 2 : 1));
+    for (Row& row : rows) {
+      row.element = items.next().value_or("");
+      if (has_scores) {
+        items.next();
+      }
+    }
+  }
+
+  /// Sorts the rows by the items in `found` if `by_pattern` is set, and otherwise by their
+  /// elements.
+  void sort(bool by_pattern, bool is_alpha, bool is_descending) {
+    const Value all_weights = found.take();
+    types::ItemReader weights(all_weights.bytes());
+    for (Row& row : rows) {
+      row.weight = by_pattern ? weights.next() : row.element;
+      const auto number = row.weight && !is_alpha ? sort_weight_of(std::string(*row.weight)) : 0.0;
+      if (!number) {
+        has_bad_weight = true;
+        return;
+      }
+      row.number = *number;
+    }
+    const auto is_before = [is_alpha](const Row& a, const Row& b) {
+      return is_alpha ? a.weight < b.weight
+                      : std::tie(a.number, a.element) < std::tie(b.number, b.element);
+    };
+    std::stable_sort(rows.begin(), rows.end(), [&](const Row& a, const Row& b) {
+      return is_descending ? is_before(b, a) : is_before(a, b);
+    });
+  }
+
+  void limit(int64_t offset, int64_t count) {
+    rows.erase(rows.begin(), rows.begin() + std::min<int64_t>(offset, std::ssize(rows)));
+    rows.resize(std::min(rows.size(), count < 0 ? SIZE_MAX : static_cast<size_t>(count)));
+  }
+
+  /// Returns the values that the GET patterns found or, without patterns, the elements.
+  Value take_result(bool has_patterns) {
+    for (size_t i = 0; !has_patterns && i < rows.size(); ++i) {
+      found.add(rows[i].element);
+    }
+    return found.take();
+  }
+
+  size_t memory_bytes() const { return contents.size() + rows.size() * sizeof(Row) + found.size(); }
+
+  Value contents;  // The key's items, into which the rows point.
+  std::vector<Row> rows;
+  types::ItemWriter found;  // The values that the current patterns have found, row by row.
+  bool has_bad_weight = false;
+};
+
 /// Implements SORT and SORT_RO for lists, sets and sorted sets.
 class Sort final : public StoreCollection {
  public:
   explicit Sort(SortOptions options) : options_(std::move(options)) {}
 
  private:
-  struct Item {
-    std::string element;
-    std::optional<std::string> weight;  // The value found through the BY pattern.
-    double number = 0;
-    std::vector<std::optional<std::string>> found;  // The value found through each GET pattern.
-  };
-  /// A pending lookup and the destination of its result.
-  struct PendingLookup {
-    Lookup lookup;
-    std::optional<std::string>* result = nullptr;
-  };
+  /// The work of one lookup, in the units of Call::compute().
+  static constexpr size_t kLookupBytes = 64;
 
   void begin(Call& call) override {
-    requests_.assign(1, types::encode_string_query({.what = types::StringQuery::What::kContents}));
-    Operation read = operation(call, OpKind::kRead, 1);
-    read.flags = op_flag::kWantAnswer;
-    read.value = Value::borrowed(requests_.front());
-    submit_or_fail(call, read, [this](Call& later, Outcome& outcome) {
-      const Outcome& found = outcome;
-      const bool is_sorted_set = found.integer == kTypeSortedSet;
-      const bool is_set = found.integer == kTypeSet;
-      if (found.has_value && !is_set && !is_sorted_set && found.integer != kTypeList) {
-        return later.error(error_text::kWrongType);
-      }
-      const std::vector<std::string_view> items = items_of(found);
-      for (size_t i = 0; i < items.size(); i += is_sorted_set ? 2 : 1) {
-        items_.emplace_back().element = items[i];
-      }
-      is_sorted_set_ = is_sorted_set;
-      if (is_set && (options_.store_at != 0 || later.session().internal().is_lua_call) &&
-          !options_.is_sorted()) {
-        options_.by = {};  // Sets are unordered, so sort them to get a deterministic result.
-        options_.is_alpha = true;
-      }
-      fetch_weights(later);
-    });
+    submit_or_fail(call, query_operation(key_argument(call, 1), types::StringQuery::What::kSize),
+                   std::bind_front(&Sort::check_source, this));
   }
 
-  void fetch_weights(Call& call) {
-    if (options_.by.empty() || !options_.is_sorted()) {
-      return order(call);
+  void check_source(Call& call, const Outcome& size) {
+    const Sibling* const found = found_sibling(size, call.now_ms());
+    if (found == nullptr) {
+      return finish(call);
     }
-    for (Item& item : items_) {
-      add_lookup(options_.by, item.element, &item.weight);
+    type_ = found->type;
+    if (type_ != kTypeSet && type_ != kTypeSortedSet && type_ != kTypeList) {
+      return call.error(error_text::kWrongType);
     }
-    look_up(call, [this](Call& later) { order(later); });
+    if (type_ == kTypeSet && (options_.store_at != 0 || call.session().internal().is_lua_call) &&
+        !options_.is_sorted()) {
+      options_.by = {};  // Sets are unordered, so sort them to get a deterministic result.
+      options_.is_alpha = true;
+    }
+    memory_ = call.memory();
+    memory_.add(static_cast<uint64_t>(size.integer) * sizeof(SortTable::Row));
+    if (!call.lacks_memory(memory_)) {
+      const types::ElementRequest all{.what = types::ElementRequest::What::kAll, .type = type_};
+      submit_or_fail(call, request_operation(key_argument(call, 1), all, &bytes_),
+                     std::bind_front(&Sort::load, this));
+    }
+  }
+
+  void load(Call& call, const Outcome& contents) {
+    table_->contents = contents.value;
+    memory_.add_value(contents.value.size());
+    call.compute(
+        contents.value.size(),
+        [table = table_, has_scores = type_ == kTypeSortedSet] { table->load(has_scores); },
+        [this](Call& later) {
+          const bool has_pattern = !options_.by.empty() && options_.is_sorted();
+          look_up(later, std::span(&options_.by, has_pattern ? 1 : 0), &Sort::order);
+        });
   }
 
   void order(Call& call) {
-    const bool by_pattern = !options_.by.empty();
-    if (options_.is_sorted() && !options_.is_alpha) {
-      for (Item& item : items_) {
-        const std::optional<std::string> text =
-            by_pattern ? item.weight : std::optional(item.element);
-        const auto number = text ? sort_weight_of(*text) : std::optional(0.0);
-        if (!number) {
-          return call.error("ERR One or more scores can't be converted into double");
-        }
-        item.number = *number;
+    const auto job = [table = table_, options = options_, sorts = options_.is_sorted(),
+                      type = type_] {
+      if (sorts) {
+        table->sort(!options.by.empty(), options.is_alpha, options.is_descending);
+      } else if (type != kTypeSet && options.is_descending) {
+        std::ranges::reverse(table->rows);
       }
-    }
-    if (options_.is_sorted()) {
-      std::stable_sort(items_.begin(), items_.end(), [&](const Item& a, const Item& b) {
-        return options_.is_descending ? is_before(b, a) : is_before(a, b);
-      });
-    } else if (is_sorted_set_ && options_.is_descending) {
-      std::reverse(items_.begin(), items_.end());
-    }
-    const auto size = static_cast<int64_t>(items_.size());
-    const int64_t first = std::min(options_.offset, size);
-    const int64_t count =
-        options_.count < 0 ? size - first : std::min(options_.count, size - first);
-    items_.erase(items_.begin(), items_.begin() + first);
-    items_.resize(static_cast<size_t>(count));
-    fetch(call);
-  }
-
-  bool is_before(const Item& a, const Item& b) const {
-    if (!options_.is_alpha) {
-      return a.number != b.number ? a.number < b.number : a.element < b.element;
-    }
-    return options_.by.empty() ? a.element < b.element : a.weight < b.weight;
-  }
-
-  void fetch(Call& call) {
-    for (Item& item : items_) {
-      item.found.resize(options_.get.size());
-      for (size_t i = 0; i < options_.get.size(); ++i) {
-        if (options_.get[i] == "#") {
-          item.found[i] = item.element;
-        } else {
-          add_lookup(options_.get[i], item.element, &item.found[i]);
-        }
+      table->limit(options.offset, options.count);
+    };
+    call.compute(table_->memory_bytes(), job, [this](Call& later) {
+      if (table_->has_bad_weight) {
+        return later.error("ERR One or more scores can't be converted into double");
       }
-    }
-    look_up(call, [this](Call& later) {
-      return options_.store_at == 0 ? write_reply(later) : store_result(later);
+      look_up(later, options_.get, &Sort::finish);
     });
   }
 
-  void store_result(Call& call) {
-    std::vector<std::string_view> elements;
-    for (const Item& item : items_) {
-      if (options_.get.empty()) {
-        elements.push_back(item.element);
-      }
-      for (const auto& found : item.found) {
-        elements.push_back(found ? std::string_view(*found) : std::string_view());
-      }
+  void finish(Call& call) {
+    const auto take = [table = table_, has_patterns = !options_.get.empty()] {
+      return table->take_result(has_patterns);
+    };
+    if (options_.store_at != 0) {
+      return store(call, options_.store_at, kTypeList, table_->memory_bytes(), take);
     }
-    store(call, options_.store_at, kTypeList, std::move(elements));
+    format_reply(call, table_->memory_bytes(), [take](resp::ReplyWriter& reply) {
+      Outcome all;
+      all.value = take();
+      write_item_array(all, reply);
+    });
   }
 
-  void write_reply(Call& call) {
-    resp::ReplyWriter& reply = call.reply();
-    reply.array(items_.size() * std::max<size_t>(options_.get.size(), 1));
-    for (const Item& item : items_) {
-      if (options_.get.empty()) {
-        reply.bulk(item.element);
-      }
-      for (const auto& found : item.found) {
-        write_bulk_or_null(reply, found);
-      }
-    }
-  }
-
-  void add_lookup(std::string_view pattern, std::string_view element,
-                  std::optional<std::string>* result) {
-    if (auto lookup = lookup_of(pattern, element); lookup) {
-      pending_.push_back({std::move(*lookup), result});
+  /// Evaluates each pattern for each row, and then calls `next`.
+  void look_up(Call& call, std::span<const std::string_view> patterns, void (Sort::*next)(Call&)) {
+    constexpr size_t kItemBytes = 16;  // The framing of a result, in the table and in the reply.
+    patterns_ = patterns;
+    after_lookups_ = next;
+    batch_size_ = 1;
+    memory_.add(table_->rows.size() * patterns.size() * kItemBytes);
+    if (!call.lacks_memory(memory_)) {
+      look_up_from(call, 0);
     }
   }
 
-  /// Performs the pending lookups in batches of up to kPartsMax, and then calls `next`.
-  void look_up(Call& call, std::function<void(Call&)> next) {
-    const size_t count = std::min<size_t>(pending_.size(), session::kPartsMax);
+  std::string_view pattern_at(size_t cell) const { return patterns_[cell % patterns_.size()]; }
+  std::string_view element_at(size_t cell) const {
+    return table_->rows[cell / patterns_.size()].element;
+  }
+
+  /// Reads the next batch. `first` counts the pairs of a row and a pattern that are done.
+  void look_up_from(Call& call, size_t first) {
+    const size_t count = std::min(batch_size_, table_->rows.size() * patterns_.size() - first);
     if (count == 0) {
-      return next(call);
+      return (this->*after_lookups_)(call);
     }
+    lookups_.resize(count);
+    std::vector<std::string> requests(count);
     std::vector<Operation> reads;
-    requests_.assign(count, std::string());
     for (size_t i = 0; i < count; ++i) {
-      const Lookup& lookup = pending_[pending_.size() - count + i].lookup;
-      Operation read;
-      read.kind = OpKind::kRead;
-      read.key = call.session().key(lookup.key);
-      if (!lookup.field.empty()) {
-        types::ElementRequest request;
-        request.what = types::ElementRequest::What::kFind;
-        request.arguments = {lookup.field};
-        read = request_operation(read.key, request, &requests_[i]);
+      lookups_[i] = lookup_of(pattern_at(first + i), element_at(first + i));
+      if (lookups_[i]) {
+        reads.push_back(read_of(call, *lookups_[i], &requests[i]));
       }
-      reads.push_back(read);
     }
-    submit_all(call, reads,
-               [this, count, next = std::move(next)](Call& later, std::vector<Outcome>& outcomes) {
-                 for (size_t i = 0; i < count; ++i) {
-                   Outcome& outcome = outcomes[i];
-                   const PendingLookup& pending = pending_[pending_.size() - count + i];
-                   if (outcome.code != OutcomeCode::kWrongType && later.failed(outcome)) {
-                     return;
-                   }
-                   take(later, outcome, pending);
-                 }
-                 pending_.resize(pending_.size() - count);
-                 look_up(later, next);
-               });
+    submit_all(call, reads, [this, first](Call& later, std::vector<Outcome>& outcomes) {
+      take_batch(later, first, outcomes);
+    });
   }
 
-  static void take(Call& call, Outcome& outcome, const PendingLookup& pending) {
-    Value value;
-    if (outcome.code == OutcomeCode::kWrongType) {
-      return;  // A key of the wrong type is treated as missing.
-    }
-    if (!pending.lookup.field.empty()) {
-      if (const auto found = types::ItemReader(outcome.value.bytes()).next(); found) {
-        *pending.result = std::string(*found);
+  static Operation read_of(Call& call, const Lookup& lookup, std::string* bytes) {
+    Operation read;
+    read.key = call.session().key(lookup.key);
+    return lookup.field.empty() ? read
+                                : request_operation(read.key,
+                                                    {.what = types::ElementRequest::What::kFind,
+                                                     .arguments = {lookup.field}},
+                                                    bytes);
+  }
+
+  void take_batch(Call& call, size_t first, const std::vector<Outcome>& outcomes) {
+    auto outcome = outcomes.begin();
+    size_t work = 0;
+    for (size_t i = 0; i < lookups_.size(); ++i) {
+      std::optional<std::string_view> value;
+      if (lookups_[i]) {
+        if (outcome->code != OutcomeCode::kWrongType && call.failed(*outcome)) {
+          return;
+        }
+        value = value_of(*outcome++, call.now_ms());
+        memory_.add(lookups_[i]->key.size());  // The key stays locked until the command ends.
+      } else if (pattern_at(first + i) == "#") {
+        value = element_at(first + i);
       }
-    } else if (find_string(call, outcome, &value)) {
-      *pending.result = std::string(value.bytes());
+      const size_t bytes = value.value_or("").size();
+      memory_.add_value(bytes);
+      if (call.lacks_memory(memory_)) {
+        return;
+      }
+      value ? table_->found.add(*value) : table_->found.add_missing();
+      largest_bytes_ = std::max(largest_bytes_, bytes);
+      work += kLookupBytes + bytes;
     }
+    batch_size_ = read_window(largest_bytes_);
+    call.pace(work,
+              [this, end = first + lookups_.size()](Call& later) { look_up_from(later, end); });
+  }
+
+  /// Returns the field or string that a lookup found. A key of the wrong type counts as missing.
+  static std::optional<std::string_view> value_of(const Outcome& outcome, uint64_t now_ms) {
+    if (outcome.code == OutcomeCode::kWrongType) {
+      return std::nullopt;
+    }
+    if (outcome.is_answered) {
+      return types::ItemReader(outcome.value.bytes()).next();
+    }
+    const Sibling* const found = found_sibling(outcome, now_ms);
+    return found != nullptr && found->type == kTypeString ? std::optional(found->value.bytes())
+                                                          : std::nullopt;
   }
 
   SortOptions options_;
-  std::vector<Item> items_;
-  // Whether the input is a sorted set, whose members are in score order by default.
-  bool is_sorted_set_ = false;
-  std::vector<PendingLookup> pending_;
-  std::vector<std::string> requests_;  // The storage for the encoded requests in flight.
+  uint8_t type_ = kTypeList;
+  std::shared_ptr<SortTable> table_ = std::make_shared<SortTable>();
+  session::RequestMemory memory_;
+  std::span<const std::string_view> patterns_;
+  void (Sort::*after_lookups_)(Call&) = nullptr;
+  std::vector<std::optional<Lookup>> lookups_;  // The batch in flight.
+  size_t batch_size_ = 1;
+  size_t largest_bytes_ = 0;
 };
 
 void run_sort(Call& call) {
@@ -323,8 +370,9 @@ constexpr CommandSpec kSortCommands[] = {
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 2},
      .since = "1.0.0",
-     .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
-                   "refers to",
+     .complexity = {"O(N log N) in the number of elements, plus one read per key that a pattern "
+                    "refers to",
+                    Growth::kWrites},
      .summary = "Sorts the elements of a list, set or sorted set, and returns or stores them.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA] [STORE destination]"},
@@ -338,8 +386,9 @@ constexpr CommandSpec kSortCommands[] = {
                     AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "7.0.0",
-     .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
-                   "refers to",
+     .complexity = {"O(N log N) in the number of elements, plus one read per key that a pattern "
+                    "refers to",
+                    Growth::kSends},
      .summary = "Returns the sorted elements of a list, set or sorted set.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA]"},

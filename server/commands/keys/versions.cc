@@ -11,6 +11,7 @@
 #include "replication/causal/write.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
+#include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
@@ -104,7 +105,10 @@ void write_sibling(resp::ReplyWriter& reply, const Sibling& sibling, bool with_m
 /// Returns the versions that DGET reports for a key. For a string, these are all concurrent values
 /// that have not expired. A collection is reported as one version whose value is its element count.
 std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
-  const State& state = read.state;
+  const std::optional<State> joined = types::shows_chunks(read.state, now_ms)
+                                          ? std::optional(types::join_chunks(read.state))
+                                          : std::nullopt;
+  const State& state = joined ? *joined : read.state;
   std::vector<Sibling> shown;
   if (const auto collection = types::collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
@@ -243,6 +247,7 @@ class ReadMany final : public Gather {
     operation->value = Value::borrowed(part_);
   }
   bool accepts_errors() const override { return true; }
+  bool keeps_values() const override { return true; }
   void take(Call&, size_t part, Outcome& outcome) override {
     outcome.state.own();
     answers_[part].outcome = std::move(outcome);
@@ -276,11 +281,12 @@ void write_replica(Call& call, resp::ReplyWriter& reply, const ReplicaReport& re
   session::write_text_field(reply, "context", context);
   session::write_text_field(reply, "digest", session::hex(digest(report.state)));
   reply.bulk("versions");
-  reply.array(report.state.siblings.size());
-  for (const Sibling& sibling : report.state.siblings) {
+  const auto versions = types::version_sizes(report.state);
+  reply.array(versions.size());
+  for (const auto& [dot, size] : versions) {
     reply.map(2);
-    session::write_text_field(reply, "dot", dot_text(sibling.dot));
-    session::write_number_field(reply, "size", sibling.value.size());
+    session::write_text_field(reply, "dot", dot_text(dot));
+    session::write_number_field(reply, "size", size);
   }
 }
 
@@ -638,7 +644,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}),
      .since = "0.1.0",
-     .complexity = "O(N) in the number of replicas",
+     .complexity = {"O(N) in the number of versions or elements on all replicas", Growth::kSends},
      .summary = "Shows which nodes store a key and which versions each replica has.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
@@ -650,7 +656,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "0.1.0",
-     .complexity = "O(N) in the number of versions",
+     .complexity = {"O(N) in the number of versions", Growth::kSends},
      .summary = "Returns all concurrent values of a key, and a context token that identifies them "
                 "in a later DPUT or DDEL.",
      .syntax =
@@ -663,7 +669,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "0.1.0",
-     .complexity = "O(N) in the number of versions or elements",
+     .complexity = {"O(N) in the number of versions or elements", Growth::kSends},
      .summary = "Describes a key's versions in plain words, with the node and time of each write.",
      .syntax = "key [FIELD field] [RANGE offset length]",
      .tips = "nondeterministic_output"},
@@ -674,7 +680,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
      .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "0.1.0",
-     .complexity = "O(N) in the number of keys",
+     .complexity = {"O(N) in the number of keys", Growth::kSends},
      .summary = "Returns the DGET reply for each of several keys.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard"},

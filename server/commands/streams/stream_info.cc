@@ -6,6 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
+#include "replication/types/stream/stream_report.h"
 #include "replication/types/stream/stream_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
@@ -21,12 +22,12 @@ namespace kindred::commands {
 namespace {
 
 /// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
-void request_stream_parts(Call& call, int64_t entries, uint64_t flags,
+void request_stream_parts(Call& call, int64_t entries, types::StreamDetail detail,
                           session::OutcomeRenderer render) {
   types::ElementRequest request{.what = types::ElementRequest::What::kStreamParts,
                                 .type = kTypeStream};
   request.integer = entries;
-  request.cursor = flags;
+  request.cursor = static_cast<uint64_t>(detail);
   // The arguments are stored in the request only so that `render` can get the key and group names
   // from it.
   request.arguments.assign(call.args().begin() + 2, call.args().end());
@@ -35,22 +36,14 @@ void request_stream_parts(Call& call, int64_t entries, uint64_t flags,
 
 /// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
 /// an error reply and returns nullopt.
-std::optional<types::Stream> decode_stream_outcome(Call& call, Outcome& outcome) {
+std::optional<types::StreamReport> decode_stream_outcome(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return std::nullopt;
   }
   if (outcome.integer < 0) {
     return reject_arguments(call, error_text::kNoSuchKey);
   }
-  types::StreamReader reader(types::StreamReader::Parts::kAll);
-  types::ItemReader items(outcome.value.bytes());
-  for (size_t left = items.count() / 2; left > 0; --left) {
-    const std::string_view name = items.next().value_or(std::string_view());
-    reader.add({name, items.next().value_or(std::string_view())});
-  }
-  types::Stream stream = reader.finish();
-  stream.length = static_cast<uint64_t>(outcome.integer);
-  return stream;
+  return types::decode_stream_report(outcome);
 }
 
 void write_id(std::string_view name, const types::StreamId& id, resp::ReplyWriter& reply) {
@@ -90,52 +83,52 @@ PendingOfConsumers pending_of_consumers(const types::StreamGroup& group) {
 }
 
 void render_groups(Call& call, Outcome& outcome) {
-  const auto stream = decode_stream_outcome(call, outcome);
-  if (!stream) {
+  const auto report = decode_stream_outcome(call, outcome);
+  if (!report) {
     return;
   }
   resp::ReplyWriter& reply = call.reply();
-  reply.array(stream->groups.size());
-  for (const auto& [name, group] : stream->groups) {
+  reply.array(report->stream.groups.size());
+  for (const auto& [name, group] : report->stream.groups) {
     reply.map(6);
     session::write_text_field(reply, "name", name);
-    session::write_number_field(reply, "consumers", group.consumers.size());
-    session::write_number_field(reply, "pending", group.pending.size());
+    session::write_number_field(reply, "consumers", report->totals.at(name).consumers);
+    session::write_number_field(reply, "pending", report->totals.at(name).pending);
     write_id("last-delivered-id", group.last_id, reply);
-    write_progress(*stream, group, reply);
+    write_progress(report->stream, group, reply);
   }
 }
 
 void run_xinfo_groups(Call& call) {
-  request_stream_parts(call, 1, types::stream_flag::kFullGroups, render_groups);
+  request_stream_parts(call, 1, types::StreamDetail::kGroups, render_groups);
 }
 
 void render_consumers(Call& call, Outcome& outcome) {
-  const auto stream = decode_stream_outcome(call, outcome);
-  if (!stream) {
+  const auto report = decode_stream_outcome(call, outcome);
+  if (!report) {
     return;
   }
   types::ElementRequest request;
   // Decoding cannot fail, because request_stream_parts() built the request.
   static_cast<void>(types::decode_request(call.slot().key, &request));
-  const types::StreamGroup* group = stream->find_group(request.arguments[1]);
+  const types::StreamGroup* group = report->stream.find_group(request.arguments[1]);
   if (group == nullptr) {
     return call.error(no_group_of_key_error(request.arguments[0], request.arguments[1]));
   }
   const uint64_t now_ms = call.now_ms();
   resp::ReplyWriter& reply = call.reply();
-  const PendingOfConsumers pending = pending_of_consumers(*group);
+  const auto& pending = report->totals.at(request.arguments[1]).pending_by_consumer;
   reply.array(group->consumers.size());
   for (const auto& [name, seen_ms] : group->consumers) {
     reply.map(3);
     session::write_text_field(reply, "name", name);
-    session::write_number_field(reply, "pending", pending.at(name).size());
+    session::write_number_field(reply, "pending", pending.at(name));
     session::write_number_field(reply, "idle", now_ms - std::min(now_ms, seen_ms));
   }
 }
 
 void run_xinfo_consumers(Call& call) {
-  request_stream_parts(call, 1, types::stream_flag::kFullGroups, render_consumers);
+  request_stream_parts(call, 1, types::StreamDetail::kConsumers, render_consumers);
 }
 
 /// Writes the fields that XINFO STREAM reports both with and without FULL.
@@ -156,20 +149,20 @@ void write_entry(const types::StreamEntry& entry, resp::ReplyWriter& reply) {
 }
 
 void render_stream(Call& call, Outcome& outcome) {
-  const auto stream = decode_stream_outcome(call, outcome);
-  if (!stream) {
+  const auto report = decode_stream_outcome(call, outcome);
+  if (!report) {
     return;
   }
   resp::ReplyWriter& reply = call.reply();
   reply.map(10);
-  write_metrics(*stream, reply);
-  session::write_number_field(reply, "groups", stream->groups.size());
+  write_metrics(report->stream, reply);
+  session::write_number_field(reply, "groups", report->groups);
   for (const bool is_first : {true, false}) {
     reply.bulk(is_first ? "first-entry" : "last-entry");
-    if (stream->entries.empty()) {
+    if (report->stream.entries.empty()) {
       reply.null();
     } else {
-      write_entry(is_first ? stream->entries.front() : stream->entries.back(), reply);
+      write_entry(is_first ? report->stream.entries.front() : report->stream.entries.back(), reply);
     }
   }
 }
@@ -191,13 +184,14 @@ void write_pending(std::span<const types::PendingEntry* const> pending, bool nam
   }
 }
 
-void write_full_group(const types::Stream& stream, std::string_view name,
+void write_full_group(const types::StreamReport& report, std::string_view name,
                       const types::StreamGroup& group, size_t count, resp::ReplyWriter& reply) {
+  const types::StreamReport::GroupTotals& totals = report.totals.at(name);
   reply.map(7);
   session::write_text_field(reply, "name", name);
   write_id("last-delivered-id", group.last_id, reply);
-  write_progress(stream, group, reply);
-  session::write_number_field(reply, "pel-count", group.pending.size());
+  write_progress(report.stream, group, reply);
+  session::write_number_field(reply, "pel-count", totals.pending);
   std::vector<const types::PendingEntry*> all;
   all.reserve(group.pending.size());
   for (const types::PendingEntry& entry : group.pending) {
@@ -211,37 +205,37 @@ void write_full_group(const types::Stream& stream, std::string_view name,
     reply.map(4);
     session::write_text_field(reply, "name", consumer);
     session::write_number_field(reply, "seen-time", seen_ms);
-    session::write_number_field(reply, "pel-count", pending.at(consumer).size());
+    session::write_number_field(reply, "pel-count", totals.pending_by_consumer.at(consumer));
     write_pending(pending.at(consumer), false, count, reply);
   }
 }
 
 void render_full_stream(Call& call, Outcome& outcome) {
-  const auto stream = decode_stream_outcome(call, outcome);
-  if (!stream) {
+  const auto report = decode_stream_outcome(call, outcome);
+  if (!report) {
     return;
   }
   const size_t count = call.slot().number == 0 ? SIZE_MAX : static_cast<size_t>(call.slot().number);
   resp::ReplyWriter& reply = call.reply();
   reply.map(9);
-  write_metrics(*stream, reply);
+  write_metrics(report->stream, reply);
   reply.bulk("entries");
-  const size_t entries = std::min(count, stream->entries.size());
+  const size_t entries = std::min(count, report->stream.entries.size());
   reply.array(entries);
   for (size_t i = 0; i < entries; ++i) {
-    write_entry(stream->entries[i], reply);
+    write_entry(report->stream.entries[i], reply);
   }
   reply.bulk("groups");
-  reply.array(stream->groups.size());
-  for (const auto& [name, group] : stream->groups) {
-    write_full_group(*stream, name, group, count, reply);
+  reply.array(report->stream.groups.size());
+  for (const auto& [name, group] : report->stream.groups) {
+    write_full_group(*report, name, group, count, reply);
   }
 }
 
 void run_xinfo_stream(Call& call) {
   constexpr int64_t kDefaultCount = 10;
   if (call.arg_count() == 3) {
-    request_stream_parts(call, 1, 0, render_stream);
+    request_stream_parts(call, 1, types::StreamDetail::kStream, render_stream);
     return;
   }
   const bool has_count = call.arg_count() == 6;
@@ -258,7 +252,7 @@ void run_xinfo_stream(Call& call) {
     count = *given < 0 ? kDefaultCount : *given;
   }
   call.slot().number = count;
-  request_stream_parts(call, count, types::stream_flag::kFullGroups, render_full_stream);
+  request_stream_parts(call, count, types::StreamDetail::kFull, render_full_stream);
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {
@@ -268,7 +262,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
-     .complexity = "O(N) in the number of entries",
+     .complexity = "O(log N) for each consumer, where N is the size of the collection",
      .summary = "Lists the consumers of a group.",
      .syntax = "key group",
      .tips = "nondeterministic_output"},
@@ -278,7 +272,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
-     .complexity = "O(N) in the number of entries",
+     .complexity = "O(log N) for each group, where N is the size of the collection",
      .summary = "Lists the groups of a stream.",
      .syntax = "key"},
     help_subcommand("xinfo|help", "5.0.0"),
@@ -288,7 +282,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
-     .complexity = "O(N) in the number of entries",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Describes a stream. FULL includes its entries and consumer groups.",
      .syntax = "key [FULL [COUNT count]]"},
 };

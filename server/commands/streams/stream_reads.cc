@@ -86,7 +86,7 @@ class ReadStreams final : public Stages {
       std::iota(keys_.begin(), keys_.end(), 0);
     }
     results_.assign(options_.keys, Outcome{});
-    reply_bytes_ = 0;
+    memory_ = call.memory();
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
     const bool needs_metadata =
         is_group_read() ? wait_.has_value() || options_.keys > 1 : wait_.has_value() && has_open_id;
@@ -122,7 +122,8 @@ class ReadStreams final : public Stages {
   void submit_batch(Call& call, size_t first, What what) {
     constexpr size_t kBatchSize =
         8;  // The batch is limited because each read may scan a long stream.
-    const size_t end = std::min(keys_.size(), first + kBatchSize);
+    const size_t end = std::min(
+        keys_.size(), first + (call.session().internal().is_in_procedure ? 1 : kBatchSize));
     std::vector<std::string> bytes(end - first);
     std::vector<Operation> operations;
     operations.reserve(end - first);
@@ -147,10 +148,8 @@ class ReadStreams final : public Stages {
             return;
           }
           what == What::kExistence ? take_metadata(outcomes, first) : take_answers(outcomes, first);
-          if (reply_bytes_ > kStreamReplyBytesMax && !is_group_read()) {
-            return later.error(
-                "ERR the reply would be too long (over 512 MB); use COUNT to request fewer "
-                "entries");
+          if (stop_if_too_large(later)) {
+            return;
           }
           if (end < keys_.size()) {
             submit_batch(later, end, what);
@@ -162,6 +161,18 @@ class ReadStreams final : public Stages {
             write_reply(later);
           }
         });
+  }
+
+  /// Ends the command if its results exceed the memory limit. A blocking XREADGROUP cannot be
+  /// rolled
+  /// back, so it returns what it has delivered and leaves the other streams for the next call.
+  bool stop_if_too_large(Call& call) {
+    if (is_group_read() && !call.session().internal().is_in_procedure &&
+        memory_.exceeds(call.memory_limit())) {
+      write_reply(call);
+      return true;
+    }
+    return call.lacks_memory(memory_);
   }
 
   /// Returns whether XREADGROUP has already assigned entries of any stream to the consumer. No
@@ -215,7 +226,7 @@ class ReadStreams final : public Stages {
       if (wait_ && !is_group_read()) {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
-      reply_bytes_ += outcomes[i].value.size();
+      memory_.add_value(outcomes[i].value.size());
       results_[key] = std::move(outcomes[i]);
     }
   }
@@ -242,35 +253,36 @@ class ReadStreams final : public Stages {
   }
 
   void write_reply(Call& call) {
-    const auto streams = static_cast<size_t>(
-        std::count_if(results_.begin(), results_.end(),
-                      [this](const Outcome& answer) { return is_in_reply(answer); }));
-    if (streams == 0) {
-      wait_ ? wait_->found_nothing(call) : call.reply().null_array();
-      return;
-    }
-    resp::ReplyWriter& reply = call.reply();
-    const bool is_map = reply.version() == resp::RespVersion::kResp3;
-    is_map ? reply.map(streams) : reply.array(streams);
+    std::vector<std::pair<std::string, Outcome>> streams;
+    size_t bytes = 0;
     for (size_t i = 0; i < results_.size(); ++i) {
-      if (!is_in_reply(results_[i])) {
-        continue;
+      if (is_in_reply(results_[i])) {
+        bytes += results_[i].value.size();
+        streams.emplace_back(arg(options_.first_key + i), std::move(results_[i]));
       }
-      if (!is_map) {
-        reply.array(2);
-      }
-      reply.bulk(arg(options_.first_key + i));
-      write_stream_entries(results_[i], reply);
     }
+    if (streams.empty()) {
+      return wait_ ? wait_->found_nothing(call) : call.reply().null_array();
+    }
+    format_reply(call, bytes, [all = std::move(streams)](resp::ReplyWriter& reply) {
+      const bool is_map = reply.version() == resp::RespVersion::kResp3;
+      is_map ? reply.map(all.size()) : reply.array(all.size());
+      for (const auto& [key, entries] : all) {
+        if (!is_map) {
+          reply.array(2);
+        }
+        reply.bulk(key);
+        write_stream_entries(entries, reply);
+      }
+    });
   }
 
   ReadOptions options_;
   // The start id for each key, or nullopt for "$" and ">".
   std::vector<std::optional<types::StreamId>> ids_;
-  std::vector<uint32_t> keys_;    // The keys of the current attempt.
-  std::vector<Outcome> results_;  // The outcome for each key.
-  static constexpr size_t kStreamReplyBytesMax = size_t{512} << 20;
-  size_t reply_bytes_ = 0;  // The total size of the values in `results_`.
+  std::vector<uint32_t> keys_;     // The keys of the current attempt.
+  std::vector<Outcome> results_;   // The outcome for each key.
+  session::RequestMemory memory_;  // Includes the values in `results_`.
   std::optional<KeyWait> wait_;
   // Whether this attempt only checks that the streams and groups still exist. A blocked XREADGROUP
   // checks periodically, because deleting a stream or group does not wake it.

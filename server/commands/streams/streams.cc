@@ -279,7 +279,9 @@ void render_stream_range(Call& call, Outcome& outcome) {
   } else if (wants_none) {
     call.reply().array(0);
   } else {
-    write_stream_entries(outcome, call.reply());
+    format_outcome(call, outcome, [](const Outcome& found, resp::ReplyWriter& reply) {
+      write_stream_entries(found, reply);
+    });
   }
 }
 
@@ -369,7 +371,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
      .since = "5.0.0",
-     .complexity = "O(N) in the number of entries",
+     .complexity = "O(log N) in the number of elements",
      .summary = "Sets the last id of a stream.",
      .syntax = "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]"},
     {.name = "xtrim",

@@ -14,17 +14,14 @@
 #include "server/node/disk/backup_files.h"
 #include "server/node/disk/node_files.h"
 #include "server/node/disk/node_restore.h"
+#include "server/storage/layout.h"
 #include "server/storage/salvage.h"
 #include "server/storage/saved_replicas.h"
-#include "server/storage/split/split_records.h"
 #include "server/worker/settings.h"
 
 namespace kindred::node {
 
 namespace {
-
-/// The version of the key and record layout that this server stores in engines.
-constexpr uint32_t kHostLayout = 1;
 
 /// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
 /// another directory during recovery.
@@ -100,7 +97,6 @@ std::string StorageLifecycle::open(
     plugins::OpenOptions options;
     options.dir = engine_directory(config_->dir, config_->storage_engine, i);
     options.settings = config::engine_settings(*config_);
-    options.host_layout = kHostLayout;
     options.on_progress = on_progress;
     options.keep_value = keep_large_value;
     struct stat found {};
@@ -188,9 +184,10 @@ repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
 std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
   std::string error = storage::finish_salvage(options.dir);
+  const auto report = [this](const std::string& line) { log_.notice(line); };
   plugins::OpenedEngine opened;
   if (error.empty() && !inherited_.salvages) {
-    opened = registry_.open(name, options);
+    opened = storage::open_current_layout(registry_, name, options, report);
   }
   const bool is_damaged =
       inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption;
@@ -214,11 +211,8 @@ std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
                    "files are in '" +
                    salvage.quarantine_dir +
                    "': " + advice_on_damaged_files(loaded_record_.cluster_config.get()));
-      opened = registry_.open(name, options);
+      opened = storage::open_current_layout(registry_, name, options, report);
     }
-  }
-  if (error.empty() && opened.status.ok()) {
-    opened = storage::SplitRecords::open(std::move(opened.engine));
   }
   if (error.empty() && !opened.status.ok()) {
     error = opened.status.text();

@@ -244,7 +244,7 @@ bool ScriptRunner::take_arguments(lua_State* lua) {
 
 bool ScriptRunner::push_answer(lua_State* lua) {
   if (!is_refused_) {
-    push_reply(lua, answer_);
+    push_reply(lua, answer_, [](lua_State* state) { time_slice_hook(state, nullptr); });
     return answer_.front() == '-';
   }
   push_error(lua, answer_);

@@ -14,9 +14,14 @@ namespace {
 /// longjmp.
 class ReplyPusher {
  public:
-  ReplyPusher(lua_State* lua, std::string_view reply) : lua_(lua), rest_(reply) {}
+  ReplyPusher(lua_State* lua, std::string_view reply, void (*yield)(lua_State*))
+      : lua_(lua), rest_(reply), yield_(yield) {}
 
   void push() {
+    constexpr size_t kValuesPerYield = 1024;
+    if (++pushed_ % kValuesPerYield == 0) {
+      yield_(lua_);
+    }
     luaL_checkstack(lua_, 6, "too many results");
     const char type = rest_.front();
     const std::string_view line = take_line();
@@ -126,6 +131,8 @@ class ReplyPusher {
 
   lua_State* lua_;
   std::string_view rest_;
+  void (*yield_)(lua_State*);
+  size_t pushed_ = 0;
 };
 
 // --- values to replies ---
@@ -321,8 +328,8 @@ class ValueWriter {
 
 }  // namespace
 
-void push_reply(lua_State* lua, std::string_view reply) {
-  ReplyPusher(lua, reply).push();
+void push_reply(lua_State* lua, std::string_view reply, void (*yield)(lua_State*)) {
+  ReplyPusher(lua, reply, yield).push();
 }
 
 void push_error(lua_State* lua, std::string_view text) {

@@ -12,7 +12,8 @@ namespace kindred::scripting {
 
 /// Pushes a command's reply as a Lua value. It may raise a Lua error, so callers must not hold
 /// objects with destructors.
-void push_reply(lua_State* lua, std::string_view reply);
+/// It calls `yield` regularly during a long reply.
+void push_reply(lua_State* lua, std::string_view reply, void (*yield)(lua_State*));
 
 /// Pushes {err = text}. If `text` starts with '-', it has its own error prefix. Otherwise "ERR " is
 /// prepended.

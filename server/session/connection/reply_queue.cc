@@ -58,7 +58,7 @@ bool ReplyQueue::take_bulk(std::string_view bytes, bool discard) {
     }
     replies = early.get();
   }
-  replies->add(writer_.bulk_around(bytes.size()), std::move(value));
+  replies->add(writer_.size(), std::move(value));
   return true;
 }
 

@@ -20,6 +20,8 @@ ReplySlot& ReplySlot::operator=(ReplySlot&&) noexcept = default;
 
 void ReplySlot::reset() {
   task.reset();
+  after_compute = nullptr;
+  computed_bytes = 0;
   if (early.capacity_bytes() != 0) {
     early.reset(kRetainedReplyBytes);
     early_large.reset();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include <functional>
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
@@ -45,6 +46,8 @@ struct ReplySlot {
   uint16_t flags = 0;          // Flags that the command's handler saves for use in `render`.
   bool ready = false;          // Whether the reply has been written.
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
+  std::function<void(Call&)> after_compute;  // The continuation of a pending Call::compute().
+  size_t computed_bytes = 0;  // The work that the command has done since it last yielded.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
   size_t reply_bytes = 0;  // The size of the reply, once it is ready.

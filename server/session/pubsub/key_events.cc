@@ -48,6 +48,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
       return of_elements(operation);
     case Modification::kProcedure:
     case Modification::kMigrate:
+    case Modification::kSplitString:
     case Modification::kNone:
       break;
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocol/command/command_table.h"
+#include "replication/ports/large_ports.h"
 #include "server/scripting/runtime/call_site.h"
 #include "server/scripting/runtime/runner.h"
 #include "server/session/call.h"
@@ -26,8 +27,8 @@ constexpr uint64_t kVerdictIntervalMs = 100;
 /// script if it gets no answer for this long.
 constexpr uint64_t kVerdictTimeoutMs = 5000;
 constexpr size_t kTraceBytesMax = size_t{16} << 20;
-constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
-constexpr size_t kTransactionReplyBytesMax = size_t{256} << 20;
+/// All replies of a transaction travel in one message, whatever request-memory-limit allows.
+constexpr size_t kTransactionReplyBytesMax = kRecordBytesMax - (size_t{64} << 20);
 
 std::string_view denial_text(access::Denial denial) {
   switch (denial) {
@@ -208,25 +209,38 @@ void CommandRunner::take_reply() {
   }
   count_call(spec.id, session_->reply());
   lua_->answer(session_->reply());
-  if (keys_.written_bytes() > kScriptWriteBytesMax) {
-    lua_->abort("the script writes too much data (over 256 MB)");
+}
+
+/// Counts a reply of a transaction. If it does not fit, stops an atomic run and returns false.
+bool CommandRunner::keep_reply(size_t bytes) {
+  RequestMemory after = keys_.memory();
+  after.add_value(bytes);
+  const bool is_over_limit = after.exceeds(hub_.settings().request_memory_bytes_max);
+  if (!is_over_limit && reply_bytes_ + bytes <= kTransactionReplyBytesMax) {
+    keys_.memory() = after;
+    reply_bytes_ += bytes;
+    return true;
   }
+  if (is_atomic()) {
+    result_.refuse(
+        is_over_limit
+            ? kRequestTooLargeError
+            : "ERR too large to run atomically: the replies exceed 959 MB, nothing was applied");
+  }
+  return false;
 }
 
 void CommandRunner::end_command(std::string_view reply) {
   auto bulks = session_ != nullptr ? session_->take_bulks() : std::vector<DetachedBulk>();
+  size_t bytes = reply.size();
   for (const DetachedBulk& bulk : bulks) {
-    reply_bytes_ += bulk.value.size();
+    bytes += bulk.value.size();
   }
-  if (request_.is_transaction && reply_bytes_ + reply.size() > kTransactionReplyBytesMax) {
-    if (is_atomic()) {
-      result_.refuse(
-          "ERR too large to run atomically: the replies exceed 256 MB, nothing was applied");
-    }
-    reply = "-ERR the command was executed, but the transaction's replies exceed 256 MB\r\n";
+  if (request_.is_transaction && !keep_reply(bytes)) {
+    reply =
+        "-ERR the command was executed, but the transaction's replies are too large; see "
+        "request-memory-limit\r\n";
     bulks.clear();
-  } else {
-    reply_bytes_ += reply.size();
   }
   release_lua();
   result_.commands.push_back({Value::copied(reply), std::exchange(trace_, {}), std::move(bulks)});

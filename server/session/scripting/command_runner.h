@@ -72,6 +72,7 @@ class CommandRunner {
   void run_pending(commands::CommandHandler handler);
   void count_call(commands::CommandId id, std::string_view reply);
   void take_reply();
+  [[nodiscard]] bool keep_reply(size_t bytes);
   void end_command(std::string_view reply);
   void abort(std::string_view error);
   void start_lua();

@@ -116,7 +116,6 @@ bool ScriptSession::detach_bulk(std::string_view bytes) {
     return false;
   }
   bulks_.push_back({session_.replies_.writer().size(), Value::kept(bytes)});
-  session_.replies_.writer().raw(DetachedBulk::kPlaceholder);
   return true;
 }
 

@@ -64,6 +64,7 @@ class ScriptSession {
   // The wrapped session calls these.
   void execute(const Operation& operation, uint32_t part);
   [[nodiscard]] bool detach_bulk(std::string_view bytes);
+  KeyAccess* keys() const { return setup_.keys; }
   void note_replied() const;
 
  private:

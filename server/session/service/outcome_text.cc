@@ -2,6 +2,7 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/types/collections/collection_type.h"
+#include "server/session/request_memory.h"
 #include "server/session/scripting/worker_scripts.h"
 
 namespace kindred::session {
@@ -89,6 +90,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kNoSpaceForRecord:
       return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
              "disk under 'dir' free, whichever is less; nothing was applied";
+    case OutcomeCode::kRequestTooLarge:
+      return std::string(kRequestTooLargeError);
     case OutcomeCode::kBadOffset:
       return "ERR offset is out of range";
     case OutcomeCode::kTooManyElements:

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/types/execution/large_strings.h"
+#include "replication/types/string/bitfield.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 
@@ -15,6 +17,24 @@ namespace {
 /// the leader.
 constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
+
+/// Returns the byte offsets at which SETRANGE, SETBIT or BITFIELD writes.
+std::vector<uint64_t> edited_offsets(const Operation& write) {
+  if (write.modification == Modification::kSetRange) {
+    return {static_cast<uint64_t>(write.integer)};
+  }
+  std::vector<uint64_t> offsets;
+  std::vector<types::BitfieldOp> ops;
+  if (write.modification == Modification::kBitfield &&
+      types::decode_bitfield(write.value.bytes(), &ops)) {
+    for (const types::BitfieldOp& op : ops) {
+      if (op.writes()) {
+        offsets.push_back(op.offset_bits / 8);
+      }
+    }
+  }
+  return offsets;
+}
 
 }  // namespace
 
@@ -93,6 +113,36 @@ void KeyAccess::count_key(const KeyRef& key) {
   }
 }
 
+/// Counts the bytes that precede an edit in its chunk, or in its string if that cannot have chunks.
+/// The write fills or copies them, although its arguments do not include them.
+void KeyAccess::count_padding(const Operation& write) {
+  for (const uint64_t offset : edited_offsets(write)) {
+    const uint64_t chunk_bytes = types::allows_chunks(hub_.gateway().keyspace_of(write.key))
+                                     ? types::PagingLimits().chunk_bytes
+                                     : hub_.settings().value_bytes_max();
+    uint64_t& counted = padded_[{write.key.hash + write.key.database, offset / chunk_bytes}];
+    if (const uint64_t bytes = offset % chunk_bytes; bytes > counted) {
+      memory_.add_value(bytes - std::exchange(counted, bytes));
+    }
+  }
+}
+
+/// Returns false if execution must stop for lack of memory. A lone
+/// command is exempt, because it writes only its arguments or a result that it has counted itself.
+bool KeyAccess::has_memory_for(const Operation& write) {
+  if (!request_.is_transaction && !request_.commands.front().script) {
+    return true;
+  }
+  count_padding(write);
+  RequestMemory after = memory_;
+  after.add_value(write.value.size());
+  if (after.exceeds(hub_.settings().request_memory_bytes_max)) {
+    refuse_as_too_large();
+    return false;
+  }
+  return true;
+}
+
 std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
                                       const Operation& operation) {
   if (operation.kind != OpKind::kRead && !is_write(operation.kind)) {
@@ -109,7 +159,7 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
       is_write(operation.kind)) {
     routed.flags |= op_flag::kWantEffects;
   }
-  if (!keys_->precompute(routed)) {
+  if ((is_write(operation.kind) && !has_memory_for(operation)) || !keys_->precompute(routed)) {
     return std::nullopt;
   }
   std::optional<Outcome> outcome = keys_->run(routed);
@@ -130,14 +180,15 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
   if ((request_.wanted_changes & ~notifications::kWantChangedKeys) != 0) {
     const size_t before = notifications_.gathered().events.size();
     notifications_.note_action(request_.wanted_changes, spec, operation, outcome, now_ms_);
-    written_bytes_ += (notifications_.gathered().events.size() - before) *
-                      (sizeof(notifications::KeyEvent) + key.key.size());
+    memory_.add((notifications_.gathered().events.size() - before) *
+                (sizeof(notifications::KeyEvent) + key.key.size()));
   }
   if (!outcome.dot.is_zero()) {
     last_dot_ = outcome.dot;
     last_written_.database = key.database;
     last_written_.name = key.key;
-    written_bytes_ += kWriteOverheadBytes + key.key.size() + operation.value.size();
+    memory_.add(kWriteOverheadBytes + key.key.size());
+    memory_.add_value(operation.value.size());
     if ((request_.wanted_changes & notifications::kWantChangedKeys) != 0) {
       changed_.insert(last_written_);
     }

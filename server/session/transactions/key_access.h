@@ -7,8 +7,10 @@
 #include <string>
 #include <vector>
 
+#include <map>
 #include "replication/ports/procedure.h"
 #include "server/session/pubsub/notifications.h"
+#include "server/session/request_memory.h"
 #include "server/session/transactions/common_prefix.h"
 #include "server/session/transactions/procedure_messages.h"
 #include "server/session/transactions/store_overlay.h"
@@ -63,14 +65,19 @@ class KeyAccess {
   const CommonPrefix& computed_prefix() const { return computed_prefix_; }
   /// Returns the version id (dot) of the last write, or zero if nothing was written.
   const Dot& last_dot() const { return last_dot_; }
-  /// Returns an estimate of the memory that the uncommitted writes occupy.
-  size_t written_bytes() const { return written_bytes_; }
+  /// Returns the account of the uncommitted writes and of the replies that are kept until the
+  /// commit.
+  RequestMemory& memory() { return memory_; }
+  /// Stops execution because the request needs too much memory.
+  void refuse_as_too_large() { result_.refuse(kRequestTooLargeError); }
 
  private:
   /// Like open(), but returns the storage form of the key, or nullopt on failure. The returned key
   /// is valid until the next call.
   std::optional<KeyRef> open_full_key(const KeyRef& key);
   void count_key(const KeyRef& key);
+  void count_padding(const Operation& write);
+  [[nodiscard]] bool has_memory_for(const Operation& write);
   void note_outcome(const commands::CommandSpec& spec, const Operation& operation,
                     const Outcome& outcome);
 
@@ -91,7 +98,9 @@ class KeyAccess {
   std::set<KeyName> changed_;
   KeyName last_written_;
   Dot last_dot_;
-  size_t written_bytes_ = 0;
+  RequestMemory memory_;
+  /// The length up to which count_padding() has accounted for each key hash and chunk.
+  std::map<std::pair<uint64_t, uint64_t>, uint64_t> padded_;
   size_t read_bytes_ = 0;
 };
 

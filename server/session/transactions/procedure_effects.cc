@@ -69,25 +69,10 @@ Value encode_error(std::string_view text) {
   return Value::copied(writer.view());
 }
 
-namespace {
-
-void write_with_bulks(resp::ReplyWriter& writer, const CommandResult& result) {
-  const std::string_view reply = result.reply.bytes();
-  size_t written = 0;
-  for (const DetachedBulk& bulk : result.bulks) {
-    writer.raw(reply.substr(written, bulk.offset - written));
-    writer.bulk(bulk.value.bytes());
-    written = bulk.offset + DetachedBulk::kPlaceholder.size();
-  }
-  writer.raw(reply.substr(written));
-}
-
-}  // namespace
-
 void forward_reply(Call& call, const CommandResult& result) {
   const std::string_view reply = result.reply.bytes();
   reply.starts_with('-') ? call.error(reply.substr(1, reply.size() - 3))
-                         : write_with_bulks(call.reply(), result);
+                         : result.write_to(call.reply());
 }
 
 void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
@@ -158,7 +143,7 @@ void ReplayTask::reply_if_published(Call& call) {
   }
   call.reply().array(results_.size());
   for (const CommandResult& result : std::exchange(results_, {})) {
-    write_with_bulks(call.reply(), result);
+    result.write_to(call.reply());
   }
 }
 

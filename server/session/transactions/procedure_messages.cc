@@ -158,17 +158,26 @@ void read_bulks(record::ByteReader& reader, std::span<const Sibling>* values,
   size_t end = 0;
   for (size_t left = reader.count(1, values->size()); left > 0; --left) {
     const uint64_t offset = reader.varint();
-    if (offset < end || offset > reply.size() ||
-        !reply.substr(offset).starts_with(DetachedBulk::kPlaceholder)) {
+    if (offset <= end || offset >= reply.size()) {
       return reader.fail();
     }
-    end = offset + DetachedBulk::kPlaceholder.size();
+    end = offset;
     command->bulks.push_back({offset, values->front().value});
     *values = values->subspan(1);
   }
 }
 
 }  // namespace
+
+void CommandResult::write_to(resp::ReplyWriter& writer) const {
+  size_t written = 0;
+  for (const DetachedBulk& bulk : bulks) {
+    writer.raw(reply.bytes().substr(written, bulk.offset - written));
+    writer.splice(bulk.value.bytes());
+    written = bulk.offset;
+  }
+  writer.raw(reply.bytes().substr(written));
+}
 
 std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   size_t arg_count = 0;

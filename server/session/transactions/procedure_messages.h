@@ -74,11 +74,9 @@ struct TracedCommand {
   std::vector<std::string> args;
 };
 
-/// A large bulk string that is kept separate from its encoded reply to avoid copying it. The reply
-/// contains an empty bulk string, kPlaceholder, in its place.
+/// A large inner part of an encoded reply, which is kept separate to avoid copying it.
 struct DetachedBulk {
-  static constexpr std::string_view kPlaceholder = "$0\r\n\r\n";
-  size_t offset = 0;  // The byte offset in the reply of the empty string that `value` replaces.
+  size_t offset = 0;  // The byte offset in the reply at which `value` belongs.
   Value value;
 };
 
@@ -86,6 +84,9 @@ struct CommandResult {
   Value reply;  // The RESP-encoded reply.
   std::vector<TracedCommand> trace = {};
   std::vector<DetachedBulk> bulks = {};
+
+  /// Writes the complete reply.
+  void write_to(resp::ReplyWriter& writer) const;
 };
 
 /// How many times scripts called one command and either succeeded or got one kind of error, for

@@ -22,7 +22,9 @@ void Transaction::queue(const commands::CommandSpec& spec, std::span<const std::
   if (broken_) {
     return;
   }
-  queued_bytes_ += bytes_of(args);
+  const size_t bytes = bytes_of(args);
+  queued_bytes_ += bytes;
+  memory_.add_value(bytes);
   // Small arguments are copied into one allocation. Large ones keep a reference to their receive
   // buffer if possible, which avoids a copy.
   Queued& queued = commands_.emplace_back();

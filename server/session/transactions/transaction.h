@@ -9,6 +9,7 @@
 #include "protocol/command/command_spec.h"
 #include "server/access/user.h"
 #include "server/session/command_traits.h"
+#include "server/session/request_memory.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::session {
@@ -31,6 +32,12 @@ class Transaction {
   void discard_and_fail();
   /// Returns how much queue() would add to queued_bytes().
   static size_t bytes_of(std::span<const std::string_view> args);
+  /// Returns the memory that the queue would use with one more command of this bytes_of().
+  RequestMemory memory_with(size_t bytes) const {
+    RequestMemory after = memory_;
+    after.add_value(bytes);
+    return after;
+  }
   /// Appends a command and retains its arguments. Does nothing if the transaction is broken.
   void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
   /// Starts execution. `silent` suppresses the replies, for CLIENT REPLY.
@@ -106,6 +113,7 @@ class Transaction {
   size_t next_ = 0;
   size_t effects_end_ = 0;  // The position after the last command with visible effects.
   size_t queued_bytes_ = 0;
+  RequestMemory memory_;
   size_t segment_start_ = 0;
   commands::CommandHandler segment_handler_ = nullptr;
 };

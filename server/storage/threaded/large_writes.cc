@@ -11,8 +11,7 @@ namespace kindred::storage {
 namespace {
 
 bool is_large(const GroupedWrite& write) {
-  return (write.record.size() > kLargeRecordBytes || write.unencoded != nullptr) &&
-         !write.is_cancelled;
+  return (write.bytes() > kLargeRecordBytes || write.unencoded != nullptr) && !write.is_cancelled;
 }
 
 }  // namespace
@@ -27,6 +26,8 @@ void LargeWrites::add(const GroupedWrite& write) {
   entry.write = write;
   entry.write.stored_key = entry.stored_key;
   entry.write.record.own();
+  // The write may replace a paged collection; see ThreadedStore::release_file().
+  entry.write.durability = std::max(write.durability, Durability::kLogged);
   if (write.unencoded != nullptr) {
     entry.unencoded = *write.unencoded;
     entry.unencoded.state.own();
@@ -50,7 +51,7 @@ void LargeWrites::cancel_changes(std::string_view stored_key) {
     if (entry.range || entry.stored_key != stored_key || entry.is_submitted) {
       continue;
     }
-    if (!entry.write.is_change) {
+    if (!entry.write.is_change()) {
       return;
     }
     entry.write.is_cancelled = true;

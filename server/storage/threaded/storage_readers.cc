@@ -115,13 +115,7 @@ std::optional<StorageResult> StorageReaders::read(StorageRead& request) {
   }
   result.kind = StorageResult::Kind::kLoad;
   result.stored_key = std::move(request.stored_key);
-  uint64_t elements = 0;
-  result.status = split_ != nullptr
-                      ? split_->get_unless_huge(result.stored_key, &result.record, &elements)
-                      : engine_.get(result.stored_key, &result.record);
-  if (elements != 0) {
-    read_huge(elements, &result);
-  }
+  result.status = engine_.get(result.stored_key, &result.record);
   result.found = result.status.ok();
   result.ok = result.found || result.status.not_found();
   KeyRef key;
@@ -131,23 +125,6 @@ std::optional<StorageResult> StorageReaders::read(StorageRead& request) {
     result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
   }
   return result;
-}
-
-// Loads a huge collection and builds its in-memory indexes on this reader thread. Building them on
-// the worker thread would block it for seconds.
-void StorageReaders::read_huge(uint64_t elements, StorageResult* result) {
-  StorageResult notice;
-  notice.kind = StorageResult::Kind::kLongLoad;
-  notice.stored_key = result->stored_key;
-  notice.elements = result->elements = elements;
-  results_.publish(std::move(notice));
-  State state;
-  result->status = split_->get_state(result->stored_key, &result->record, &state);
-  if (types::Collection::should_index(state, kManyElements)) {
-    result->huge = std::make_shared<const types::Collection>(state);
-  } else if (!state.never_written()) {
-    record::encode_record(record::key_with_hash(result->stored_key), state, &result->record);
-  }
 }
 
 }  // namespace kindred::storage

@@ -6,7 +6,6 @@
 #include <optional>
 #include <thread>
 
-#include "server/storage/split/split_records.h"
 #include "server/storage/threaded/storage_results.h"
 
 namespace kindred::storage {
@@ -39,10 +38,8 @@ class StorageReaders {
   void read_loop();
   /// Performs a read. Returns nullopt if a range read paused and must be requeued.
   std::optional<StorageResult> read(StorageRead& request);
-  void read_huge(uint64_t elements, StorageResult* result);
 
   plugins::Engine& engine_;
-  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   StorageResults& results_;
   std::mutex mutex_;
   std::condition_variable ready_;

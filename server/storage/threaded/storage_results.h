@@ -20,24 +20,19 @@ struct CurrentRecord {
 
 /// The result of a read, a group of writes or a health probe.
 struct StorageResult {
-  enum class Kind : uint8_t { kWrites, kLarge, kLoad, kLongLoad, kRange, kProbe };
+  enum class Kind : uint8_t { kWrites, kLarge, kLoad, kRange, kProbe };
   Kind kind = Kind::kWrites;
   bool ok = false;
   plugins::Status status;  // The status of a read, or for kProbe the engine's current write status.
-  /// If writes were rejected, the record that the engine still holds for each of their keys.
+  /// For each rejected or cancelled write, in order, the record that the engine holds for its key.
   std::vector<CurrentRecord> current;
   const GroupedWrite* large = nullptr;  // The completed write, for kLarge.
   bool found = false;                   // True if a kLoad found its key.
   StoreToken token = 0;
-  std::string stored_key;  // The engine key, for kLoad and kLongLoad.
+  std::string stored_key;  // The engine key, for kLoad.
   std::string record;      // The record that was read.
   /// Used instead of `record` for a large record whose checksum has been verified.
   record::CheckedRecord checked;
-  /// Used instead of `record` for a collection with at least kHugeElements elements.
-  std::shared_ptr<const types::Collection> huge;
-  /// The element count if the key is a huge collection, otherwise 0. It is set both in the
-  /// kLongLoad result that announces the slow load and in the final kLoad result.
-  uint64_t elements = 0;
   RangeContent content;  // The page of records, for kRange.
 };
 

@@ -2,8 +2,7 @@
 
 #include <algorithm>
 #include <utility>
-
-#include "protocol/record/collection_record.h"
+#include "server/storage/paged/page_batches.h"
 
 namespace kindred::storage {
 
@@ -17,9 +16,7 @@ constexpr size_t kProbeBytes = 64 << 10;
 constexpr size_t kRetainedBatchBytes = 1 << 20;
 constexpr std::chrono::milliseconds kBackoffFirst{100};
 constexpr std::chrono::milliseconds kBackoffMax{5000};
-/// An idle writer removes this many elements of deleted collections after each kSweepPause.
-constexpr size_t kSweptWhenIdle = 1024;
-constexpr std::chrono::milliseconds kSweepPause{10};
+constexpr std::chrono::seconds kCollectorBackoff{1};
 // The probe backoff resets after the engine has been healthy for this long.
 constexpr std::chrono::seconds kBackoffResetAfter{30};
 
@@ -77,6 +74,7 @@ void StorageWriter::stop() {
     }
     ready_.notify_one();
     writer_.join();
+    collecting_thread_.reset();
   }
 }
 
@@ -91,8 +89,6 @@ void StorageWriter::write_loop() {
       };
       if (probe_at_) {
         ready_.wait_until(lock, *probe_at_, is_ready);
-      } else if (has_to_sweep()) {
-        ready_.wait_for(lock, kSweepPause, is_ready);
       } else {
         ready_.wait(lock, is_ready);
       }
@@ -103,11 +99,9 @@ void StorageWriter::write_loop() {
       large.swap(large_done_);
       is_writing_ = true;
     }
-    if (groups.empty() && large.empty() && has_to_sweep()) {
-      split_->sweep(kSweptWhenIdle);
-    }
     for (const LargeDone& done : large) {
-      publish_large_result(*done.write, done.status);
+      done.write != nullptr ? publish_large_result(*done.write, done.status)
+                            : record_write_error(done.status);
     }
     large.clear();
     for (WriteGroup* group : groups) {
@@ -125,9 +119,32 @@ void StorageWriter::write_loop() {
   }
 }
 
-bool StorageWriter::has_to_sweep() const {
-  return split_ != nullptr && split_->has_garbage() && fault_ == plugins::StatusCode::kOk &&
-         !is_unwritable_since_start_;
+void StorageWriter::collect(PageCollector& collector) {
+  if ((held_ != nullptr && held_->is_held()) || is_collecting_.exchange(true)) {
+    return;
+  }
+  if (!collecting_thread_) {
+    collecting_thread_.emplace();
+  }
+  collecting_thread_->post([this, &collector] {
+    run_round(collector);
+    is_collecting_ = false;
+  });
+}
+
+// The collector also runs while the engine rejects writes, because it may free the missing space.
+void StorageWriter::run_round(PageCollector& collector) {
+  if (Clock::now() < collect_at_) {
+    return;
+  }
+  collector.begin_round();
+  while (!collector.is_round_done() && !is_stopping_) {
+    if (plugins::Status status = collector.erase_some(); !status.ok()) {
+      collect_at_ = Clock::now() + kCollectorBackoff;
+      report_to_writer(nullptr, std::move(status));
+    }
+    std::this_thread::yield();
+  }
 }
 
 void StorageWriter::finish_groups() {
@@ -199,7 +216,7 @@ void StorageWriter::probe() {
 // Writes the group with the highest durability that any of its writes requests. If one of its
 // batches fails, all its writes count as failed.
 void StorageWriter::apply(WriteGroup* group) {
-  Durability durability = Durability::kMemory;
+  Durability durability = group->needs_log ? Durability::kLogged : Durability::kMemory;
   for (size_t i = 0; i < group->size(); ++i) {
     durability = std::max(durability, (*group)[i].durability);
   }
@@ -215,9 +232,10 @@ void StorageWriter::apply(WriteGroup* group) {
   result.ok = status.ok();
   if (!result.ok) {
     record_write_error(status);  // Report the storage error before the failed writes.
-    for (size_t i = 0; i < group->size(); ++i) {
-      const GroupedWrite& refused = (*group)[i];
-      result.current.push_back(refused.is_change ? CurrentRecord() : look_up(refused.stored_key));
+  }
+  for (size_t i = 0; i < group->size(); ++i) {
+    if (!result.ok || (*group)[i].is_cancelled) {
+      result.current.push_back(look_up((*group)[i].stored_key));
     }
   }
   // Move the range reads out of the group first, because the worker may reuse the group as soon as
@@ -232,14 +250,19 @@ void StorageWriter::apply(WriteGroup* group) {
 void StorageWriter::write_large(const GroupedWrite& write) {
   plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
   if (status.ok()) {
-    const std::string changed =
-        write.is_change ? record::change_key(write.stored_key) : std::string();
-    status = engine_.put(write.is_change ? changed : write.stored_key, write.encoded().bytes(),
-                         engine_durability(write.durability));
+    const plugins::Durability durability = engine_durability(write.durability);
+    status =
+        write.pages != nullptr
+            ? write_paged(engine_, write.stored_key, write.record.bytes(), *write.pages, durability)
+            : engine_.put(write.stored_key, write.encoded().bytes(), durability);
   }
+  report_to_writer(&write, std::move(status));
+}
+
+void StorageWriter::report_to_writer(const GroupedWrite* write, plugins::Status status) {
   {
     const std::lock_guard lock(mutex_);
-    large_done_.push_back({&write, std::move(status)});
+    large_done_.push_back({write, std::move(status)});
   }
   ready_.notify_one();
 }
@@ -266,9 +289,8 @@ size_t StorageWriter::build_batch(const WriteGroup& group, size_t first) {
     if (write.is_cancelled) {
       continue;
     }
-    if (write.is_change) {
-      batch_.put(record::change_key(write.stored_key), write.record.bytes());
-      continue;
+    if (write.pages != nullptr) {
+      add_pages(write.stored_key, *write.pages, &batch_);
     }
     if (write.record.size() > 0) {
       batch_.put(write.stored_key, write.record.bytes());

@@ -11,17 +11,17 @@
 #include "plugins/api/engine.h"
 #include "server/io/background_thread.h"
 #include "server/storage/held_writes.h"
-#include "server/storage/split/split_records.h"
+#include "server/storage/paged/page_collector.h"
 #include "server/storage/threaded/storage_readers.h"
 #include "server/storage/threaded/write_group.h"
 
 namespace kindred::storage {
 
 /// Performs blocking engine writes for one worker. One thread applies each group of writes as a
-/// batch and then passes the group's range reads to the readers. Another writes large records.
-/// After a write error, the engine is probed with exponential backoff until it recovers. Both the
-/// error and the recovery are reported as kProbe results.
-/// Create and stop this object on the worker thread.
+/// batch and then passes the group's range reads to the readers. Another writes large records, and
+/// a third erases the pages of deleted collections. After a write error, the engine is probed with
+/// exponential backoff until it recovers. Both the error and the recovery are reported as kProbe
+/// results. Create and stop this object on the worker thread.
 class StorageWriter {
  public:
   /// `probes` enables test writes that detect recovery from a storage error. It must be false if
@@ -38,6 +38,8 @@ class StorageWriter {
   void submit(WriteGroup* group);
   /// Queues a large record, which must not change until its result arrives.
   void submit_large(const GroupedWrite* large);
+  /// Runs a round of `collector` in the background, unless one is running.
+  void collect(PageCollector& collector);
   /// Waits until all submitted large records have been written.
   void finish_large() { large_writer_.reset(); }
   /// Waits until all groups are written and all write results are published. Must not run
@@ -53,6 +55,8 @@ class StorageWriter {
   void write_loop();
   void apply(WriteGroup* group);
   void write_large(const GroupedWrite& write);
+  void run_round(PageCollector& collector);
+  void report_to_writer(const GroupedWrite* write, plugins::Status status);
   void publish_large_result(const GroupedWrite& write, const plugins::Status& status);
   size_t build_batch(const WriteGroup& group, size_t first);
   void record_write_error(const plugins::Status& status);
@@ -60,10 +64,8 @@ class StorageWriter {
   plugins::Status write(plugins::Durability durability);
   bool may_probe() const;
   CurrentRecord look_up(std::string_view stored_key);
-  bool has_to_sweep() const;
 
   plugins::Engine& engine_;
-  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   StorageReaders& readers_;
   StorageResults& results_;
 
@@ -73,11 +75,12 @@ class StorageWriter {
   bool is_writing_ = false;
   std::vector<WriteGroup*> groups_;
   struct LargeDone {
-    const GroupedWrite* write = nullptr;
+    const GroupedWrite* write = nullptr;  // Null for an error of the page collector.
     plugins::Status status;
   };
   std::vector<LargeDone> large_done_;
-  bool is_stopping_ = false;
+  std::atomic<bool> is_stopping_{false};
+  std::atomic<bool> is_collecting_{false};
 
   using Clock = std::chrono::steady_clock;
   std::atomic<bool> probes_;
@@ -92,6 +95,8 @@ class StorageWriter {
   std::chrono::milliseconds backoff_{0};
   std::thread writer_;
   std::optional<io::BackgroundThread> large_writer_;  // Started by the first large record.
+  Clock::time_point collect_at_;                      // Only the collecting thread uses this.
+  std::optional<io::BackgroundThread> collecting_thread_;
 };
 
 }  // namespace kindred::storage

@@ -40,7 +40,8 @@ bool is_deferrable(const KeyRef& key, const GroupedWrite& write) {
 
 ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::function<void()> wake,
                              bool probes, HeldWrites* held)
-    : engine_(engine),
+    : StateStore(engine),
+      engine_(engine),
       can_try_get_(engine.capabilities().try_get),
       result_queue_(std::move(wake)),
       readers_(engine, readers, result_queue_),
@@ -49,7 +50,8 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   record::encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_pending_write(stored_key_); write != nullptr) {
-    return write->blocks_loads ? LoadStatus::kPending : read_pending_write(key, *write, state);
+    return write->blocks_loads || write->is_cancelled ? LoadStatus::kPending
+                                                      : read_pending_write(key, *write, state);
   }
   if (!loading_.empty() && loading_.contains(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;  // Queue behind earlier loads of this key to preserve their order.
@@ -93,8 +95,7 @@ LoadStatus ThreadedStore::read_pending_write(const KeyRef& key, const GroupedWri
   if (write.unencoded == nullptr) [[likely]] {
     return decode_trusted(key, write.record, state);
   }
-  const UnencodedRecord& unencoded = *write.unencoded;
-  *state = unencoded.collection != nullptr ? unencoded.collection->full_state() : unencoded.state;
+  *state = write.unencoded->state;
   return LoadStatus::kLoaded;
 }
 
@@ -157,19 +158,7 @@ StoreStatus ThreadedStore::store_owned(const KeyRef& key, Value record, Durabili
 
 StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state,
                                            Durability durability, StoreToken token) {
-  return add_unencoded(key, {KeyRef(), state}, durability, token);
-}
-
-StoreStatus ThreadedStore::store_collection(
-    const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
-    Durability durability, StoreToken token) {
-  return add_unencoded(key,
-                       {KeyRef(), State(), std::make_shared<const types::Collection>(*collection)},
-                       durability, token);
-}
-
-StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unencoded,
-                                         Durability durability, StoreToken token) {
+  UnencodedRecord unencoded{KeyRef(), state};
   unencoded.key.hash = key.hash;
   GroupedWrite write;
   write.unencoded = &unencoded;
@@ -179,12 +168,29 @@ StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unen
   return enqueue_write(key, &write, durability, token);
 }
 
-StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Durability durability,
-                                 StoreToken token) {
+StoreStatus ThreadedStore::store_paged(const KeyRef& key, std::string_view head,
+                                       pages::PageWrites writes, Durability durability,
+                                       StoreToken token) {
   GroupedWrite write;
-  write.record = Value::borrowed(change);
-  write.is_change = write.blocks_loads = true;
+  write.record = Value::borrowed(head);
+  write.pages = std::make_shared<const pages::PageWrites>(std::move(writes));
+  record::encode_stored_key(key, &stored_key_);
+  const GroupedWrite* previous = find_pending_write(stored_key_);
+  if (write.is_change() && previous != nullptr && previous->is_cancelled) {
+    return StoreStatus::kFailed;
+  }
   return enqueue_write(key, &write, durability, token);
+}
+
+void ThreadedStore::release_file(const KeyRef& key, pages::FileId file) {
+  record::encode_stored_key(key, &stored_key_);
+  const GroupedWrite* write = find_pending_write(stored_key_);
+  if (write == nullptr) {
+    return collector_.suspect(file);
+  }
+  // A crash must not undo the write once the pages have been erased.
+  open_group_->needs_log = true;
+  released_.emplace(write->number, file);
 }
 
 StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
@@ -198,7 +204,7 @@ StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
     write->needs_ack = true;  // Slow the writer down to the speed of the engine.
   }
   write->queued_bytes =
-      stored_key_.size() + (write->unencoded != nullptr ? kLargeRecordBytes : write->record.size());
+      stored_key_.size() + (write->unencoded != nullptr ? kLargeRecordBytes : write->bytes());
   write->token = token;
   write->is_from_peer =
       token != 0 && key.hint_for == 0 && core::TableId::kind_of(token) == core::IdKind::kReplica;
@@ -215,9 +221,11 @@ void ThreadedStore::quarantine(const KeyRef& key) {
   write.is_quarantine = true;
   is_awaited_ = true;
   add(write);
+  release_file(key, PageCollector::kUnknownFile);
 }
 
-void ThreadedStore::add(const GroupedWrite& write) {
+void ThreadedStore::add(GroupedWrite& write) {
+  write.number = ++last_write_;
   queue_.add(write.queued_bytes);
   if (write.is_from_peer) {
     replica_queue_.add(write.queued_bytes);
@@ -298,9 +306,6 @@ bool ThreadedStore::deliver(StoreClient& client) {
       case StorageResult::Kind::kLoad:
         finish_load(result, client);
         break;
-      case StorageResult::Kind::kLongLoad:
-        client.loads_huge(loading_.at(result.stored_key).hash, result.elements);
-        break;
       case StorageResult::Kind::kRange:
         result.content.entries(partitions_, &large_records_, &entries_);
         if (result.status.code == plugins::StatusCode::kCorruption) {
@@ -318,9 +323,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
   }
   queue_.publish();
   replica_queue_.publish();
-  const bool has_delivered = !results_.empty();
-  std::erase_if(results_, [](const StorageResult& result) { return result.huge != nullptr; });
-  return has_delivered;
+  return !results_.empty();
 }
 
 void ThreadedStore::report_storage_status(const plugins::Status& status, StoreClient& client) {
@@ -335,16 +338,13 @@ void ThreadedStore::report_storage_status(const plugins::Status& status, StoreCl
 
 void ThreadedStore::finish_writes(const StorageResult& result, StoreClient& client) {
   KINDRED_ASSERT(is_group_writing_, "Only a submitted group of writes is acknowledged.");
+  size_t refused = 0;
   for (size_t i = 0; i < writing_group_->size(); ++i) {
     const GroupedWrite& write = (*writing_group_)[i];
-    const bool is_last = !result.ok && find_pending_write(write.stored_key) == &write;
-    const CurrentRecord unknown;
+    const bool has_failed = !result.ok || write.is_cancelled;
+    const bool is_last = has_failed && find_pending_write(write.stored_key) == &write;
     writing_group_->settle(i + 1);
-    finish_write(write, is_last,
-                 !result.ok           ? &result.current[i]
-                 : write.is_cancelled ? &unknown
-                                      : nullptr,
-                 client);
+    finish_write(write, is_last, has_failed ? &result.current[refused++] : nullptr, client);
   }
   writing_group_->clear();
   is_group_writing_ = false;
@@ -363,8 +363,14 @@ void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
   if (write.is_from_peer) {
     replica_queue_.remove(write.queued_bytes);
   }
+  while (const auto released = released_.extract(write.number)) {
+    collector_.suspect(released.mapped());
+  }
   if (refused != nullptr) {
     ++failed_writes_;
+    if (write.pages != nullptr && write.pages->is_new_file) {
+      collector_.suspect(write.pages->file);
+    }
     if (!write.is_cancelled) {
       cancel_changes(write.stored_key);
     }
@@ -386,15 +392,13 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
     const auto loading = loading_.find(std::string(write.stored_key));
     if (loading != loading_.end()) {
       loading->second.is_superseded = current.known;
+      loading->second.is_changed = loading->second.is_changed || !current.known;
       loading->second.record = Value::copied(current_record);
     }
   }
   KeyRef key;
   if (!record::decode_stored_key(write.stored_key, partitions_, &key)) {
     return;
-  }
-  if (write.is_change) {
-    return client.lost(key, !write.needs_ack, State{}, nullptr);
   }
   State lost;
   State current_state;
@@ -403,7 +407,7 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
   }
   const bool is_current_known =
       is_last && current.known && record::decode_record(key, current_record, &current_state);
-  if (is_current_known || !write.needs_ack) {
+  if (is_current_known || !write.needs_ack || write.pages != nullptr) {
     client.lost(key, !write.needs_ack, lost, is_current_known ? &current_state : nullptr);
   }
 }
@@ -411,9 +415,6 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
 // Completes all loads that were waiting for one key. Pending writes are checked again for each
 // load, because the previous load's callback may have written the key.
 void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client) {
-  if (result.elements != 0) {
-    client.loads_huge(loading_.at(result.stored_key).hash, 0);
-  }
   if (loading_.at(result.stored_key).is_changed || has_to_wait(result.stored_key)) {
     return load_again(result.stored_key, client);
   }
@@ -424,17 +425,11 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   key.hash = loading.hash;
   KeyRef decoded_key;
   const bool is_key_valid = record::decode_stored_key(result.stored_key, partitions_, &decoded_key);
-  const bool is_dead = result.huge != nullptr && is_key_valid && !loading.is_superseded &&
-                       find_pending_write(result.stored_key) == nullptr &&
-                       !client.loaded_collection(decoded_key, result.huge);
   for (const StoreToken token : loading.tokens) {
-    if (is_key_valid && client.loaded_in_memory(token, decoded_key)) {
-      continue;
-    }
     State state;
     LoadStatus status = failed_load(result.status);
     const GroupedWrite* pending = find_pending_write(result.stored_key);
-    if (pending != nullptr && pending->blocks_loads) {
+    if (has_to_wait(result.stored_key)) {
       if (is_key_valid) {
         load(decoded_key, token);  // The previous callback changed the key, so load it again.
       }
@@ -444,9 +439,6 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
       status = read_pending_write(key, *pending, &state);
     } else if (loading.is_superseded) {
       status = decode_trusted(key, loading.record, &state);
-    } else if (result.huge != nullptr) {
-      state = is_dead ? result.huge->head() : result.huge->full_state();
-      status = LoadStatus::kLoaded;
     } else if (result.checked.record.size() != 0) {
       status = decode_trusted(key, result.checked.record, &state);
     } else if (result.ok) {
@@ -464,7 +456,7 @@ void ThreadedStore::load_again(const std::string& stored_key, StoreClient& clien
   for (const StoreToken token : node.mapped().tokens) {
     if (!is_key_valid) {
       client.loaded(token, LoadStatus::kFailed, State());
-    } else if (!client.loaded_in_memory(token, key)) {
+    } else {
       load(key, token);
     }
   }
@@ -497,7 +489,7 @@ void ThreadedStore::stop() {
   for (const StorageResult& result : results_) {
     failed_writes_ += result.current.size();
     const bool is_group = result.kind == StorageResult::Kind::kWrites;
-    for (size_t i = 0; is_group && i < result.current.size(); ++i) {
+    for (size_t i = 0; is_group && !result.ok && i < result.current.size(); ++i) {
       cancel_changes((*writing_group_)[i].stored_key);
     }
     if (result.kind == StorageResult::Kind::kLarge && !result.ok) {

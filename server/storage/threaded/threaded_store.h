@@ -6,6 +6,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include <map>
 #include "plugins/api/engine.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/state_store.h"
@@ -35,11 +36,11 @@ class ThreadedStore final : public StateStore {
                                         StoreToken token) override;
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
-  [[nodiscard]] StoreStatus store_collection(
-      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
-      Durability durability, StoreToken token) override;
-  [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
-                                  StoreToken token) override;
+  [[nodiscard]] StoreStatus store_paged(const KeyRef& key, std::string_view head,
+                                        pages::PageWrites writes, Durability durability,
+                                        StoreToken token) override;
+  void release_file(const KeyRef& key, pages::FileId file) override;
+  void collect_pages() override { writer_.collect(collector_); }
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
@@ -65,7 +66,7 @@ class ThreadedStore final : public StateStore {
     bool is_superseded = false;
     Value record;
     /// True if the engine read must be repeated. This happens if the key is modified during the
-    /// read by a write that does not provide the full new record, such as an incremental update.
+    /// read by a write that does not provide its encoded record.
     bool is_changed = false;
   };
 
@@ -76,9 +77,7 @@ class ThreadedStore final : public StateStore {
   void queue_engine_read(std::string stored_key);
   StoreStatus enqueue_write(const KeyRef& key, GroupedWrite* write, Durability durability,
                             StoreToken token);
-  StoreStatus add_unencoded(const KeyRef& key, UnencodedRecord unencoded, Durability durability,
-                            StoreToken token);
-  void add(const GroupedWrite& write);
+  void add(GroupedWrite& write);
   void finish_writes(const StorageResult& result, StoreClient& client);
   void finish_large(const StorageResult& result, StoreClient& client);
   void finish_write(const GroupedWrite& write, bool is_last, const CurrentRecord* refused,
@@ -92,7 +91,7 @@ class ThreadedStore final : public StateStore {
   void retry_blocked_loads(StoreClient& client);
   bool has_to_wait(std::string_view stored_key) const {
     const GroupedWrite* newest = find_pending_write(stored_key);
-    return newest != nullptr && newest->blocks_loads;
+    return newest != nullptr && (newest->blocks_loads || newest->is_cancelled);
   }
 
   plugins::Engine& engine_;
@@ -109,6 +108,9 @@ class ThreadedStore final : public StateStore {
   /// as soon as possible.
   bool is_awaited_ = false;
   LargeWrites large_;
+  uint64_t last_write_ = 0;
+  /// The files to collect when a write has completed, by GroupedWrite::number.
+  std::multimap<uint64_t, pages::FileId> released_;
   std::unordered_map<std::string, Loading> loading_;  // The loads in progress, by engine key.
   std::vector<StorageRead> loads_;                    // The reads to submit on the next flush().
   /// Engine keys whose loads are waiting for a pending write to complete.

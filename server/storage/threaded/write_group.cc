@@ -5,6 +5,7 @@
 #include "protocol/record/hash.h"
 #include "replication/base/assert.h"
 #include "replication/types/collections/collection.h"
+#include "server/storage/paged/page_batches.h"
 
 namespace kindred::storage {
 
@@ -24,8 +25,11 @@ Value GroupedWrite::encoded() const {
   if (unencoded == nullptr) {
     return record;
   }
-  const auto& [key, state, collection] = *unencoded;
-  return record::encode_large_record(key, collection != nullptr ? collection->full_state() : state);
+  return record::encode_large_record(unencoded->key, unencoded->state);
+}
+
+size_t GroupedWrite::bytes() const {
+  return record.size() + (pages != nullptr ? page_bytes(*pages) : 0);
 }
 
 WriteGroup::WriteGroup()
@@ -48,8 +52,10 @@ void WriteGroup::add(const GroupedWrite& write) {
       "A write is encoded before it joins a group, where an empty record means a delete.");
   Entry& entry = writes_.emplace_back();
   entry.write = write;
-  batch_bytes_ += write.record.size();
-  has_changes_ = has_changes_ || write.is_change;
+  batch_bytes_ += write.bytes();
+  // Without the log, a crash could separate a head from its pages.
+  needs_log = needs_log || write.pages != nullptr;
+  has_changes_ = has_changes_ || write.is_change();
   entry.write.stored_key = copy(write.stored_key);
   if (!write.record.is_owned()) {
     entry.write.record = Value::borrowed(copy(write.record.bytes()));
@@ -95,12 +101,12 @@ const GroupedWrite* WriteGroup::find(std::string_view stored_key) const {
 }
 
 bool WriteGroup::cancel_changes(std::string_view stored_key) {
-  if (!has_changes_) {
-    return find(stored_key) != nullptr;
+  if (const bool is_written = find(stored_key) != nullptr; !is_written || !has_changes_) {
+    return is_written;
   }
   for (size_t index = settled_; index < writes_.size(); ++index) {
     GroupedWrite& write = writes_[index].write;
-    if (write.stored_key == stored_key && !write.is_change) {
+    if (write.stored_key == stored_key && !write.is_change()) {
       return true;
     }
     write.is_cancelled = write.is_cancelled || write.stored_key == stored_key;
@@ -118,6 +124,7 @@ void WriteGroup::clear() {
   }
   writes_.clear();
   ranges.clear();
+  needs_log = false;
   memory_.release();
   settled_ = 0;
   batch_bytes_ = 0;

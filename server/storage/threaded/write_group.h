@@ -9,6 +9,7 @@
 
 #include "protocol/record/record.h"
 #include "replication/causal/value.h"
+#include "replication/pages/page_storage.h"
 #include "replication/ports/ports.h"
 #include "server/storage/range_scan.h"
 
@@ -18,8 +19,6 @@ namespace kindred::storage {
 struct UnencodedRecord {
   KeyRef key;  // Only the hash is set.
   State state;
-  /// If this is set, the collection is encoded instead of `state`.
-  std::shared_ptr<const types::Collection> collection = nullptr;
 };
 
 /// A pending write to the engine.
@@ -28,7 +27,6 @@ struct GroupedWrite {
   Value record;  // An empty record deletes the key.
   Durability durability = Durability::kMemory;
   bool is_quarantine = false;  // True if the existing record is corrupt and must be quarantined.
-  bool is_change = false;  // True if `record` is an incremental change; see StateStore::amend().
   /// True if loads of the key must wait for this write, because its full record is not available.
   bool blocks_loads = false;
   bool is_cancelled = false;  // True if this change was cancelled because an earlier write failed.
@@ -37,10 +35,17 @@ struct GroupedWrite {
   bool ends_batch = false;    // True if the next write of the group starts a new engine batch.
   size_t queued_bytes = 0;    // The size that was added to the QueueMeter.
   StoreToken token = 0;
+  uint64_t number = 0;  // Identifies the write within its store.
+  /// If `record` is the head of a paged collection, these are the pages to write with it.
+  std::shared_ptr<const pages::PageWrites> pages;
   /// If this is set, it holds the state to encode and write, and `record` is unused. It is always
   /// null for writes in a WriteGroup.
   const UnencodedRecord* unencoded = nullptr;
 
+  /// Returns true if the write builds on the key's previous write, and must fail if that fails.
+  bool is_change() const { return pages != nullptr && !pages->is_new_file; }
+  /// Returns the size of the record and the pages.
+  size_t bytes() const;
   /// Returns `record`, or encodes `unencoded` if it is set.
   Value encoded() const;
 };
@@ -82,6 +87,8 @@ class WriteGroup {
 
   /// Range reads that the writer thread takes and starts after the writes.
   std::vector<PendingRangeRead> ranges;
+  /// True if the group must go through the engine's log even if no write asks for that.
+  bool needs_log = false;
 
  private:
   struct Entry {

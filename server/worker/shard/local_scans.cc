@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "protocol/record/record.h"
+#include "replication/types/collections/stored_collection.h"
 
 namespace kindred::worker {
 namespace {
@@ -12,6 +13,12 @@ namespace {
 constexpr StoreToken kListingTokens = StoreToken{0xff} << 56;
 constexpr uint32_t kListingEntries = 256;
 constexpr uint32_t kListingBytes = 1 << 20;
+
+bool is_stored_key_live(const State& stored, pages::PageCache& cache, uint64_t now_ms) {
+  const auto collection = types::StoredCollection::open(stored, cache);
+  return collection ? collection->summary().has_live_sibling(now_ms)
+                    : stored.has_live_sibling(now_ms);
+}
 
 }  // namespace
 
@@ -70,7 +77,8 @@ void LocalScans::range_read(StoreToken token, bool ok, std::span<const RangeEntr
       break;
     }
     if (database_of(entry.key.key) == shard_.cluster().database_numbered(0) &&
-        record::decode_record(entry.key, entry.record, &state) && state.has_live_sibling(now_ms)) {
+        record::decode_record(entry.key, entry.record, &state) &&
+        is_stored_key_live(state, store_.page_cache(), now_ms)) {
       listing.keys.emplace_back(key_name(entry.key.key));
     }
   }

@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "protocol/peer/message_bytes.h"
-#include "protocol/record/collection_record.h"
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/atomic/progress_ids.h"
 #include "server/io/random_number.h"
+#include "server/storage/paged/page_batches.h"
 #include "server/storage/threaded/large_writes.h"
 
 namespace kindred::worker {
@@ -150,9 +150,14 @@ std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
   return record::encode_record_in(key, state, &record_);
 }
 
-bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
+bool ShardDriver::decode_stored(const KeyRef& key, std::string_view record, State* state) {
   return record.size() < kLargeValueBytes ? record::decode_record(key, record, state)
                                           : large_records_.decode(key, record, state);
+}
+
+bool ShardDriver::decode_concurrently(const KeyRef& key, std::string_view record, State* state) {
+  return record::decode_record(key, record, state) &&
+         std::ranges::count(state->siblings, kTypeHead, &Sibling::type) == 0;
 }
 
 StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durability durability,
@@ -175,16 +180,16 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
   return note_large_store(key, store_.store_unencoded(key, state, durability, token), token, bytes);
 }
 
-StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change,
-                               Durability durability, StoreToken token) {
-  record::encode_collection_change(key, change, &change_);
-  const size_t size = change_.size();
-  const StoreStatus status = store_.amend(key, change_, durability, token);
-  if (size <= peer::kPartBytes) {
-    return status;
+StoreStatus ShardDriver::store_paged(const KeyRef& key, const State& head, pages::PageWrites writes,
+                                     Durability durability, StoreToken token) {
+  const size_t bytes = storage::page_bytes(writes);
+  const bool is_large = bytes > peer::kPartBytes;
+  if (is_large && !has_space_for(bytes)) {
+    return StoreStatus::kFailed;
   }
-  std::string().swap(change_);
-  return note_large_store(key, status, token, size);
+  const StoreStatus status = store_.store_paged(key, record::encode_record_in(key, head, &head_),
+                                                std::move(writes), durability, token);
+  return is_large ? note_large_store(key, status, token, bytes) : status;
 }
 
 void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
@@ -391,14 +396,6 @@ bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
 
 bool ShardDriver::has_space_for(size_t bytes) {
   return bytes + large_work_.bytes_for(self_) <= outlet_.spare_disk_bytes();
-}
-
-void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
-  constexpr size_t kEstimatedElementBytes = 64;
-  large_work_.begin(LargeRequests::kAnyNode, key_hash, elements * kEstimatedElementBytes,
-                    worker_.now.mono_us, key_hash);
-  worker_.node.peers.note_key_progress(key_hash);
-  shard_.set_long_load(key_hash, elements != 0, worker_.now);
 }
 
 void ShardDriver::run_in_background(BackgroundComputation&& work) {

@@ -37,6 +37,8 @@ class ShardOutlet {
   /// Runs `job` on a background thread. Afterwards, the callback `done` runs from this worker's
   /// event loop, where it may safely call the shard.
   virtual void run_in_background(std::function<void()> job, std::function<void()> done) = 0;
+  /// Implements ShardPorts::run_page_work().
+  virtual void run_page_work(std::function<void()> work, std::function<void(Now)> then) = 0;
   /// Requests the cluster configuration from the member `holder`, which has a newer version than
   /// this shard.
   virtual void fetch_config_from(NodeId holder) = 0;
@@ -94,7 +96,10 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   const KeyPartitions& partitions() const { return messages_.partitions(); }
 
   std::string_view encode(const KeyRef& key, const State& state) override;
-  [[nodiscard]] bool decode(const KeyRef& key, std::string_view record, State* state) override;
+  [[nodiscard]] bool decode_concurrently(const KeyRef& key, std::string_view record,
+                                         State* state) override;
+  [[nodiscard]] bool decode_stored(const KeyRef& key, std::string_view record,
+                                   State* state) override;
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override {
     return store_.try_load(key, state);
   }
@@ -103,8 +108,16 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
                                   StoreToken token) override;
   [[nodiscard]] StoreStatus store_state(const KeyRef& key, const State& state,
                                         Durability durability, StoreToken token) override;
-  [[nodiscard]] StoreStatus amend(const KeyRef& key, const CollectionChange& change,
-                                  Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus store_paged(const KeyRef& key, const State& head,
+                                        pages::PageWrites writes, Durability durability,
+                                        StoreToken token) override;
+  void release_file(const KeyRef& key, pages::FileId file) override {
+    store_.release_file(key, file);
+  }
+  pages::PageCache& page_cache() override { return store_.page_cache(); }
+  void run_page_work(std::function<void()> work, std::function<void(Now)> then) override {
+    outlet_.run_page_work(std::move(work), std::move(then));
+  }
   [[nodiscard]] bool is_storing(const KeyRef& key) override { return store_.is_storing(key); }
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override { store_.quarantine(key); }
@@ -113,12 +126,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   uint64_t progress_us(MessageId id) const override {
     return worker_.shared.transfers.progress_us(id);
   }
-  StoreStatus store_collection(const KeyRef& key, const core::LargeKeys::Shared& all,
-                               Durability durability, StoreToken token) override {
-    return note_large_store(key, store_.store_collection(key, all, durability, token), token,
-                            all->memory_bytes());
-  }
-  bool keeps_collections() const override { return store_.keeps_collections(); }
   void note_progress(uint64_t key_hash) override { worker_.node.peers.note_key_progress(key_hash); }
   [[nodiscard]] bool has_space_for(size_t bytes) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
@@ -171,13 +178,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void loaded(StoreToken token, LoadStatus status, const State& state) override {
     shard_.loaded(token, status, state, worker_.now);
   }
-  bool loaded_in_memory(StoreToken token, const KeyRef& key) override {
-    return shard_.loaded_in_memory(token, key, worker_.now);
-  }
-  void loads_huge(uint64_t key_hash, uint64_t elements) override;
-  bool loaded_collection(const KeyRef& key, const core::LargeKeys::Shared& all) override {
-    return shard_.keep_large(key, all);
-  }
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                   bool done) override;
   void storage_changed(StorageFault storage_fault, std::string_view text) override;
@@ -194,7 +194,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   PrefetchBatch prefetch_batch_;     // The messages of the current frame that await prefetching.
   std::vector<PeerOutput> outputs_;  // There are few peers, so a linear search beats hashing.
   std::string record_;
-  std::string change_;
+  std::string head_;
   record::LargeRecords& large_records_;  // Owned by the store.
   /// The key hash of the last large record encoded in this event loop iteration.
   uint64_t large_key_hash_ = 0;

@@ -7,7 +7,9 @@
 #include <vector>
 
 #include "protocol/peer/framing/part_reader.h"
+#include "protocol/record/key.h"
 #include "replication/atomic/progress_ids.h"
+#include "server/config/resources.h"
 #include "server/io/random_number.h"
 #include "server/session/transactions/leader_procedure.h"
 #include "server/storage/saved_replicas.h"
@@ -31,6 +33,8 @@ void ShardHost::apply_cluster(core::ReplicaState initial_replica_state) {
     config.id_seed = io::random_number();
     ShardOutlet& outlet = *this;
     state_.driver = &driver_.emplace(config, state_, store_, resolvers_, requests_, outlet);
+    resize_page_cache();
+    start_collector();
   }
   driver_->set_cluster(state_.view->cluster_config, initial_replica_state);
   driver_->shard().set_knows_time(state_.view->ready);
@@ -43,8 +47,28 @@ void ShardHost::apply_config() {
   }
   if (driver_) {
     driver_->shard().set_config(current_config());
+    resize_page_cache();
   }
   schedule_cycles();
+}
+
+void ShardHost::resize_page_cache() {
+  // An in-memory engine holds all pages already, so the cache only saves decoding them.
+  constexpr uint64_t kBesideMemoryEngineBytes = uint64_t{32} << 20;
+  const uint64_t share = config::memory_plan(*state_.config).collections / state_.worker_count;
+  store_.page_cache().set_capacity(
+      engine_capabilities_.nonblocking ? std::min(share, kBesideMemoryEngineBytes) : share);
+}
+
+// A key's worker depends only on its slot, so the first cluster configuration remains valid here.
+void ShardHost::start_collector() {
+  const auto cluster = state_.view->cluster_config;
+  store_.collector().start([cluster, partitions = cluster->partitions(), index = state_.index,
+                            count = state_.worker_count](std::string_view stored_key) {
+    KeyRef key;
+    return record::decode_stored_key(stored_key, partitions, &key) &&
+           worker_for_partition(key.partition, cluster->ring, count) == index;
+  });
 }
 
 storage::Inventory ShardHost::take_inventory(const std::optional<record::ShutdownMarker>& marker,
@@ -85,6 +109,10 @@ storage::Inventory ShardHost::take_inventory(const std::optional<record::Shutdow
 }
 
 void ShardHost::schedule_timers() {
+  page_threads_.flush();
+  if (state_.is_startup_scan_done && store_.collector().has_work() && !collector_timer_.active()) {
+    collector_timer_.start(storage::PageCollector::kRoundMs);
+  }
   if (!store_.has_deferred_writes()) {
     deferred_writes_timer_.stop();
   } else if (!deferred_writes_timer_.active()) {
@@ -103,6 +131,9 @@ void ShardHost::close_storage() {
   if (driver_) {
     driver_->shard().seal();
   }
+  // Background jobs may read from the engine, which is about to be closed.
+  page_threads_.stop();
+  background_thread_.reset();
   store_.stop();
 }
 
@@ -149,6 +180,13 @@ void ShardHost::run_in_background(std::function<void()> job, std::function<void(
       state_.refresh_now();
       done();
     }});
+  });
+}
+
+void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
+  page_threads_.add([this, job = std::move(work), done = std::move(then)]() mutable {
+    std::exchange(job, nullptr)();
+    mail_.post(Job{[this, finish = std::move(done)] { finish(state_.now); }});
   });
 }
 

@@ -7,6 +7,7 @@
 
 #include "protocol/record/saved_replica.h"
 #include "server/io/background_thread.h"
+#include "server/io/thread_pool.h"
 #include "server/storage/range_scan.h"
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
@@ -41,7 +42,8 @@ class ShardHost final : private ShardOutlet {
   /// Feeds the stored records to the shard. See Worker::take_inventory().
   storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                     const std::function<void(uint64_t)>& progress);
-  /// Starts the timers that pending work needs. Call this at the end of each event loop iteration.
+  /// Starts the background jobs and timers that pending work needs. Call this at the end of each
+  /// event loop iteration.
   void schedule_timers();
   void close_storage();
   /// Returns a replica's Merkle tree and key counts to save for the next startup
@@ -61,10 +63,13 @@ class ShardHost final : private ShardOutlet {
   }
 
   void run_in_background(std::function<void()> job, std::function<void()> done) override;
+  void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
 
  private:
   core::ShardConfig current_config() const;
   void tick();
+  void start_collector();
+  void resize_page_cache();
   void schedule_cycles();
   void start_cycle();
   void report_large_work();
@@ -93,6 +98,8 @@ class ShardHost final : private ShardOutlet {
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_timer_`.
   io::Timer deferred_writes_timer_{state_.loop, [this] { store_.release_deferred_writes(); }};
   io::Timer large_work_timer_{state_.loop, [this] { report_large_work(); }};
+  io::Timer collector_timer_{state_.loop, [this] { store_.collect_pages(); }};
+  io::ThreadPool page_threads_;
   std::optional<io::BackgroundThread> background_thread_;  // Started for the first job.
 };
 

@@ -97,7 +97,7 @@ void check_cluster(std::string_view fields) {
 void check_saved_copy(std::string_view fields) {
   std::string bytes;
   ByteWriter writer(&bytes);
-  writer.u8(1);
+  writer.u8(3);   // the format version
   writer.u64(7);  // the save's id
   writer.u16(9);
   writer.raw(fields);

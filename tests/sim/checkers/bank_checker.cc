@@ -3,13 +3,20 @@
 #include <algorithm>
 #include <numeric>
 
+#include "replication/types/string/chunks.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
 
 std::string bank_entries(const State& state) {
-  if (!state.siblings.empty() && state.siblings.back().type == kTypeString) {
-    return std::string(state.siblings.back().value.bytes());
+  if (chunk_header(state) != nullptr) {
+    return bank_entries(types::join_chunks(state));
+  }
+  // Chunks that have lost their header may follow the string.
+  for (auto newest = state.siblings.rbegin(); newest != state.siblings.rend(); ++newest) {
+    if (newest->type == kTypeString) {
+      return std::string(newest->value.bytes());
+    }
   }
   const std::vector<std::string> elements = jobs_in(state, kTypeList, /*now_ms=*/0);
   return std::accumulate(elements.begin(), elements.end(), std::string());

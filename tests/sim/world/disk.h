@@ -14,6 +14,7 @@
 #include "replication/ports/ports.h"
 #include "replication/repair/boot_record.h"
 #include "tests/sim/checkers/seen_writes.h"
+#include "tests/sim/world/page_file.h"
 
 namespace kindred::sim {
 
@@ -26,6 +27,13 @@ struct DiskRecord {
   SharedEntry entry = nullptr;                                // Set only for log records.
   std::vector<std::pair<uint32_t, SeenWrites>> effects = {};  // The writes in `entry`, by key.
 
+  /// For a paged collection, the engine holds these two. `bytes` is then the equivalent packed
+  /// record, which only the checkers read.
+  std::string head = {};
+  std::shared_ptr<PageFile> file = nullptr;
+
+  const std::string& stored() const { return file != nullptr ? head : bytes; }
+  pages::FileId file_id() const { return file != nullptr ? file->id : 0; }
   bool logs(uint32_t key, uint32_t dot) const {
     return std::any_of(effects.begin(), effects.end(), [=](const auto& effect) {
       return effect.first == key && knows(effect.second, dot);
@@ -39,6 +47,7 @@ struct PendingStore {
   uint8_t shard = 0;
   StoreToken token = 0;
   DiskRecord record;
+  std::shared_ptr<const void> pin;  // See PageWrites::pin.
 };
 
 /// One record in a node's engine, such as a replica of a key or a hint.

@@ -318,8 +318,9 @@ void SimNode::report_storage_state(StorageFault storage_fault) {
 void SimNode::revert(uint32_t disk_index) {
   DiskKey& kept = disk_.at(disk_index);
   const KeyRef key = key_at(disk_index);
-  const std::string lost_bytes = kept.visible.bytes;
-  const std::string shown_bytes = kept.logged.bytes;
+  const std::string lost_bytes = kept.visible.stored();
+  const std::string shown_bytes = kept.logged.stored();
+  const bool is_paged = kept.visible.file != nullptr || kept.logged.file != nullptr;
   if (disk_.target_of(disk_index) == 0 && !disk_.is_internal(disk_index)) {
     shard_of_partition(key.partition)
         .note_reverted(disk_.key_of(disk_index), kept.visible.seen_writes);
@@ -327,7 +328,7 @@ void SimNode::revert(uint32_t disk_index) {
   kept.visible = kept.logged;
   State lost;
   State shown;
-  if (disk_.target_of(disk_index) != 0 && !disk_.is_internal(disk_index) &&
+  if ((is_paged || disk_.target_of(disk_index) != 0) && !disk_.is_internal(disk_index) &&
       record::decode_record(key, lost_bytes, &lost) &&
       record::decode_record(key, shown_bytes, &shown)) {
     shard_of_partition(key.partition).lost(disk_index, lost, shown);
@@ -679,10 +680,17 @@ void SimNode::install_in_shard(uint8_t shard,
     const Plan& plan = cluster_.plan();
     core::ShardConfig config;
     // Low thresholds make small collections exercise the code for large ones.
-    config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;
-    config.large_bytes_max = plan.seed % 3 == 0 ? 0 : size_t{1} << 30;
-    if (config.large_elements_min < kManyElements && plan.seed % 5 < 3) {
-      config.difference_limits = {.ranges_max = 8, .elements_max = 6, .listed_max = 2, .parts = 2};
+    const bool pages_early = plan.seed % 8 < 5;
+    if (pages_early) {
+      config.paging = {.elements_min = 2 + plan.seed % 4,
+                       .pages = {.leaf_bytes = plan.seed % 7 < 5 ? 64U : 256U, .children = 4}};
+      config.loop_work_max =
+          std::array<size_t, 3>{4, 100, pages::kEventLoopWorkMax}[plan.seed / 8 % 3];
+    }
+    config.paging.chunk_bytes = plan.splits_strings ? 5 : config.paging.chunk_bytes;
+    if (pages_early && plan.seed % 5 < 3) {
+      config.difference_limits = {
+          .ranges_max = 8, .elements_max = 6, .bytes_max = 256, .listed_max = 2, .parts = 2};
     }
     config.hinted_changes_min = 4 + plan.seed % 9;
     config.shard_index = shard;
@@ -766,7 +774,7 @@ void SimNode::take_inventory(uint8_t index) {
     }
     if (disk_.at(i).is_damaged) {
       shard.found_corrupt(key);
-    } else if (!record::decode_record(key, disk_.at(i).visible.bytes, &state)) {
+    } else if (!record::decode_record(key, disk_.at(i).visible.stored(), &state)) {
       cluster_.oracle().fail("an engine holds a record that can't be read");
     } else if (!state.never_written()) {
       shards_[index]->count_existing(i, state);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "replication/types/collections/collection.h"
 #include "replication/types/collections/elements.h"
 #include "tests/sim/checkers/bank_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
@@ -340,8 +341,10 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
     if (const bool is_bank = kind == Workload::Kind::kBank;
         is_bank || kind == Workload::Kind::kSerial) {
       add(plan, kind, is_bank ? kBankKeys : kSerialKeys, prng);
+      plan.splits_strings = is_bank && plan.keys.size() == kBankKeys && plan.seed % 3 == 0;
       std::fill_n(plan.keys.begin() + plan.workloads.back().first_key,
-                  is_bank ? kBankStrings : kListKey, KeyClass::kContested);
+                  is_bank ? kBankStrings : kListKey,
+                  plan.splits_strings ? KeyClass::kElements : KeyClass::kContested);
       // Only sloppy quorums permit the leaderless fallback, so three nodes get them too.
       plan.quorum.is_sloppy =
           plan.quorum.is_sloppy || (plan.quorum.write == 2 && plan.rules.empty() && prng.one_in(4));
@@ -373,7 +376,8 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   plan.workload_think_us_max = prng.one_in(3) ? 8'000 : prng.between(30'000, 100'000);
   const uint32_t rush_percent = plan.workload_think_us_max < 10'000 ? 3 : 15;
   plan.burst_percent = prng.one_in(50) ? 100 : rush_percent;
-  plan.jobs_max = static_cast<uint32_t>(prng.one_in(50) ? 2 * kManyElements : prng.between(4, 24));
+  plan.jobs_max = static_cast<uint32_t>(prng.one_in(50) ? 2 * types::PagingLimits().elements_min
+                                                        : prng.between(4, 24));
   plan.workload_keeps_node = prng.one_in(2);
   plan.lock_ms_max = static_cast<uint32_t>(prng.one_in(2) ? prng.between(200, 1'500)
                                                           : prng.between(4'000, 15'000));

@@ -78,6 +78,7 @@ struct Plan {
   uint32_t workload_clients = 0;
   uint64_t workload_think_us_max = 40'000;
   bool workload_keeps_node = false;  // If true, a client uses one node until a request fails.
+  bool splits_strings = false;       // If true, even short strings are stored in chunks.
   /// The share of time in which clients send bursts of requests.
   uint32_t burst_percent = 100;
   uint32_t jobs_max = 20;  // The approximate maximum length of a queue.

@@ -27,6 +27,7 @@ ShardHost::ShardHost(SimNode& node, const ShardConfig& config)
     : node_(node),
       cluster_(node.cluster()),
       index_(config.shard_index),
+      pages_(node),
       shard_(config, node.id(), *this) {
   repeat(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
   repeat(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
@@ -69,6 +70,7 @@ void ShardHost::end() {
     has_worked = shard_.run_leaders(node_.now());
     has_worked = shard_.wake_clients(node_.now()) || has_worked;
   }
+  pages_.check_released();
   if (!tick_due_ && shard_.needs_tick()) {
     tick_due_ = true;
     node_.later(shard::Shard::kTickMs * 1000, [this] { tick(); });
@@ -102,7 +104,8 @@ KeyRef ShardHost::key_at(uint32_t disk_index) const {
 void ShardHost::lost(uint32_t disk_index, const State& lost, const State& shown) {
   begin(Step{});
   shard_.lost(key_at(disk_index), /*was_promised=*/false, lost, &shown, node_.now());
-  end();
+  // As in the server, the shard learns of all failed stores before it continues.
+  node_.later(0, [this] { end(); });
 }
 
 void ShardHost::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
@@ -179,7 +182,7 @@ void ShardHost::loaded(StoreToken token, uint32_t disk_index) {
     state = State();
   }
   // Copied because the step may overwrite the record.
-  const std::string bytes = kept.visible.bytes;
+  const std::string bytes = kept.visible.stored();
   if (status == LoadStatus::kLoaded) {
     (void)decode_record(key, bytes, &state);
   }
@@ -235,7 +238,7 @@ std::string_view ShardHost::encode(const KeyRef& key, const State& state) {
   return record_;
 }
 
-bool ShardHost::decode(const KeyRef& key, std::string_view record, State* state) {
+bool ShardHost::decode_stored(const KeyRef& key, std::string_view record, State* state) {
   return decode_record(key, record, state);
 }
 
@@ -251,7 +254,7 @@ LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
 /// Flips a random bit of a damaged record, and checks that decoding detects it.
 LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State* state) {
   if (kept.is_damaged) {
-    std::string bytes = kept.visible.bytes;
+    std::string bytes = kept.visible.stored();
     if (bytes.empty()) {
       return LoadStatus::kCorrupt;
     }
@@ -262,7 +265,7 @@ LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State*
     }
     return LoadStatus::kCorrupt;
   }
-  if (!decode_record(key, kept.visible.bytes, state)) {
+  if (!decode_record(key, kept.visible.stored(), state)) {
     cluster_.oracle().fail("an engine holds a record that can't be read");
   }
   return LoadStatus::kLoaded;
@@ -302,6 +305,11 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
   if (key.is_internal()) {
     return store_internal(key, record, durability, token);
   }
+  return store_record(key, {std::string(record), nullptr, nullptr}, durability, token);
+}
+
+StoreStatus ShardHost::store_record(const KeyRef& key, DiskRecord next, Durability durability,
+                                    StoreToken token) {
   const uint32_t index = cluster_.key_index(key);
   const uint32_t disk_place = disk_index_of(key);
   const bool is_hint = key.hint_for != 0;
@@ -320,8 +328,6 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
       return StoreStatus::kFailed;
     }
   }
-  DiskRecord next;
-  next.bytes.assign(record);
   State state;
   if (!decode_record(key, next.bytes, &state)) {
     cluster_.oracle().fail("a shard stores a record that can't be read back");
@@ -355,6 +361,10 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
   } else if (TableId::kind_of(token) == IdKind::kLogApply) {
     cause.seen_writes = cluster_.oracle().with_covered(index, cause.seen_writes,
                                                        logged_writes_[index], state.context);
+  } else if (step_.follows_page_work) {
+    cause.seen_writes = cluster_.oracle().with_covered(
+        index, cause.seen_writes, join(received_writes_[index], loadable_writes_[index]),
+        state.context);
   }
   cause.shown_before = shown(index, is_hint);
   const ActorId actor =
@@ -387,22 +397,40 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
   }
   // An erased replica or hint forgets the writes that it had seen.
   const bool forgets = state.never_written() && (is_hint || copy.missed_round != 0);
+  pages_.note_replaced(kept.visible, next);
   kept.visible = forgets ? DiskRecord{} : std::move(next);
   return keep(disk_place, durability, token);
 }
 
-/// The simulated disk stores only complete records, so the change is applied here.
-StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
-                             Durability durability, StoreToken token) {
-  cluster_.probes().add("collection_amended");
-  const std::string bytes = node_.disk().at(disk_index_of(key)).visible.bytes;
-  State state;
-  if (!decode_record(key, bytes, &state)) {
-    cluster_.oracle().fail("a record that can't be read is amended");
-    return StoreStatus::kFailed;
+StoreStatus ShardHost::store_paged(const KeyRef& key, const State& head, pages::PageWrites writes,
+                                   Durability durability, StoreToken token) {
+  DiskKey& kept = node_.disk().at(disk_index_of(key));
+  std::optional<DiskRecord> next = pages_.record_after(key, kept.visible, head, writes);
+  const StoreStatus status =
+      next ? store_record(key, std::move(*next), durability, token) : StoreStatus::kFailed;
+  if (status == StoreStatus::kPending) {
+    kept.pending.back().pin = std::move(writes.pin);
   }
-  change.apply_to(&state);
-  return store(key, encode(key, state), durability, token);
+  return status;
+}
+
+void ShardHost::release_file(const KeyRef&, pages::FileId file) {
+  pages_.release(file);
+}
+
+/// Other events may happen both before the work and between the work and its callback.
+void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
+  cluster_.probes().add("page_work_deferred");
+  Step step = step_;
+  step.follows_page_work = true;
+  node_.later(pages_.work_delay_us(), [this, step, job = std::move(work), then] {
+    job();
+    node_.later(pages_.work_delay_us(), [this, step, then] {
+      begin(step);
+      then(node_.now());
+      end();
+    });
+  });
 }
 
 /// Stores an internal record, such as a log record or a reap round mark.
@@ -508,7 +536,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   std::vector<std::string> records;
   std::vector<RangeEntry> entries;
   for (const auto& [name, index] : found) {
-    records.push_back(node_.disk().at(index).visible.bytes);
+    records.push_back(node_.disk().at(index).visible.stored());
     if (node_.disk().at(index).is_damaged) {
       std::string& bytes = records.back();
       const uint64_t bit = cluster_.prng(RandomPurpose::kEngine).below(bytes.size() * 8);
@@ -517,12 +545,6 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   }
   for (size_t i = 0; i < found.size(); ++i) {
     entries.push_back(RangeEntry{key_at(found[i].second), records[i]});
-  }
-  const uint64_t seed = cluster_.plan().seed;
-  for (RangeEntry& entry : entries) {
-    if (range.accepts_summaries && sibling_count(entry.record) > 2 + seed % 7) {
-      entry.record = kRecordOmitted;
-    }
   }
   begin(Step{});
   const bool ok = cluster_.is_healing() || !cluster_.prng(RandomPurpose::kEngine).chance(20'000);
@@ -534,6 +556,9 @@ void ShardHost::quarantine(const KeyRef& key) {
   const uint32_t index = disk_index_of(key);
   cluster_.probes().add("quarantine");
   DiskKey& kept = node_.disk().at(index);
+  if (!kept.is_damaged && kept.visible.file != nullptr) {
+    cluster_.oracle().fail("an intact collection is quarantined");
+  }
   kept.is_damaged = false;
   kept.visible = DiskRecord{};
   node_.count_is_exact = false;
@@ -823,6 +848,13 @@ void ShardHost::receive(NodeId from, const Message& message, const OracleMetadat
     // Otherwise the request may now run on this node.
     step.is_answer = answer->status == ForwardStatus::kDone;
     step.answer = metadata.seen_writes;
+  } else if (const auto* replicate = std::get_if<Replicate>(&message)) {
+    SeenWrites& received = received_writes_[cluster_.key_index(replicate->key)];
+    received = join(received, metadata.seen_writes);
+  } else if (std::holds_alternative<FetchRangeReply>(message)) {
+    for (const auto& [key, seen_writes] : metadata.entries) {
+      received_writes_[key] = join(received_writes_[key], seen_writes);
+    }
   } else if (std::holds_alternative<LeaderMessage>(message)) {
     for (const auto& [key, seen_writes] : metadata.entries) {
       leader_read_writes_[key] = join(leader_read_writes_[key], seen_writes);

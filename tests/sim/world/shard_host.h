@@ -14,6 +14,7 @@
 #include "tests/sim/checkers/oracle.h"
 #include "tests/sim/world/disk.h"
 #include "tests/sim/world/network.h"
+#include "tests/sim/world/shard_pages.h"
 
 namespace kindred::sim {
 
@@ -64,13 +65,16 @@ class ShardHost final : public ShardPorts {
 
   // ShardPorts
   std::string_view encode(const KeyRef& key, const State& state) override;
-  bool decode(const KeyRef& key, std::string_view record, State* state) override;
+  bool decode_stored(const KeyRef& key, std::string_view record, State* state) override;
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                     StoreToken token) override;
-  StoreStatus amend(const KeyRef& key, const CollectionChange& change, Durability durability,
-                    StoreToken token) override;
+  StoreStatus store_paged(const KeyRef& key, const State& head, pages::PageWrites writes,
+                          Durability durability, StoreToken token) override;
+  void release_file(const KeyRef& key, pages::FileId file) override;
+  pages::PageCache& page_cache() override { return pages_.cache(); }
+  void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   bool is_storing(const KeyRef& key) override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;
@@ -90,6 +94,8 @@ class ShardHost final : public ShardPorts {
  private:
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
   void repeat(uint32_t every_ms, void (ShardHost::*start)());
+  StoreStatus store_record(const KeyRef& key, DiskRecord next, Durability durability,
+                           StoreToken token);
   StoreStatus store_internal(const KeyRef& key, std::string_view record, Durability durability,
                              StoreToken token);
   StoreStatus keep(uint32_t disk_place, Durability durability, StoreToken token);
@@ -103,6 +109,8 @@ class ShardHost final : public ShardPorts {
     SeenWrites gathered;  // The writes of `gathered_key` seen in hints, which may be gone by now.
     uint32_t gathered_key = kNone;
     bool is_answer = false;
+    /// Whether the step follows background work, and so may store updates that queued behind it.
+    bool follows_page_work = false;
     uint32_t key = kNone;
     SeenWritesByKey entries;  // The writes that arrived with each key of a multi-key message.
   };
@@ -137,6 +145,7 @@ class ShardHost final : public ShardPorts {
   SimCluster& cluster_;
   uint8_t index_;
   std::string record_;
+  ShardPages pages_;
   shard::Shard shard_;
   Step step_;
   peer::FrameBuilder builder_;
@@ -163,6 +172,8 @@ class ShardHost final : public ShardPorts {
   /// The writes sent for each catch-up of another node.
   std::map<std::pair<NodeId, uint64_t>, SeenWrites> catch_up_sent_;
   std::unordered_map<uint32_t, SeenWrites> logged_writes_;  // The writes in log entries, by key.
+  /// The writes that peers have sent to be merged, by key.
+  std::unordered_map<uint32_t, SeenWrites> received_writes_;
   /// All writes that were stored or fetched, by key.
   std::unordered_map<uint32_t, SeenWrites> loadable_writes_;
   /// The writes seen by reads at leaders, by key.

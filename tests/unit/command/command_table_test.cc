@@ -63,7 +63,7 @@ TEST(CommandTable, EveryCommandIsDescribed) {
     EXPECT_FALSE(spec->summary.empty()) << spec->name;
     EXPECT_FALSE(spec->group.empty()) << spec->name;
     EXPECT_FALSE(spec->since.empty()) << spec->name;
-    EXPECT_FALSE(spec->complexity.empty()) << spec->name;
+    EXPECT_FALSE(spec->complexity.bound.empty()) << spec->name;
     EXPECT_EQ(spec->deprecated_since.empty(), spec->replaced_by.empty()) << spec->name;
     EXPECT_EQ(spec->keys.first == 0, spec->keys.stride == 0) << spec->name;
   }

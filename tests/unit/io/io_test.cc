@@ -5,8 +5,10 @@
 #include <thread>
 #include <utility>
 
+#include <latch>
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
+#include "server/io/thread_pool.h"
 
 namespace kindred {
 
@@ -298,6 +300,20 @@ TEST_F(TcpTest, AnAddressInUseIsAnError) {
 }
 
 // Since libuv 1.45, timers run last in an iteration, so the hook may follow in the next one.
+TEST(ThreadPool, ShortJobsPassLongOnes) {
+  constexpr int kShortJobs = 1000;
+  std::latch short_jobs(kShortJobs);
+  io::ThreadPool pool;
+  for (int i = 0; i < 20; ++i) {
+    pool.add([&short_jobs] { short_jobs.wait(); });
+  }
+  for (int i = 0; i < kShortJobs; ++i) {
+    pool.add([&short_jobs] { short_jobs.count_down(); });
+    pool.flush();
+  }
+  short_jobs.wait();
+}
+
 TEST(Loop, IterationHookRunsBetweenATimerAndTheNextWait) {
   constexpr uint64_t kNextEventMs = 10'000;
   Loop loop;

@@ -36,10 +36,28 @@ void Peer::load(const KeyRef& key, StoreToken token) {
   });
 }
 
+void Peer::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
+  stalled_work_.emplace_back([this, work, then] {
+    work();
+    then(world_.now);
+  });
+  if (!stalls_page_work) {
+    resume_page_work();
+  }
+}
+
+void Peer::resume_page_work() {
+  stalls_page_work = false;
+  for (auto& work : std::exchange(stalled_work_, {})) {
+    world_.later(std::move(work));
+  }
+}
+
 void World::restart(NodeId id) {
   auto restarted = std::make_unique<Peer>(*this, id);
   restarted->engine() = std::exchange(peer(id).engine(), {});
   std::erase_if(restarted->engine(), [](const auto& entry) { return entry.second.empty(); });
+  restarted->files = peer(id).files;
   std::swap(peers[id - 1], restarted);
   ended_peers.push_back(std::move(restarted));
   now.cluster_ms += 100;
@@ -77,16 +95,14 @@ uint64_t Peer::random() {
 void Peer::read_range(const FetchRange& range, StoreToken token) {
   const record::StoredKeyRange bounds = record::fetch_range(range, partitions);
   world_.later([this, bounds, token, partition = range.partition, is_hints = range.hint_for != 0,
-                entries_max = range.entries_max, accepts_summaries = range.accepts_summaries] {
+                entries_max = range.entries_max] {
     std::vector<RangeEntry> entries;
     auto place = engine_.lower_bound(bounds.begin);
     for (; place != engine_.end() && place->first < bounds.end && entries.size() < entries_max;
          ++place) {
       RangeEntry entry;
       ASSERT_TRUE(record::decode_stored_key(place->first, partitions, &entry.key));
-      entry.record = accepts_summaries && record::sibling_count(place->second) >= kManyElements
-                         ? kRecordOmitted
-                         : std::string_view(place->second);
+      entry.record = place->second;
       if (!entry.record.empty() && (is_hints || entry.key.partition == partition)) {
         entries.push_back(entry);
       }

@@ -13,6 +13,7 @@
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "replication/shard/shard.h"
+#include "tests/unit/node/memory_page_ports.h"
 
 // A test cluster of real shards whose storage engines are in-memory maps.
 
@@ -36,7 +37,7 @@ inline bool carries_entries(const Message& message) {
 }
 
 /// A node with one shard. Storage reads can complete asynchronously.
-class Peer final : public ShardPorts {
+class Peer final : public MemoryPagePorts {
  public:
   Peer(World& world, NodeId id);
 
@@ -55,7 +56,7 @@ class Peer final : public ShardPorts {
     record::encode_record(key, state, &record_);
     return record_;
   }
-  bool decode(const KeyRef& key, std::string_view record, State* state) override {
+  bool decode_stored(const KeyRef& key, std::string_view record, State* state) override {
     return record::decode_record(key, record, state);
   }
   LoadStatus try_load(const KeyRef& key, State* state) override;
@@ -80,6 +81,9 @@ class Peer final : public ShardPorts {
     engine_[stored] = record;
     return StoreStatus::kDone;
   }
+  void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
+  /// Ends a stall of the background work.
+  void resume_page_work();
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override {
     std::string stored;
@@ -116,12 +120,14 @@ class Peer final : public ShardPorts {
   bool stalls_data = false;                         // keys never reach the engine
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
+  bool stalls_page_work = false;
 
  private:
   World& world_;
   const NodeId id_;
   std::map<std::string, std::string> engine_;
   std::string record_;
+  std::vector<std::function<void()>> stalled_work_;
   shard::Shard shard_;
 };
 

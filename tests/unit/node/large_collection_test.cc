@@ -7,7 +7,7 @@
 #include "replication/types/element_request.h"
 #include "tests/unit/node/node.h"
 
-// Tests how large collections are loaded, cached and written during a network partition.
+// Tests how large collections are paged, and written during a network partition.
 
 namespace kindred {
 namespace {
@@ -55,25 +55,21 @@ class LargeCollection : public ::testing::Test {
   ClientToken token_ = 0;
 };
 
-TEST_F(LargeCollection, LocalReadsLoadItOnce) {
-  for (int i = 0; i < 2; ++i) {
-    token_ = node_.submit(count_members());
-    node_.answer(node_.ports.take<Fetch>().at(0), state_);
-    EXPECT_EQ(node_.outcome(token_).integer, int64_t{kElements});
-    node_.ports.load_status = LoadStatus::kPending;
-  }
-}
-
-TEST_F(LargeCollection, PeerReadsLoadItOnce) {
-  Fetch fetch;
-  fetch.id = 6;
-  fetch.epoch = node_.epoch();
-  fetch.key = Node::key("k");
-  for (int i = 0; i < 2; ++i) {
-    node_.shard().receive(2, fetch, node_.now);
-    EXPECT_EQ(node_.ports.take<FetchReply>().at(0).as<FetchReply>()->digest, digest(state_));
-    node_.ports.load_status = LoadStatus::kPending;
-  }
+TEST_F(LargeCollection, DigestNeedsNoPagesButTheFullStateDoes) {
+  Fetch fetch{6, kEpoch, Node::key("k")};
+  node_.shard().receive(2, fetch, node_.now);
+  node_.pass_ms(100);
+  node_.ports.are_pages_cold = true;
+  node_.shard().receive(2, fetch, node_.now);
+  EXPECT_EQ(node_.ports.take<FetchReply>().at(1).as<FetchReply>()->digest, digest(state_));
+  fetch.full_state = true;
+  node_.shard().receive(2, fetch, node_.now);
+  node_.ports.asides.at(0).compute({});
+  node_.ports.asides.at(0).then(node_.now);
+  State sent;
+  ASSERT_TRUE(node_.ports.records.read(
+      node_.ports.take<FetchReply>().at(0).as<FetchReply>()->record, &sent));
+  EXPECT_TRUE(sent == state_);
 }
 
 TEST_F(LargeCollection, ReadDoesNotSeeALaterPipelinedWrite) {
@@ -86,24 +82,14 @@ TEST_F(LargeCollection, ReadDoesNotSeeALaterPipelinedWrite) {
   EXPECT_EQ(node_.outcome(token_).integer, int64_t{kElements});
 }
 
-TEST_F(LargeCollection, AnIdleReplicaAsksForTheTickThatBoundsItsMemory) {
+TEST_F(LargeCollection, AnIdleReplicaAsksForTheTickThatPagesAPackedRecord) {
   node_.pass_ms(100);
   ASSERT_FALSE(node_.shard().needs_tick());
   node_.shard().receive(2, Fetch{6, kEpoch, Node::key("k")}, node_.now);
   EXPECT_TRUE(node_.shard().needs_tick());
   node_.pass_ms(100);
   EXPECT_FALSE(node_.shard().needs_tick());
-}
-
-TEST_F(LargeCollection, OtherOwnersServeItWhileTheFirstLoadsIt) {
-  node_.ports.load_status = LoadStatus::kPending;
-  node_.submit(count_members());
-  node_.shard().set_long_load(Node::key("k").hash, true, node_.now);
-  node_.submit(count_members());
-  EXPECT_EQ(node_.ports.take<Forward>().size(), 2U);
-  node_.shard().set_long_load(Node::key("k").hash, false, node_.now);
-  node_.submit(count_members());
-  EXPECT_TRUE(node_.ports.take<Forward>().empty());
+  EXPECT_EQ(node_.ports.files.size(), 1U);
 }
 
 /// The other owners are down, and three members are added at once, one of them twice.
@@ -148,7 +134,7 @@ TEST_F(LargeCollectionWithoutMajorityTest, QueuedWritesAreBatched) {
     EXPECT_EQ(node_.outcome(token).code, OutcomeCode::kOk);
     EXPECT_EQ(node_.outcome(token).integer, token == tokens_.back() ? 0 : 1);
   }
-  EXPECT_EQ(node_.ports.held("k").siblings.size(), kElements + 3);
+  EXPECT_EQ(node_.ports.expanded(node_.ports.held("k")).siblings.size(), kElements + 3);
 }
 
 TEST_F(LargeCollectionWithoutMajorityTest, BatchedWritesFailTogether) {

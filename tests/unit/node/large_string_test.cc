@@ -71,6 +71,9 @@ TEST_F(LargeString, ReplicaOutOfSpaceKeepsItsActor) {
 
 TEST_F(LargeString, ALeaderComputesAndEncodesItOnAnotherThreadInOrder) {
   Node leader({1});
+  core::ShardConfig unsplit = Node::default_config();
+  unsplit.paging.chunk_bytes = kBytes;
+  leader.shard().set_config(unsplit);
   const ClientToken first = append_large(leader);
   const ClientToken second = leader.submit(Node::modify(Modification::kAppend, 0, "!"));
   leader.pass_ms(3000);

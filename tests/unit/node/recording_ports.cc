@@ -40,7 +40,7 @@ std::string_view RecordingPorts::encode(const KeyRef&, const State& state) {
   return encoded_;
 }
 
-bool RecordingPorts::decode(const KeyRef&, std::string_view record, State* state) {
+bool RecordingPorts::decode_stored(const KeyRef&, std::string_view record, State* state) {
   return records.read(record, state);
 }
 

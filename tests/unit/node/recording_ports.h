@@ -10,6 +10,7 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/ports/ports.h"
+#include "tests/unit/node/memory_page_ports.h"
 
 namespace kindred::node_test {
 
@@ -53,10 +54,10 @@ struct RangeRead {
 
 /// Records a shard's calls and answers loads and stores as the test configures. It never calls back
 /// into the shard.
-class RecordingPorts : public ShardPorts, public LargeRecordPorts {
+class RecordingPorts : public MemoryPagePorts, public LargeRecordPorts {
  public:
   std::string_view encode(const KeyRef& key, const State& state) override;
-  bool decode(const KeyRef& key, std::string_view record, State* state) override;
+  bool decode_stored(const KeyRef& key, std::string_view record, State* state) override;
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
@@ -74,6 +75,9 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   bool has_background_threads() const override { return true; }
   void run_in_background(BackgroundComputation&& work) override {
     asides.push_back(std::move(work));
+  }
+  void run_page_work(std::function<void()> work, std::function<void(Now)> then) override {
+    asides.push_back({.compute = [work](const auto&) { work(); }, .then = std::move(then)});
   }
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;

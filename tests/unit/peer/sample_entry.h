@@ -11,7 +11,7 @@ namespace kindred {
 inline constexpr uint32_t kSamplePartitions = 256;
 
 inline KeyEffect sample_effect(std::string_view key, std::string_view record) {
-  KeyEffect result{{}, Value::copied(record), {11, 12}, {13, 14}, 15};
+  KeyEffect result{{}, Value::copied(record), {11, 12}, {13, 14}, 15, Value::copied("where"), 35};
   result.key.assign(record::make_key(key, kSamplePartitions));
   return result;
 }

@@ -49,9 +49,9 @@ TEST(SavedReplica, GoldenBytes) {
   SavedReplica copy;
   encode_saved_replica(kId, 0x0102, copy, &bytes);
   EXPECT_EQ(hex(bytes),
-            "028877665544332211020100000000000000000000000000000000000000000000c23f05437c83cccc");
+            "038877665544332211020100000000000000000000000000000000000000000000c2065de091ebe56d");
   encode_shutdown_marker({kId, 256, 5}, &bytes);
-  EXPECT_EQ(hex(bytes), "028877665544332211000100000500000000000000c169e7d9ba61c442");
+  EXPECT_EQ(hex(bytes), "03887766554433221100010000050000000000000018983e7dde3a8383");
   EXPECT_EQ(hex(shutdown_marker_key()), "04");
   EXPECT_EQ(hex(saved_replica_key(0x0102)), "040102");
 }

@@ -139,7 +139,8 @@ TEST_F(OkMovesTest, RestoreTakesNoAlteredPayload) {
 TEST_F(OkMovesTest, LcsRefusesWhatWouldHoldUpTheNode) {
   say(session_, "SETRANGE a 9999 x");
   say(session_, "SETRANGE b 9999 x");
-  EXPECT_EQ(say(session_, "LCS a b LEN"), "-ERR String too long for LCS\r\n");
+  EXPECT_EQ(say(session_, "LCS a b LEN"),
+            "-" + std::string(session::kRequestTooLargeError) + "\r\n");
 }
 
 }  // namespace

@@ -60,9 +60,11 @@ TEST_F(DeferredWritesTest, AreSubmittedForARangeRead) {
 }
 
 TEST_F(DeferredWritesTest, AreSubmittedForALoadThatWaitsForThem) {
-  EXPECT_EQ(store_.amend(key_, "delta", Durability::kSynced, kApply + 1), StoreStatus::kPending);
+  EXPECT_EQ(store_.store_unencoded(key_, state_of("large", 9), Durability::kSynced, kApply + 1),
+            StoreStatus::kPending);
   store_.load(key_, 1);
-  expect_one_batch(3);
+  wakes_.deliver_until(store_, client_, [this] { return !client_.loads.empty(); });
+  EXPECT_EQ(client_.loads.front().value, "large");
 }
 
 TEST_F(DeferredWritesTest, AreWrittenByAStop) {

@@ -10,6 +10,9 @@
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "protocol/record/key.h"
 #include "replication/ring/slot.h"
+#include "server/storage/layout.h"
+#include "server/storage/paged/offline_collections.h"
+#include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
 namespace {
@@ -25,6 +28,7 @@ class SalvageTest : public testing::Test {
     EXPECT_TRUE(
         registry_.register_engine("rocksdb", plugins::rocks::rocksdb_engine_factory()).ok());
     options_.dir = root_ + "/engine";
+    options_.host_layout = storage::kHostLayout;
   }
   ~SalvageTest() override { std::filesystem::remove_all(root_); }
 
@@ -75,6 +79,36 @@ TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
     EXPECT_EQ(value, "of " + name);
   }
   EXPECT_TRUE(opened.engine->close().ok());
+}
+
+TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
+  const KeyRef intact = record::make_key("intact", kPartitions);
+  const KeyRef damaged = record::make_key("damaged", kPartitions);
+  {
+    const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
+    storage::OfflineCollections collections(*opened.engine);
+    ASSERT_TRUE(collections.write(stored_name(damaged), set_state(1000)).ok());
+    const record::StoredKeyRange rows = record::kind_range(record::StoredKind::kPage);
+    std::string page;
+    ASSERT_TRUE(opened.engine
+                    ->scan(rows.begin, rows.end,
+                           [&page](std::string_view key, std::string_view) {
+                             page = key;
+                             return false;
+                           })
+                    .ok());
+    ASSERT_TRUE(opened.engine->put(page, "damage", plugins::Durability::kAsync).ok());
+    ASSERT_TRUE(collections.write(stored_name(intact), set_state(1000)).ok());
+  }
+  EXPECT_EQ(storage::salvage_engine(registry_, "rocksdb", options_).ranges_lost, 1U);
+  const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
+  std::string bytes;
+  State state;
+  EXPECT_TRUE(opened.engine->get(stored_name(damaged), &bytes).not_found());
+  ASSERT_TRUE(opened.engine->get(stored_name(intact), &bytes).ok());
+  ASSERT_TRUE(record::decode_record(intact, bytes, &state));
+  ASSERT_TRUE(storage::OfflineCollections(*opened.engine).expand(&state));
+  EXPECT_EQ(state, set_state(1000));
 }
 
 }  // namespace

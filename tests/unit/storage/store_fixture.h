@@ -23,6 +23,18 @@ inline State state_of(std::string_view value, Stamp stamp) {
   return state;
 }
 
+/// Returns a set with this many members.
+inline State set_state(Stamp members) {
+  State state;
+  state.context.raise(7, members);
+  for (Stamp stamp = 1; stamp <= members; ++stamp) {
+    const std::string name = std::to_string(stamp);
+    state.siblings.push_back(
+        {.dot = {stamp, 7}, .value = Value::copied(name), .type = kTypeSet, .is_register = true});
+  }
+  return state;
+}
+
 inline std::string record_of(const KeyRef& key, std::string_view value, Stamp stamp) {
   std::string record;
   record::encode_record(key, state_of(value, stamp), &record);
@@ -91,13 +103,6 @@ class RecordingClient final : public storage::StoreClient {
     ranges.push_back(range);
   }
 
-  bool loaded_collection(const KeyRef&,
-                         const std::shared_ptr<const types::Collection>& all) override {
-    collection = all;
-    return true;
-  }
-
-  std::shared_ptr<const types::Collection> collection;
   std::function<void(StoreToken)> on_loaded;
   std::vector<Loss> losses;
   std::vector<StorageFault> troubles;

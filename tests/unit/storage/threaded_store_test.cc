@@ -6,8 +6,6 @@
 #include <future>
 #include <map>
 
-#include "protocol/record/collection_record.h"
-#include "server/storage/split/split_records.h"
 #include "tests/decorators/fault_engine.h"
 #include "tests/unit/storage/slow_engine.h"
 #include "tests/unit/storage/store_fixture.h"
@@ -495,98 +493,6 @@ TEST_F(ThreadedStoreTest, StopWaitsUntilTheEngineHasEverything) {
     applied += size;
   }
   EXPECT_EQ(applied, 100U);
-}
-
-/// Stores incremental changes to a large collection. Its elements are "0", "1" and so on, and the
-/// tests remove them from the front.
-class IncrementalUpdateStoreTest : public ThreadedStoreTest {
- protected:
-  IncrementalUpdateStoreTest() {
-    store_->stop();
-    auto opened = storage::SplitRecords::open(std::move(engine_));
-    engine_ = std::move(opened.engine);
-    store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
-    store_->set_partitions(kTestPartitions);
-    for (Stamp stamp = 1; stamp <= 300; ++stamp) {
-      Sibling element;
-      element.dot = {stamp, 7};
-      element.type = kTypeSet;
-      element.is_register = true;
-      element.value = Value::copied(std::to_string(stamp - 1));
-      state_.siblings.push_back(element);
-    }
-    state_.context.raise(7, 300);
-  }
-
-  void store_whole(StoreToken token) {
-    std::string record;
-    record::encode_record(key("k"), state_, &record);
-    EXPECT_EQ(store_->store(key("k"), record, Durability::kSynced, token), StoreStatus::kPending);
-  }
-  void take_first(StoreToken token) {
-    const std::vector<Dot> removed = {state_.siblings.front().dot};
-    State head;
-    head.context = state_.context;
-    head.context.raise(7, state_.context.stamp_of(7) + 1);
-    const CollectionChange change{head, removed, {}};
-    change.apply_to(&state_);
-    std::string bytes;
-    record::encode_collection_change(key("k"), change, &bytes);
-    EXPECT_EQ(store_->amend(key("k"), bytes, Durability::kSynced, token), StoreStatus::kPending);
-  }
-  std::string loaded(StoreToken token) {
-    const size_t before = client_.loads.size();
-    store_->load(key("k"), token);
-    deliver_loads(before + 1);
-    return client_.loads.back().value;
-  }
-
-  State state_;
-};
-
-TEST_F(IncrementalUpdateStoreTest, ALoadComesBehindTheChangesBeforeIt) {
-  store_whole(1);
-  take_first(2);
-  State state;
-  EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
-  EXPECT_EQ(loaded(3), "1");
-  std::promise<void> reached;
-  std::promise<void> go;
-  deliver_stores(2);
-  hold(EngineCall::kApply, reached, go.get_future().share());
-  take_first(4);
-  store_->flush();
-  reached.get_future().wait();
-  take_first(5);
-  store_->load(key("k"), 6);
-  store_->flush();
-  go.set_value();
-  deliver_loads(2);
-  EXPECT_EQ(client_.loads.back().value, "3");
-}
-
-TEST_F(IncrementalUpdateStoreTest, AnUpdateBasedOnARejectedWriteFails) {
-  store_whole(1);
-  deliver_stores(1);
-  std::promise<void> reached;
-  std::promise<void> go;
-  hold(EngineCall::kApply, reached, go.get_future().share());
-  plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kIoError)});
-  take_first(2);
-  store_->flush();
-  reached.get_future().wait();
-  take_first(3);
-  store_->flush();
-  go.set_value();
-  deliver_stores(3);
-  EXPECT_EQ(client_.stores,
-            (std::vector<RecordingClient::Stored>{{1, true}, {2, false}, {3, false}}));
-  EXPECT_EQ(client_.losses.front().shown, "(unknown)");
-  EXPECT_EQ(loaded(4), "0");
-  store_whole(5);  // The caller recovers by storing the full collection again.
-  take_first(6);
-  deliver_stores(5);
-  EXPECT_EQ(loaded(7), "3");
 }
 
 }  // namespace

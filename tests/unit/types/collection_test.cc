@@ -25,7 +25,8 @@ namespace {
 /// The same key as a state and as a collection, written by the same requests.
 class Twins {
  public:
-  explicit Twins(State state) : state_(std::move(state)), collection_(state_) {}
+  explicit Twins(State state)
+      : state_(std::move(state)), collection_(state_, {.leaf_bytes = 200, .children = 4}) {}
 
   /// Applies the write to both forms. Returns false if the write needs the full state.
   [[nodiscard]] bool write(const Operation& operation) {
@@ -74,7 +75,12 @@ class Twins {
     State part = CollectionSubset(collection_).state();
     std::vector<Dot> read = result.elements.read_outside_subset;
     std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
-    read_dots += read.size();
+    // LSET and LINSERT depend on real dots, so they cannot run on an overlay.
+    const bool leaves_overlay = std::ranges::any_of(batch, [](const Operation& operation) {
+      const auto head = element_write_of(operation);
+      return head && (head->what == What::kSetAt || head->what == What::kInsertAt);
+    });
+    read_dots += leaves_overlay ? 0 : read.size();
     apply_elements(part, dot, std::move(result.elements));
     collection_.join(change_of(all_dots({}, read), part, dot));
     collection_.raise(dot.actor, dot.stamp);
@@ -233,10 +239,11 @@ TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {
 
 TEST(Collection, RequiresASingleType) {
   State state = with_elements(kTypeHash, 300);
-  EXPECT_TRUE(Collection::should_index(state, 256));
-  EXPECT_FALSE(Collection::should_index(state, 301));
+  EXPECT_TRUE(Collection::should_page(state, {256, SIZE_MAX}));
+  EXPECT_FALSE(Collection::should_page(state, {301, SIZE_MAX}));
+  EXPECT_TRUE(Collection::should_page(state, {301, value_bytes(state)}));
   state.siblings.back().type = kTypeSet;
-  EXPECT_FALSE(Collection::should_index(state, 256));
+  EXPECT_FALSE(Collection::should_page(state, {256, SIZE_MAX}));
 }
 
 TEST(Collection, HonoursANewExpiryTime) {

@@ -65,7 +65,7 @@ TEST(Difference, AllWaysMergeAsStatesDo) {
       right.floor = right.siblings.front().dot;
     }
     const State expected = merge(left, right);
-    const Collection own(left);
+    const Collection own(left, {.leaf_bytes = 200, .children = 4});
     const Collection other(right);
     EXPECT_TRUE(walk(own, other).merged == expected);
     EXPECT_TRUE(walk(other, own, {5, 7, 20, 1, 2}).merged == expected);
@@ -88,9 +88,8 @@ TEST(Difference, CostIsProportionalToTheDifference) {
   State state;
   drift(&state, 1, 100'000, 0, random);
   const Collection behind(state);
-  drift(&state, 1, 100, 0, random);
-  EXPECT_EQ(walk(behind, Collection(state)).pages, 1U);
-  drift(&state, 1, 0, 10, random);
+  EXPECT_EQ(walk(behind, behind).pages, 1U);
+  drift(&state, 1, 5, 5, random);
   const Walked walked = walk(behind, Collection(state));
   EXPECT_LE(walked.pages, 5U);
   EXPECT_LT(walked.bytes, 16'000U);
@@ -116,7 +115,7 @@ TEST(Snapshots, CanBeModifiedOnSeparateThreads) {
   drift(&state, 1, 20'000, 0, random);
   const auto empty_out = [&state](Collection all, size_t stride) {
     for (size_t i = 0; i < state.siblings.size(); ++i) {
-      all.remove(all.find(state.siblings[i * stride % state.siblings.size()].dot));
+      all.remove(state.siblings[i * stride % state.siblings.size()]);
     }
     EXPECT_EQ(all.size() + all.count(), 0U);
   };

@@ -42,7 +42,7 @@ inline State siblings() {
 
 inline State of_unknown_type() {
   State state = live("payload");
-  state.siblings[0].type = 7;
+  state.siblings[0].type = 77;
   return state;
 }
 

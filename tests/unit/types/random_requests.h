@@ -60,7 +60,9 @@ inline State with_elements(uint8_t type, size_t count) {
 
 class RandomRequests {
  public:
-  RandomRequests(uint8_t type, uint64_t seed) : type_(type), random_(seed) {}
+  /// Requests refer to `names` different elements.
+  RandomRequests(uint8_t type, uint64_t seed, uint64_t names = 700)
+      : type_(type), names_(names), random_(seed) {}
 
   std::string write() {
     const std::string name = this->name();
@@ -82,10 +84,11 @@ class RandomRequests {
       types::StreamTrim trim;
       trim.by = static_cast<types::StreamTrim::By>(below(3));
       trim.is_approximate = below(2) == 0;
-      trim.length = 370 + below(60);
-      trim.id = {below(60), below(3)};
+      trim.length = names_ / 2 + below(names_ / 8 + 2) - 2;
+      trim.limit = below(3) * 70;
+      trim.id = {below(names_ / 12 + 2), below(3)};
       const types::StreamId id{1000 + writes_++, 0};
-      const types::StreamId old{below(400) / 3, below(4)};
+      const types::StreamId old = entry_id();
       const std::string trimming = types::encode(trim);
       switch (below(4)) {
         case 0:
@@ -149,17 +152,22 @@ class RandomRequests {
     const std::string name = this->name();
     const std::string other = this->name();
     if (type_ == kTypeList && below(4) == 0) {
-      return bytes_of(type_, What::kListFind, {name, "0", "0"}, below(2) == 0 ? 1 : -1);
+      return bytes_of(type_, What::kListFind,
+                      {name, std::to_string(below(3)), std::to_string(below(2) * 30)},
+                      (below(2) == 0 ? 1 : -1) * (1 + small(2)));
     }
     if (type_ == kTypeList) {
-      const auto first = static_cast<int64_t>(below(800)) - 400;
+      const auto first = list_index();
       return below(3) == 0
                  ? bytes_of(type_, What::kListEnd, {}, 0, below(2))
                  : bytes_of(type_, What::kListRange, {}, first,
                             static_cast<uint64_t>(first + static_cast<int64_t>(below(40))));
     }
+    if (type_ == kTypeStream && below(3) != 0) {
+      return group_read();
+    }
     if (type_ == kTypeStream) {
-      const types::StreamId from{below(1200), below(3)};
+      const types::StreamId from = entry_id();
       const types::StreamId to{from.ms + below(50), below(3)};
       return below(4) == 0
                  ? bytes_of(type_, What::kCount, {})
@@ -187,7 +195,7 @@ class RandomRequests {
 
  private:
   uint64_t below(uint64_t limit) { return random_() % limit; }
-  std::string name() { return "e" + std::to_string(below(700)); }
+  std::string name() { return "e" + std::to_string(below(names_)); }
   std::string of_list(const types::Collection& all) {
     const auto size = static_cast<int64_t>(all.count());
     switch (below(5)) {
@@ -196,24 +204,78 @@ class RandomRequests {
         const int64_t last = (below(2) == 0 ? size : 0) - 1 - static_cast<int64_t>(below(2));
         return bytes_of(type_, What::kTrim, {}, first, static_cast<uint64_t>(last));
       }
+      case 1:
+        return bytes_of(type_, What::kSetAt, {name()},
+                        below(2) == 0 ? small(12) - 6 : list_index());
+      case 2:
+        return bytes_of(type_, What::kInsertAt, {name(), name()}, 0, random_());
       default:
         return bytes_of(type_, What::kPush, {name()}, 0, below(2));
     }
   }
+  int64_t small(uint64_t limit) { return static_cast<int64_t>(below(limit)); }
+  int64_t list_index() { return small(names_ + 10) - static_cast<int64_t>(names_ / 2 + 5); }
+  std::string group_name() { return std::string(below(2), '\xff'); }
+  std::string consumer_name() { return std::string(below(3), 'c'); }
+
+  types::StreamId entry_id() {
+    return below(2) == 0 ? types::StreamId{below(names_ / 5 + 2), below(4)}
+                         : types::StreamId{1000 + writes_ - below(12), 0};
+  }
+
   std::string of_group() {
-    const std::string group = "g" + std::to_string(below(2));
-    const types::StreamId id{below(2) == 0 ? below(140) : 1000 + writes_ - below(3), below(4)};
-    switch (below(32)) {
+    const std::string group = group_name();
+    const std::string consumer = consumer_name();
+    const std::string id(types::bytes_of(entry_id()));
+    types::StreamClaim claim;
+    claim.idle_min_ms = small(3) * 20;
+    claim.is_forced = below(2) == 0;
+    claim.from = entry_id();
+    claim.count = 1 + small(3);
+    switch (below(14)) {
       case 0:
-        return bytes_of(type_, What::kCreateGroup,
-                        {"k", group, kindred::types::bytes_of(types::StreamId{})}, -1);
       case 1:
-        return bytes_of(type_, What::kSetGroupId, {"k", group, kindred::types::bytes_of(id)}, -1);
+        return bytes_of(type_, What::kCreateGroup, {"k", group, id}, -1);
+      case 2:
+        return bytes_of(type_, below(6) == 0 ? What::kDestroyGroup : What::kSetGroupId,
+                        {"k", group, id}, -1);
+      case 3:
+        return bytes_of(type_, below(2) == 0 ? What::kCreateConsumer : What::kDeleteConsumer,
+                        {"k", group, consumer});
+      case 4:
+        return bytes_of(type_, What::kClaim, {"k", group, consumer, types::encode(claim), id, id});
+      case 5:
+        return bytes_of(type_, What::kClaimNext, {"k", group, consumer, types::encode(claim)});
+      case 6:
+        return bytes_of(type_, What::kReadGroup, {"k", group, consumer, id}, small(4));
+      case 7:
+        return bytes_of(type_, What::kSetLastId,
+                        {types::encode(types::StreamSetIdArgs{entry_id(), small(names_) - 1, {}})});
+      case 8:
+      case 9:
+        return bytes_of(type_, What::kAcknowledge, {"k", group, id});
       default:
-        return below(3) == 0
-                   ? bytes_of(type_, What::kAcknowledge, {"k", group, kindred::types::bytes_of(id)})
-                   : bytes_of(type_, What::kReadGroup, {"k", group, "c" + std::to_string(below(3))},
-                              static_cast<int64_t>(below(30) == 0 ? 0 : 1 + below(3)));
+        return bytes_of(type_, What::kReadGroup, {"k", group, consumer},
+                        below(30) == 0 ? 0 : 1 + small(5));
+    }
+  }
+
+  std::string group_read() {
+    const std::string group = group_name();
+    const std::string consumer = consumer_name();
+    types::PendingRange range{.from = entry_id(), .count = small(6), .idle_min_ms = small(3) * 20};
+    range.to = below(2) == 0 ? entry_id() : range.to;
+    range.consumer = below(2) == 0 ? std::optional<std::string_view>(consumer) : std::nullopt;
+    switch (below(6)) {
+      case 0:
+        return bytes_of(type_, What::kExistence, {group});
+      case 1:
+        return bytes_of(type_, What::kPendingEntries, {"k", group});
+      case 2:
+      case 3:
+        return bytes_of(type_, What::kPendingEntries, {"k", group, types::encode(range)});
+      default:
+        return bytes_of(type_, What::kStreamParts, {"k", group}, small(4), below(4));
     }
   }
   std::string range(uint64_t width) {
@@ -235,6 +297,7 @@ class RandomRequests {
   }
 
   uint8_t type_;
+  uint64_t names_;
   uint64_t writes_ = 0;
   std::mt19937_64 random_;
 };

@@ -73,7 +73,10 @@ class RandomHistory {
         random_(seed),
         key_(first_),
         reference_(first_) {
-    context_.large_elements_min = seed % 4 == 0 ? kManyElements : 8;
+    if (seed % 4 != 0) {
+      context_.paging.elements_min = 8;
+      context_.paging.pages = {.leaf_bytes = 128, .children = 4};
+    }
     keyspace_.has_registers = seed % 3 != 0;
   }
 
@@ -113,7 +116,7 @@ class RandomHistory {
  private:
   StagingContext reference_context() const {
     StagingContext context = context_;
-    context.large_elements_min = SIZE_MAX;
+    context.paging.elements_min = context.paging.bytes_min = SIZE_MAX;
     return context;
   }
 
@@ -165,12 +168,12 @@ class RandomHistory {
 
   void check_effect(const State& before, const StagedEffect& effect) {
     ASSERT_TRUE(with_effect(before, effect) == key_.full_state());
-    if (effect.through.is_zero() || !Collection::should_index(before, 1)) {
+    if (effect.through.is_zero() || !Collection::should_page(before, {.elements_min = 1})) {
       return;
     }
     ++deltas;
     if (Collection replica(before); replica.can_merge(effect.state)) {
-      replica.join(effect.state);
+      replica.join(effect.state, effect.locators);
       replica.raise(effect.through.actor, effect.through.stamp);
       ASSERT_EQ(replica.digest(), key_.digest());
     }
@@ -211,7 +214,7 @@ TEST(StagedKey, DeltaHoldsOnlyWhatChanged) {
     StagedKey key = base;
     key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "a"})), context_at());
     key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "b"})), context_at());
-    EXPECT_EQ(key.is_large(), size >= kManyElements);
+    EXPECT_EQ(key.is_large(), size >= PagingLimits().elements_min);
     const StagedEffect delta = key.effect_since(base, kLeader);
     EXPECT_EQ(delta.state.siblings.size(), 1U);
     EXPECT_EQ(delta.state.context.dots().size(), 2U);

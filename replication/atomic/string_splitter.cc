@@ -1,0 +1,68 @@
+#include "replication/atomic/string_splitter.h"
+
+#include <memory>
+#include <utility>
+
+#include "replication/types/execution/large_strings.h"
+#include "replication/types/string/string_read.h"
+
+namespace kindred::atomic {
+
+namespace {
+
+/// No further split starts while this much is being split.
+constexpr size_t kSplittingBytesMax = size_t{8} << 20;
+
+bool is_partial_read(uint16_t flags, std::string_view query) {
+  types::StringQuery decoded;
+  return (flags & op_flag::kWithoutValues) != 0 ||
+         ((flags & op_flag::kWantAnswer) != 0 && types::decode_string_query(query, &decoded) &&
+          decoded.what != types::StringQuery::What::kContents);
+}
+
+}  // namespace
+
+void StringSplitter::note_read(const KeyRef& key, uint16_t flags, std::string_view query,
+                               const State& state) {
+  const types::PagingLimits& limits = core_.config.paging;
+  if (state.siblings.empty() || state.siblings.front().value.size() < limits.chunk_bytes) {
+    return;
+  }
+  const Sibling* version =
+      types::splittable_string(state, core_.topology.keyspace_of(key.key), limits, core_.now_ms);
+  if (version == nullptr) {
+    return;
+  }
+  uint8_t& reads = reads_[digest_of(version->dot) % reads_.size()];
+  if (!is_partial_read(flags, query)) {
+    reads = 0;
+  } else if (reads + 1 < kReadsBeforeSplit) {
+    ++reads;
+  } else if (splitting_bytes_ < kSplittingBytesMax && splitting_.insert(key.hash).second) {
+    reads = 0;
+    splitting_bytes_ += version->value.size();
+    due_.emplace_back().assign(key);
+  }
+}
+
+void StringSplitter::tick(Now now) {
+  for (const KeyHolder& key : std::exchange(due_, {})) {
+    Operation split;
+    split.kind = OpKind::kModify;
+    split.modification = Modification::kSplitString;
+    split.key = core_.topology.with_partition(key.ref());
+    Forwarder::Submission submission;
+    submission.partition = split.key.partition;
+    submission.message.operation = std::make_shared<const OwnedOperation>(split);
+    submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    submission.may_fall_back = true;
+    // A failed split changes nothing, and further reads request it again.
+    submission.then = [this, hash = key.hash()](Forwarder::Result, const ExecuteReply*, Now) {
+      splitting_.erase(hash);
+      splitting_bytes_ = splitting_.empty() ? 0 : splitting_bytes_;
+    };
+    forwarder_.submit(std::move(submission), now);
+  }
+}
+
+}  // namespace kindred::atomic

@@ -1,0 +1,24 @@
+#include "replication/core/store/prepared_write.h"
+
+#include <utility>
+
+namespace kindred::core {
+
+PreparedWrite::PreparedWrite(LocalKeyState after, const Context& context) {
+  if (after.large != nullptr &&
+      (after.large->primary().size() == 0 || after.large->should_pack(context.limits))) {
+    after = {after.large->full_state()};
+  }
+  if (after.large == nullptr && !types::Collection::should_page(after.state, context.limits)) {
+    packed = std::move(after.state);
+    stats = key_stats(packed);
+    return;
+  }
+  types::Collection collection =
+      after.large != nullptr ? *after.large : types::Collection(after.state, context.limits.pages);
+  bytes = collection.unsaved_bytes();
+  paged.emplace(std::move(collection), *context.cache, context.new_file);
+  stats = key_stats(paged->collection());
+}
+
+}  // namespace kindred::core

@@ -1,0 +1,156 @@
+#include "replication/pages/page_cache.h"
+
+#include <algorithm>
+#include <iterator>
+
+namespace kindred::pages {
+
+FileSnapshot::FileSnapshot(std::shared_ptr<PageCache> cache, FileId file, SaveNumber save)
+    : cache_(std::move(cache)), file_(file), save_(save) {
+  const std::lock_guard lock(cache_->mutex_);
+  cache_->snapshots_.emplace(std::pair(file_, save_), this);
+}
+
+FileSnapshot::~FileSnapshot() {
+  const std::lock_guard lock(cache_->mutex_);
+  auto own = cache_->snapshots_.lower_bound({file_, save_});
+  while (own->second != this) {
+    ++own;
+  }
+  cache_->snapshots_.erase(own);
+}
+
+SharedPage FileSnapshot::load(const Subtree& subtree) const {
+  return cache_->load(*this, subtree);
+}
+
+void PageCache::set_capacity(size_t bytes_max) {
+  const std::lock_guard lock(mutex_);
+  bytes_max_ = bytes_max;
+  evict();
+}
+
+PageMetrics PageCache::metrics() const {
+  const std::lock_guard lock(mutex_);
+  return metrics_;
+}
+
+bool PageCache::is_in_use(FileId file) const {
+  const std::lock_guard lock(mutex_);
+  const auto first = snapshots_.lower_bound({file, 0});
+  return first != snapshots_.end() && first->first.first == file;
+}
+
+void PageCache::forget(FileId file, PageNumber number) {
+  const std::lock_guard lock(mutex_);
+  erase({file, number});
+}
+
+SaveNumber PageCache::next_save(SaveNumber previous) {
+  const std::lock_guard lock(mutex_);
+  last_save_ = std::max(last_save_, previous) + 1;
+  return last_save_;
+}
+
+void PageCache::publish(const FileSnapshot& saved, std::span<const SharedPage> written,
+                        std::span<const SharedPage> replaced) {
+  const std::lock_guard lock(mutex_);
+  const FileId file = saved.file();
+  const auto first = snapshots_.upper_bound({file, 0});
+  const auto end = snapshots_.lower_bound({file, saved.save()});
+  for (const SharedPage& page : replaced) {
+    for (auto older = first; older != end; ++older) {
+      if (older->second->save() >= page->saved_in) {
+        older->second->overwritten_.emplace(page->number, page);
+      }
+    }
+    erase({file, page->number});
+  }
+  for (const SharedPage& page : written) {
+    metrics_.written_elements += page->offsets.size();
+    metrics_.written_bytes += page->entries.size();
+    insert(file, page);
+  }
+  metrics_.written += written.size();
+  evict();
+}
+
+SharedPage PageCache::load(const FileSnapshot& snapshot, const Subtree& subtree) {
+  std::unique_lock lock(mutex_);
+  if (SharedPage page = find(snapshot, subtree)) {
+    ++metrics_.hits;
+    metrics_.used_bytes += page->entries.size();
+    metrics_.used_elements += page->offsets.size();
+    return page;
+  }
+  lock.unlock();
+  // Even a read that does not block costs much more than handling one element.
+  constexpr size_t kReadWork = 32;
+  charge_work(kReadWork);
+  Value bytes;
+  const PageStatus status = reader_.read_page(snapshot.file(), subtree.number, may_block(), &bytes);
+  SharedPage page = status == PageStatus::kOk ? Page::decode(bytes, subtree) : nullptr;
+  lock.lock();
+  // A save may have overwritten the page during the read. The snapshot then has the old contents.
+  if (SharedPage kept = find(snapshot, subtree)) {
+    return kept;
+  }
+  if (page == nullptr) {
+    lock.unlock();
+    throw PageFault{status == PageStatus::kOk ? PageStatus::kCorrupt : status};
+  }
+  ++metrics_.misses;
+  metrics_.used_bytes += page->entries.size();
+  metrics_.used_elements += page->offsets.size();
+  // After a failed write, the cache can hold another version of the page. If that is in use, it may
+  // not be stored yet and must stay.
+  const auto other = index_.find({snapshot.file(), page->number});
+  if (other == index_.end() || other->second->second.use_count() == 1) {
+    insert(snapshot.file(), page);
+    evict();
+  }
+  return page;
+}
+
+SharedPage PageCache::find(const FileSnapshot& snapshot, const Subtree& subtree) {
+  const auto cached = index_.find({snapshot.file(), subtree.number});
+  if (cached != index_.end() && cached->second->second->saved_in == subtree.saved_in) {
+    pages_.splice(pages_.begin(), pages_, cached->second);
+    return cached->second->second;
+  }
+  const auto kept = snapshot.overwritten_.find(subtree.number);
+  const bool is_kept =
+      kept != snapshot.overwritten_.end() && kept->second->saved_in == subtree.saved_in;
+  return is_kept ? kept->second : nullptr;
+}
+
+void PageCache::insert(FileId file, const SharedPage& page) {
+  erase({file, page->number});
+  pages_.emplace_front(file, page);
+  index_.emplace(Address(file, page->number), pages_.begin());
+  metrics_.cached_bytes += page->memory_bytes();
+}
+
+void PageCache::erase(const Address& address) {
+  if (const auto found = index_.find(address); found != index_.end()) {
+    metrics_.cached_bytes -= found->second->second->memory_bytes();
+    pages_.erase(found->second);
+    index_.erase(found);
+  }
+}
+
+void PageCache::evict() {
+  // A large pending write can pin most pages. Later calls continue where this one gives up.
+  constexpr size_t kSkippedMax = 16;
+  for (size_t skipped = 0; metrics_.cached_bytes > bytes_max_ && skipped < kSkippedMax;) {
+    const auto& [file, page] = pages_.back();
+    if (page.use_count() == 1) {
+      erase({file, page->number});
+    } else {
+      pages_.splice(pages_.begin(), pages_, std::prev(pages_.end()));
+      ++skipped;
+    }
+  }
+}
+
+}  // namespace kindred::pages

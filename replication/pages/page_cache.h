@@ -1,0 +1,103 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <unordered_map>
+#include <utility>
+
+#include "replication/pages/page.h"
+#include "replication/pages/page_storage.h"
+
+namespace kindred::pages {
+
+class PageCache;
+
+/// The pages of a collection as of one save. Later saves overwrite pages in storage, but first hand
+/// the old contents to each snapshot that can still reach them. Thread-safe.
+class FileSnapshot {
+ public:
+  FileSnapshot(std::shared_ptr<PageCache> cache, FileId file, SaveNumber save);
+  FileSnapshot(const FileSnapshot&) = delete;
+  FileSnapshot& operator=(const FileSnapshot&) = delete;
+  ~FileSnapshot();
+
+  FileId file() const { return file_; }
+  SaveNumber save() const { return save_; }
+  PageCache& cache() const { return *cache_; }
+  /// Returns a saved page from memory or from storage. Throws PageFault.
+  [[nodiscard]] SharedPage load(const Subtree& subtree) const;
+
+ private:
+  friend class PageCache;
+
+  const std::shared_ptr<PageCache> cache_;
+  const FileId file_;
+  const SaveNumber save_;
+  std::unordered_map<PageNumber, SharedPage> overwritten_;  // Guarded by the cache's mutex.
+};
+
+struct PageMetrics {
+  uint64_t hits = 0;        // Uses of saved pages that were in memory.
+  uint64_t misses = 0;      // Pages that were read from storage.
+  uint64_t used_bytes = 0;  // The total size of the leaves among all hits and misses.
+  uint64_t written = 0;     // Pages that were saved.
+  uint64_t cached_bytes = 0;
+  uint64_t used_elements = 0;  // The elements in the pages of all hits and misses.
+  // The contents of the pages that were saved.
+  uint64_t written_elements = 0;
+  uint64_t written_bytes = 0;
+};
+
+/// A shard's LRU cache of saved pages. A page is not evicted while anything else refers to it.
+/// Create it with std::make_shared. Thread-safe.
+class PageCache : public std::enable_shared_from_this<PageCache> {
+ public:
+  /// `reader` must be valid for as long as any thread uses the cache's collections.
+  PageCache(PageReader& reader, size_t bytes_max) : reader_(reader), bytes_max_(bytes_max) {}
+
+  void set_capacity(size_t bytes_max);
+  [[nodiscard]] PageMetrics metrics() const;
+  /// Returns whether a collection in memory refers to the file. If so, its pages must not be
+  /// erased, even if its key has been deleted.
+  [[nodiscard]] bool is_in_use(FileId file) const;
+  /// Drops a page of a file that is being erased.
+  void forget(FileId file, PageNumber number);
+
+  /// Returns a number above `previous` that this cache has not returned before.
+  [[nodiscard]] SaveNumber next_save(SaveNumber previous);
+  /// Installs the pages that a save has `written`. `replaced` are the pages that it overwrites or
+  /// erases. Call this before passing the save to storage.
+  void publish(const FileSnapshot& saved, std::span<const SharedPage> written,
+               std::span<const SharedPage> replaced);
+
+ private:
+  friend class FileSnapshot;
+  using Address = std::pair<FileId, PageNumber>;
+  struct AddressHash {
+    size_t operator()(const Address& address) const { return address.first + address.second; }
+  };
+  using Pages = std::list<std::pair<FileId, SharedPage>>;
+
+  SharedPage load(const FileSnapshot& snapshot, const Subtree& subtree);
+  // These require `mutex_`.
+  SharedPage find(const FileSnapshot& snapshot, const Subtree& subtree);
+  void insert(FileId file, const SharedPage& page);
+  void erase(const Address& address);
+  void evict();
+
+  PageReader& reader_;
+  mutable std::mutex mutex_;
+  size_t bytes_max_;
+  Pages pages_;  // The most recently used page comes first.
+  std::unordered_map<Address, Pages::iterator, AddressHash> index_;
+  std::multimap<std::pair<FileId, SaveNumber>, FileSnapshot*> snapshots_;
+  SaveNumber last_save_ = 0;
+  PageMetrics metrics_;
+};
+
+}  // namespace kindred::pages

@@ -1,0 +1,131 @@
+#include "replication/types/collections/stored_collection.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/pages/varints.h"
+
+namespace kindred::types {
+
+namespace {
+
+/// Sorts the writes by page number, and adds an erasure for each replaced page that is not written.
+void complete_writes(pages::PageSave* save) {
+  using Write = pages::PageWrites::Write;
+  std::vector<Write>& writes = save->writes;
+  std::ranges::sort(writes, {}, &Write::number);
+  const size_t written = writes.size();
+  for (const pages::SharedPage& page : save->replaced) {
+    if (!std::ranges::binary_search(std::span(writes).first(written), page->number, {},
+                                    &Write::number)) {
+      writes.push_back({page->number, Value()});
+    }
+  }
+}
+
+}  // namespace
+
+pages::FileId StoredCollection::file_of(const State& state) {
+  return is_head(state) ? pages::VarintReader(state.siblings.front().value.bytes()).fixed() : 0;
+}
+
+std::string StoredCollection::describe(const Collection& all) {
+  std::string bytes;
+  pages::put_fixed(&bytes, all.file());
+  for (const uint64_t number : {all.snapshot_->save(), uint64_t{all.type()}, all.last_page_,
+                                all.value_bytes_, all.count_, all.hidden_}) {
+    pages::put_varint(&bytes, number);
+  }
+  Dot previous;
+  all.primary_.root().encode(&previous, &bytes);
+  all.secondary_.root().encode(&previous, &bytes);
+  pages::put_varint(&bytes, all.writers_.size());
+  for (const auto& [actor, elements] : all.writers_) {
+    pages::put_fixed(&bytes, actor);
+    pages::put_varint(&bytes, elements);
+  }
+  if (all.type() == kTypeChunk) {
+    pages::put_sized(&bytes, all.chunk_header_.bytes());
+  }
+  for (const Sibling& marker : all.expiry_markers_) {
+    for (const uint64_t number : {marker.dot.stamp, marker.dot.actor, marker.expire_at_ms}) {
+      pages::put_fixed(&bytes, number);
+    }
+  }
+  return bytes;
+}
+
+std::optional<Collection> StoredCollection::open(const State& head, pages::PageCache& cache,
+                                                 const pages::PageLimits& limits) {
+  if (!is_head(head)) {
+    return std::nullopt;
+  }
+  pages::VarintReader reader(head.siblings.front().value.bytes());
+  const pages::FileId file = reader.fixed();
+  const pages::SaveNumber save = reader.varint();
+  Collection all(static_cast<uint8_t>(reader.varint()), limits);
+  all.head_.context = head.context;
+  all.head_.floor = head.floor;
+  for (uint64_t* number : {&all.last_page_, &all.value_bytes_, &all.count_, &all.hidden_}) {
+    *number = reader.varint();
+  }
+  all.snapshot_ = std::make_shared<pages::FileSnapshot>(cache.shared_from_this(), file, save);
+  Dot previous;
+  all.primary_.open(all.snapshot_, pages::Subtree::decode(&previous, reader));
+  all.secondary_.open(all.snapshot_, pages::Subtree::decode(&previous, reader));
+  for (uint64_t left = reader.varint(); left > 0 && reader.ok(); --left) {
+    const ActorId actor = reader.fixed();
+    all.writers_.emplace_back(actor, reader.varint());
+  }
+  if (all.type() == kTypeChunk) {
+    all.chunk_header_ = Value::copied(reader.sized());
+  }
+  while (!reader.at_end()) {
+    all.expiry_markers_.push_back({.dot = {reader.fixed(), reader.fixed()},
+                                   .expire_at_ms = reader.fixed(),
+                                   .value = {},
+                                   .type = kTypeExpiryMarker,
+                                   .is_register = true});
+  }
+  if (!reader.ok() || file == 0 || !all.type_->is_collection() || all.primary_.size() == 0) {
+    return std::nullopt;
+  }
+  return all;
+}
+
+StoredCollection::StoredCollection(Collection changed, pages::PageCache& cache,
+                                   pages::FileId new_file)
+    : collection_(std::move(changed)),
+      is_new_file_(collection_.file() == 0),
+      head_(collection_.head()) {
+  Collection& all = collection_;
+  KINDRED_ASSERT(all.primary_.size() > 0, "Only a collection with elements is stored in pages.");
+  pages::charge_work(0, all.unsaved_bytes());
+  all.snapshot_ = std::make_shared<pages::FileSnapshot>(
+      cache.shared_from_this(), is_new_file_ ? new_file : all.file(),
+      cache.next_save(is_new_file_ ? 0 : all.snapshot_->save()));
+  save_.snapshot = all.snapshot_;
+  save_.last_number = all.last_page_;
+  all.primary_.save(&save_);
+  all.secondary_.save(&save_);
+  all.last_page_ = save_.last_number;
+  complete_writes(&save_);
+  head_.siblings.push_back({.dot = all.highest_dot(),
+                            .value = Value::copied(describe(all)),
+                            .type = kTypeHead,
+                            .is_register = true});
+}
+
+pages::PageWrites StoredCollection::publish() {
+  pages::PageCache& cache = save_.snapshot->cache();
+  cache.publish(*save_.snapshot, save_.written, save_.replaced);
+  auto pin = std::make_shared<pages::PageSave>();
+  pin->written = std::move(save_.written);
+  // This marks the file as in use. A snapshot from before the first save retains no old pages.
+  pin->snapshot =
+      std::make_shared<pages::FileSnapshot>(cache.shared_from_this(), collection_.file(), 0);
+  return {collection_.file(), is_new_file_, std::exchange(save_, {}).writes, std::move(pin)};
+}
+
+}  // namespace kindred::types

@@ -1,0 +1,241 @@
+#include "replication/types/execution/large_strings.h"
+
+#include <algorithm>
+
+#include "replication/types/element_request.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/outcomes.h"
+#include "replication/types/string/chunked_string.h"
+#include "replication/types/string/string_edit.h"
+#include "replication/types/string/string_read.h"
+
+namespace kindred::types {
+
+namespace {
+
+/// An edit splits a string that fills this many chunks.
+constexpr uint64_t kEditedChunksMin = 2;
+/// TTL changes and partial reads split only longer strings, because a split makes GET slower.
+constexpr uint64_t kUneditedChunksMin = 8;
+/// Caches often send SET, one EXPIRE and then only GETs, for which a split would save nothing.
+/// Adding a TTL therefore splits only much longer strings than changing one does.
+constexpr uint64_t kFirstTtlChunksMin = 128;
+
+bool is_ttl_change(const Operation& operation) {
+  return operation.modification == Modification::kExpire ||
+         operation.modification == Modification::kPersist;
+}
+
+/// Returns the key's only live version if that is an ordinary string, and otherwise null.
+const Sibling* only_string(const State& state, uint64_t now_ms) {
+  const Sibling* newest = winner(state, now_ms);
+  const bool is_only = newest != nullptr && newest->type == kTypeString &&
+                       living_strings(state, now_ms) == 1 && !is_collection(state, now_ms);
+  return is_only ? newest : nullptr;
+}
+
+/// Returns how many leading bytes of a string determine the result of a write.
+uint64_t bytes_needed_by(const Operation& operation, const StagingContext& context) {
+  constexpr uint64_t kLongerThanAnyNumber = 8192;
+  if (operation.modification == Modification::kIncrement ||
+      operation.modification == Modification::kIncrementByFloat) {
+    return kLongerThanAnyNumber;
+  }
+  if (const auto write = element_write_of(operation)) {
+    return write->type == kTypeHyperLogLog ? kChunkedBytesMax : 0;
+  }
+  const bool rewrites = is_ttl_change(operation) && !allows_chunks(context.keyspace);
+  const bool reads = operation.kind == OpKind::kModify && needs_old_value(operation);
+  return rewrites || reads ? kChunkedBytesMax : 0;
+}
+
+/// One write to a key that is or may become a chunked string.
+class LargeStringWrite {
+ public:
+  LargeStringWrite(const Operation& operation, const StagingContext& context, StagedKey* key)
+      : operation_(operation), context_(context), now_ms_(context.time.now_ms), key_(*key) {}
+
+  std::optional<Outcome> run() {
+    if (operation_.modification == Modification::kSplitString) {
+      return split_unchanged();
+    }
+    if (key_.is_large()) {
+      return key_.collection()->type() == kTypeChunk ? std::optional(run_on_chunks())
+                                                     : std::nullopt;
+    }
+    if (shows_chunks(key_.head(), now_ms_)) {
+      return run_on_ordinary(join_chunks(key_.head()));
+    }
+    if (StringEdit::is_edit(operation_) && allows_chunks(context_.keyspace)) {
+      return split_and_edit();
+    }
+    return is_ttl_change(operation_) ? split_and_change_ttl() : std::nullopt;
+  }
+
+ private:
+  Dot dot_before_write() const {
+    return {std::max(context_.stamp_above, key_.head().highest_stamp()), context_.actor};
+  }
+
+  const Sibling* splittable() const {
+    return splittable_string(key_.head(), context_.keyspace, context_.paging, now_ms_);
+  }
+
+  ChunkedString split(const Value& value, uint64_t expire_at_ms) const {
+    return {key_.head(), Sibling{Dot(), expire_at_ms, value}, dot_before_write(), context_.paging};
+  }
+
+  Outcome commit(const ChunkedString& string, Outcome outcome) {
+    if (!operation_.has_flag(op_flag::kWantEffects)) {
+      outcome.effects = 0;
+    }
+    if (outcome.applied) {
+      outcome.dot = string.last_dot();
+      key_ = StagedKey(string.chunks());
+    }
+    return outcome;
+  }
+
+  /// The chunks take the timestamps right after the key's last write instead of the current time,
+  /// so that they do not overwrite a later SET or DEL that the leader has not seen.
+  Outcome split_unchanged() {
+    const Sibling* old = splittable();
+    if (old == nullptr) {
+      return {};
+    }
+    const Dot after{key_.head().highest_stamp(), context_.actor};
+    return commit(ChunkedString(key_.head(), *old, after, context_.paging), write_outcome(0));
+  }
+
+  std::optional<Outcome> split_and_edit() {
+    const Sibling* old = only_string(key_.head(), now_ms_);
+    if (old == nullptr && key_.head().has_live_sibling(now_ms_)) {
+      return std::nullopt;
+    }
+    const StringEdit edit(operation_, old == nullptr ? 0 : old->value.size(),
+                          context_.limits.value_bytes_max);
+    if (!edit.writes() || edit.size_after() < kEditedChunksMin * context_.paging.chunk_bytes) {
+      return std::nullopt;
+    }
+    const uint64_t ttl_ms = context_.keyspace == nullptr ? 0 : context_.keyspace->ttl_ms;
+    ChunkedString string = old != nullptr ? split(old->value, old->expire_at_ms)
+                                          : split(Value(), ttl_ms == 0 ? 0 : now_ms_ + ttl_ms);
+    Outcome outcome = edit.apply(&string);
+    outcome.effects |= old == nullptr ? effect::kCreated : 0;
+    return commit(string, std::move(outcome));
+  }
+
+  std::optional<Outcome> split_and_change_ttl() {
+    const Sibling* old = splittable();
+    if (old == nullptr || (old->expire_at_ms == 0 &&
+                           old->value.size() < kFirstTtlChunksMin * context_.paging.chunk_bytes)) {
+      return std::nullopt;
+    }
+    Mutation change = mutate(operation_, old, now_ms_, context_.limits);
+    if (change.effect != Mutation::Effect::kKeepSiblings) {
+      return std::nullopt;
+    }
+    return commit(split(old->value, change.expire_at_ms), std::move(change.outcome));
+  }
+
+  Outcome run_on_chunks() {
+    State ordinary = key_.head();
+    std::optional<ChunkedString> string = ChunkedString::open(*key_.collection());
+    const Sibling outline = string ? string->version() : Sibling();
+    if (!string || outline.expired(context_.time.earliest_now_ms)) {
+      // If the header has yet to arrive, a write that removes these chunks must remove it too.
+      if (!ordinary.floor.is_zero()) {
+        ordinary.context.add_dot(ordinary.floor);
+      }
+      return run_on_ordinary(std::move(ordinary));
+    }
+    string->write_after(dot_before_write());
+    const bool keeps_chunks = !outline.expired(now_ms_) && allows_chunks(context_.keyspace);
+    if (keeps_chunks && StringEdit::is_edit(operation_)) {
+      const StringEdit edit(operation_, string->size(), context_.limits.value_bytes_max);
+      return commit(*string, edit.apply(&*string));
+    }
+    ordinary.siblings.push_back(string->version(bytes_needed_by(operation_, context_)));
+    if (keeps_chunks && is_ttl_change(operation_)) {
+      Mutation change = mutate(operation_, &ordinary.siblings.front(), now_ms_, context_.limits);
+      if (change.effect == Mutation::Effect::kKeepSiblings) {
+        string->set_expiry(change.expire_at_ms);
+        return commit(*string, std::move(change.outcome));
+      }
+    }
+    return run_on_ordinary(std::move(ordinary));
+  }
+
+  /// Runs the operation on a state in which an ordinary version stands in for the chunks. Every
+  /// write replaces that version, so it is never stored.
+  Outcome run_on_ordinary(State state) {
+    StagedKey ordinary(std::move(state));
+    Outcome outcome = ordinary.run(operation_, context_);
+    if (!outcome.dot.is_zero()) {
+      key_ = std::move(ordinary);
+    }
+    return outcome;
+  }
+
+  const Operation& operation_;
+  const StagingContext& context_;
+  const uint64_t now_ms_;
+  StagedKey& key_;
+};
+
+/// Returns whether a read must receive the stored elements. Key migration needs them, and so does
+/// DGET if the version vector alone cannot serve as the client's context.
+bool needs_stored_chunks(const State& head, uint16_t flags, std::string_view query) {
+  return (flags & op_flag::kWantState) != 0 &&
+         (query.empty() || !head.context.dots().empty() ||
+          head.context.vector().size() > kClientContextEntriesMax);
+}
+
+}  // namespace
+
+bool allows_chunks(const Keyspace* keyspace) {
+  return keyspace == nullptr || (keyspace->has_registers && keyspace->resolver == kResolverLww);
+}
+
+const Sibling* splittable_string(const State& state, const Keyspace* keyspace,
+                                 const PagingLimits& limits, uint64_t now_ms) {
+  const Sibling* version = state.find(state.floor);
+  const bool is_large = version != nullptr && version->is_register &&
+                        version->value.size() >= kUneditedChunksMin * limits.chunk_bytes;
+  return is_large && allows_chunks(keyspace) && version == only_string(state, now_ms) ? version
+                                                                                      : nullptr;
+}
+
+std::optional<Outcome> write_large_string(const Operation& operation, const StagingContext& context,
+                                          StagedKey* key) {
+  return LargeStringWrite(operation, context, key).run();
+}
+
+std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
+                                         std::string_view query, uint64_t now_ms) {
+  if (needs_stored_chunks(chunks.head(), flags, query)) {
+    return std::nullopt;
+  }
+  Outcome outcome;
+  outcome.state = chunks.head();
+  outcome.is_answered = flags == op_flag::kWantState;
+  const std::optional<ChunkedString> string =
+      chunks.is_fully_expired(now_ms) ? std::nullopt : ChunkedString::open(chunks);
+  if (string) {
+    const bool is_partial = (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0;
+    outcome.state.siblings.push_back(string->version(is_partial ? 0 : kChunkedBytesMax));
+  }
+  StringQuery decoded;
+  if (string && (flags & op_flag::kWantAnswer) != 0 && decode_string_query(query, &decoded)) {
+    const auto read = [&string](uint64_t offset, uint64_t count) {
+      return Value::taken(string->read(offset, count));
+    };
+    evaluate_string_query(decoded, StringSource{string->size(), read}, &outcome);
+    outcome.is_answered = true;
+  } else if ((flags & op_flag::kWantAnswer) != 0) {
+    answer_read(flags, query, now_ms, &outcome);
+  }
+  return outcome;
+}
+
+}  // namespace kindred::types

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "replication/types/execution/staged_key.h"
+
+namespace kindred::types {
+
+// Executes operations on strings that are stored in chunks, and decides when to split a string. See
+// docs/design/large-strings.md. Reads and writes may throw pages::PageFault, and then change
+// nothing.
+
+/// Returns the version that Modification::kSplitString would split, or null if there is none.
+/// `keyspace` may be null.
+[[nodiscard]] const Sibling* splittable_string(const State& state, const Keyspace* keyspace,
+                                               const PagingLimits& limits, uint64_t now_ms);
+
+/// Executes a kSet or kModify operation if the key is a chunked string or the operation makes it
+/// one. Otherwise it does nothing and returns nullopt.
+[[nodiscard]] std::optional<Outcome> write_large_string(const Operation& operation,
+                                                        const StagingContext& context,
+                                                        StagedKey* key);
+
+/// Implements read_collection() for a collection of type kTypeChunk. The outcome's state holds an
+/// ordinary string.
+[[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
+                                                       std::string_view query, uint64_t now_ms);
+
+/// An overwrite discards concurrent edits of a chunked string, so keyspaces that promise to keep or
+/// combine concurrent values do not use chunks. `keyspace` may be null.
+[[nodiscard]] bool allows_chunks(const Keyspace* keyspace);
+
+}  // namespace kindred::types

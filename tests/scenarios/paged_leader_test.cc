@@ -1,0 +1,227 @@
+// Requests on paged collections whose pages are not in memory.
+
+#include <gtest/gtest.h>
+
+#include "tests/scenarios/transaction_cluster.h"
+
+namespace kindred::leader_test {
+namespace {
+
+class ColdKeys : public TransactionCluster {
+ protected:
+  using What = types::ElementRequest::What;
+  static constexpr int kFields = 300;
+
+  ColdKeys() {
+    run(1, put_fields(0, kFields));
+    run(1, put_fields(0, kFields, kRemote));
+    pass_ms(1000);
+    for (auto& peer : world_.peers) {
+      peer->are_pages_cold = true;
+      peer->page_cache().set_capacity(0);
+    }
+  }
+
+  Operation put_fields(int first, int count, size_t key = 0) const {
+    std::deque<std::string> names;
+    types::ElementRequest request{.what = What::kPut};
+    for (int number = first; number < first + count; ++number) {
+      request.arguments.push_back(names.emplace_back(std::to_string(number)));
+      request.arguments.push_back("old");
+    }
+    return modify(Modification::kElements, types::encode_request(request), key);
+  }
+  Operation find_field(std::string_view name, size_t key = 0) const {
+    Operation operation = get(key);
+    operation.flags = op_flag::kWantAnswer;
+    operation.value =
+        Value::taken(types::encode_request({.what = What::kFind, .arguments = {name}}));
+    return operation;
+  }
+  static bool shows(const Outcome& found, std::string_view value) {
+    return found.code == OutcomeCode::kOk && found.value.bytes().ends_with(value);
+  }
+  void expect_replicas_with(size_t fields) {
+    pass_ms(1000);
+    const State first = stored(1);
+    EXPECT_EQ(first.siblings.size(), fields);
+    for (const NodeId node : {2U, 3U}) {
+      EXPECT_TRUE(stored(node) == first) << node;
+    }
+  }
+  void stall_all() {
+    for (auto& peer : world_.peers) {
+      peer->stalls_page_work = true;
+    }
+  }
+};
+
+TEST_F(ColdKeys, AWaitForTheDiskDelaysOnlyItsKeyAndItsConnection) {
+  for (const Operation& cold : {set_field("a", "1"), procedure({set_field("b", "1")})}) {
+    const uint64_t elections = total(&core::ShardMetrics::leader_elections);
+    world_.peer(1).page_cache().set_capacity(0);
+    world_.peer(1).stalls_page_work = true;
+    const ClientToken first = submit(2, cold, /*connection=*/1);
+    const ClientToken behind = submit(2, increment(kOther), /*connection=*/1);
+    pass_ms(10);
+    const ClientToken same_key = submit(3, cold);
+    const int64_t counter = run(3, increment(kOther)).integer;
+    pass_ms(3000);
+    EXPECT_FALSE(is_answered(first) || is_answered(behind) || is_answered(same_key));
+
+    world_.peer(1).resume_page_work();
+    EXPECT_EQ(await(first).integer, 1);
+    EXPECT_EQ(await(behind).integer, counter + 1);
+    EXPECT_EQ(await(same_key).code, OutcomeCode::kOk);
+    EXPECT_EQ(await(same_key).integer, 0);
+    EXPECT_EQ(total(&core::ShardMetrics::leader_elections), elections);
+    pass_ms(1000);
+  }
+  expect_replicas_with(kFields + 2);
+}
+
+TEST_F(ColdKeys, ASetDuringABackgroundWriteIsOrderedAfterIt) {
+  world_.peer(1).stalls_page_work = true;
+  const ClientToken field = submit(1, set_field("a", "1"));
+  pass_ms(10);
+  const ClientToken replacement = submit(1, set("text"));
+  pass_ms(10);
+  world_.peer(1).resume_page_work();
+  EXPECT_EQ(await(field).integer, 1);
+  EXPECT_EQ(await(replacement).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3), "text");
+  expect_replicas_with(1);
+}
+
+TEST_F(ColdKeys, ADeposedLeaderDiscardsItsBackgroundWrite) {
+  world_.peer(1).stalls_page_work = true;
+  const ClientToken field = submit(2, set_field("a", "1"));
+  pass_ms(10);
+  take_down(1);
+  EXPECT_EQ(await(field).integer, 1);
+  world_.peer(1).resume_page_work();
+  heal();
+  expect_replicas_with(kFields + 1);
+}
+
+TEST_F(ColdKeys, ASlowQuorumReadKeepsItsSnapshotAndDoesNotTimeOut) {
+  world_.peer(3).stalls_page_work = true;
+  const ClientToken slow = submit(3, find_field("7"));
+  pass_ms(10);
+  run(1, set("text"));
+  pass_ms(3000);
+  EXPECT_FALSE(is_answered(slow));
+  world_.peer(3).resume_page_work();
+  EXPECT_TRUE(shows(await(slow), "old"));
+}
+
+TEST_F(ColdKeys, AFollowerAppliesOtherKeysWhileOneWaitsForTheDisk) {
+  world_.peer(3).stalls_page_work = true;
+  run(1, set_field("7", "first"));
+  run(1, increment(kOther));
+  run(1, set_field("7", "second"));
+  pass_ms(10);
+  EXPECT_EQ(shown(stored(3, kOther)), "1");
+  world_.peer(3).resume_page_work();
+  expect_replicas_with(kFields);
+  EXPECT_EQ(total(&core::ShardMetrics::catch_ups), 0U);
+}
+
+TEST_F(ColdKeys, AFollowerRepeatsAnEntryAfterAReadError) {
+  world_.peer(3).fails_page_reads = true;
+  run(1, set_field("7", "first"));
+  run(1, set_field("8", "second"));
+  pass_ms(200);
+  EXPECT_TRUE(shows(run(3, find_field("7", kRemote)), "old")) << "another replica answers";
+  world_.peer(3).fails_page_reads = false;
+  expect_replicas_with(kFields);
+}
+
+TEST_F(ColdKeys, AReadErrorAtAParticipantAbortsTheTransaction) {
+  const Operation both = procedure({set_field("a", "1"), set_field("a", "1", kRemote)});
+  world_.peer(4).fails_page_reads = true;
+  EXPECT_EQ(await(submit(2, both)).code, OutcomeCode::kNoQuorumRead);
+  expect_replicas_with(kFields);
+  world_.peer(4).fails_page_reads = false;
+  EXPECT_EQ(run(2, both).integer, 1);
+  expect_replicas_with(kFields + 1);
+}
+
+TEST_F(ColdKeys, WaitComparesReplicasWithoutReadingAllElements) {
+  const uint64_t before = world_.peer(2).page_cache().metrics().used_elements;
+  Operation wait = get();
+  wait.kind = OpKind::kWaitForReplicas;
+  wait.set_replicas_wanted(2);
+  EXPECT_EQ(run(2, wait).integer, 2);
+  EXPECT_LT(world_.peer(2).page_cache().metrics().used_elements - before, uint64_t{kFields});
+}
+
+TEST_F(ColdKeys, SetAndDeleteReadNoPages) {
+  stall_all();
+  run(2, set("text"));
+  EXPECT_EQ(run(2, modify(Modification::kDelete, {}, kRemote)).integer, 1);
+  expect_replicas_with(1);
+}
+
+TEST_F(ColdKeys, AVersionedDeleteOfEverythingReadsNoPages) {
+  Operation removal = get();
+  removal.kind = OpKind::kRemove;
+  removal.context = context_of_read(stored(1));
+  stall_all();
+  run(2, removal);
+  expect_replicas_with(0);
+}
+
+TEST_F(ColdKeys, AnEffectAboveTheWorkLimitIsAppliedInTheBackground) {
+  core::ShardConfig config;
+  config.loop_work_max = 100;
+  configure(config);
+  EXPECT_EQ(run(2, put_fields(kFields - 100, 500)).integer, 400);
+  expect_replicas_with(kFields + 400);
+  run(2, modify(Modification::kDelete));
+  EXPECT_EQ(run(2, put_fields(0, 500)).integer, 500);
+  expect_replicas_with(500);
+}
+
+TEST_F(ColdKeys, WritesContinuePastTheLimitOnUnsavedPages) {
+  const std::string value(100'000, 'v');
+  world_.peer(1).are_pages_cold = false;
+  std::vector<ClientToken> writes;
+  for (int number = 0; number < 40; ++number) {
+    writes.push_back(submit(1, set_field("new" + std::to_string(number), value)));
+  }
+  for (const ClientToken write : writes) {
+    EXPECT_EQ(await(write).integer, 1);
+  }
+  expect_replicas_with(kFields + 40);
+}
+
+TEST_F(ColdKeys, LeaderlessWritesReachTheOtherReplicasAsDeltas) {
+  core::ShardConfig config;
+  config.hinted_changes_min = 100;
+  config.quorum.is_sloppy = true;
+  configure(config);
+  take_down(2);
+  take_down(3);
+  size_t largest = 0;
+  world_.observe = [&](NodeId, const Message& message) {
+    if (const auto* write = std::get_if<Replicate>(&message)) {
+      largest = std::max(largest, write->record.size());
+    }
+  };
+  const ClientToken writes[] = {submit(1, set_field("7", "new")), submit(1, set_field("a", "1")),
+                                submit(1, set_field("a", "2"))};
+  for (const ClientToken write : writes) {
+    EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+    EXPECT_EQ(await(write).integer, write == writes[1] ? 1 : 0);
+  }
+  EXPECT_LT(largest, 200U);
+  heal();
+  pass_ms(3000);
+  take_down(1);
+  EXPECT_TRUE(shows(run(2, find_field("7")), "new"));
+  EXPECT_TRUE(shows(run(2, find_field("a")), "2"));
+}
+
+}  // namespace
+}  // namespace kindred::leader_test

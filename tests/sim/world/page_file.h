@@ -1,0 +1,54 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "replication/types/collections/stored_collection.h"
+
+namespace kindred::sim {
+
+/// The stored pages of one collection, for the storage engines of tests.
+struct PageFile final : pages::PageReader {
+  void apply(const pages::PageWrites& writes) {
+    id = writes.file;
+    for (const auto& [number, bytes] : writes.pages) {
+      if (bytes.size() == 0) {
+        contents.erase(number);
+      } else {
+        contents[number] = bytes;
+      }
+    }
+  }
+
+  pages::PageStatus read_page(pages::FileId file, pages::PageNumber number, bool /*may_wait*/,
+                              Value* bytes) override {
+    if (file != id || !contents.contains(number)) {
+      return pages::PageStatus::kCorrupt;
+    }
+    *bytes = contents.at(number);
+    return pages::PageStatus::kOk;
+  }
+
+  /// Returns the full state that `head` describes. Returns nullopt if a page is missing, invalid or
+  /// unreachable, or if the head disagrees with the pages.
+  std::optional<State> expand(const State& head) {
+    const auto cache = std::make_shared<pages::PageCache>(*this, SIZE_MAX);
+    const auto all = types::StoredCollection::open(head, *cache);
+    State state;
+    const auto read_all = [&] {
+      state = all->full_state();
+      all->secondary().visit(0, [](const Sibling&) { return true; });
+    };
+    const bool is_sound = all && pages::run_blocking(read_all) == pages::PageStatus::kOk &&
+                          cache->metrics().misses == contents.size() &&
+                          all->digest() == digest(state) &&
+                          all->value_bytes() == value_bytes(state);
+    return is_sound ? std::optional(std::move(state)) : std::nullopt;
+  }
+
+  pages::FileId id = 0;
+  std::map<pages::PageNumber, Value> contents;
+};
+
+}  // namespace kindred::sim

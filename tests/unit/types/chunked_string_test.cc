@@ -1,0 +1,259 @@
+// Compares chunked strings with ordinary ones, and merges them with concurrent writes.
+#include <gtest/gtest.h>
+
+#include <random>
+#include <set>
+
+#include "replication/types/execution/fingerprint.h"
+#include "replication/types/execution/staged_key.h"
+#include "replication/types/string/bitfield.h"
+#include "replication/types/string/string_read.h"
+
+namespace kindred::chunked_string_test {
+namespace {
+
+using namespace types;
+
+class ChunkedStrings : public testing::Test {
+ protected:
+  static constexpr uint32_t kNeverSplits = 1 << 20;
+
+  Outcome run(StagedKey& key, const Operation& operation, ActorId actor = 1,
+              uint32_t chunk_bytes = 4) {
+    StagingContext context;
+    context.time = now_ms_;
+    context.limits.value_bytes_max = 200;
+    context.keyspace = keyspace_;
+    context.resolve = &resolve_;
+    context.paging.pages = {.leaf_bytes = 128, .children = 4};
+    context.paging.chunk_bytes = chunk_bytes;
+    context.actor = actor;
+    context.stamp_above = stamp_at_ms(now_ms_);
+    return key.run(operation, context);
+  }
+
+  static Operation modify(Modification what, std::string_view value = {}, int64_t integer = 0) {
+    Operation operation;
+    operation.kind = what == Modification::kNone ? OpKind::kSet : OpKind::kModify;
+    operation.modification = what;
+    operation.flags = op_flag::kWantEffects;
+    operation.value = Value::copied(value);
+    operation.integer = integer;
+    return operation;
+  }
+  static Operation set(std::string_view value) { return modify(Modification::kNone, value); }
+  static Operation put(const State& read, std::string_view value) {
+    Operation operation = set(value);
+    operation.kind = OpKind::kPut;
+    operation.context = context_of_read(read);
+    return operation;
+  }
+  Operation expire(uint64_t after_ms) const {
+    Operation operation = modify(Modification::kExpire);
+    operation.expire_at_ms = now_ms_ + after_ms;
+    return operation;
+  }
+
+  std::string value_of(StagedKey key) {
+    const Outcome read = run(key, Operation());
+    const Sibling* found = winner(read.state, now_ms_);
+    return std::string(found == nullptr ? "nil" : found->value.bytes());
+  }
+  auto reply_of(const Outcome& outcome) const {
+    const Sibling* found = winner(outcome.state, now_ms_);
+    const Sibling shown = found == nullptr ? Sibling() : *found;
+    return std::tuple(outcome.code, outcome.integer, outcome.applied, outcome.effects,
+                      outcome.has_value, std::string(outcome.value.bytes()), found != nullptr,
+                      shown.type, shown.expire_at_ms, std::string(shown.value.bytes()));
+  }
+
+  uint32_t below(uint32_t limit) { return static_cast<uint32_t>(random_() % limit); }
+  std::string random_bytes(uint32_t limit) {
+    std::string bytes(below(limit), '\0');
+    std::ranges::generate(bytes, [this] { return static_cast<char>(random_()); });
+    return bytes;
+  }
+  std::string random_fields(bool writes) {
+    std::vector<BitfieldOp> fields(1 + below(3));
+    for (BitfieldOp& field : fields) {
+      field = {static_cast<BitfieldOp::Kind>(writes ? below(3) : 0),
+               static_cast<BitfieldOp::Overflow>(below(3)),
+               below(2) == 0,
+               static_cast<uint8_t>(1 + below(63)),
+               below(1650),
+               below(1000)};
+    }
+    fields.front().kind = writes ? BitfieldOp::Kind::kSet : BitfieldOp::Kind::kGet;
+    return encode_bitfield(fields);
+  }
+  Operation random_edit() {
+    const Operation edits[] = {modify(Modification::kAppend, random_bytes(12)),
+                               modify(Modification::kSetRange, random_bytes(12), below(210)),
+                               modify(Modification::kBitfield, random_fields(true)),
+                               modify(Modification::kSplitString)};
+    return edits[below(std::size(edits))];
+  }
+  /// Returns a write that may run without a leader. `read` is what the client has seen.
+  Operation random_plain_write(const State& read) {
+    const Operation writes[] = {set(random_bytes(80)), put(read, random_bytes(80)),
+                                modify(Modification::kDelete), expire(below(30)),
+                                modify(Modification::kPersist)};
+    return writes[below(std::size(writes))];
+  }
+  Operation random_other_write() {
+    Operation writes[] = {modify(Modification::kSet, random_bytes(80)),
+                          modify(Modification::kGetDelete), modify(Modification::kIncrement),
+                          expire(below(30))};
+    Operation& write = writes[below(std::size(writes))];
+    write.flags |= static_cast<uint16_t>(below(256));
+    return write;
+  }
+  Operation random_query() {
+    const std::string program = random_fields(false);
+    Operation read;
+    read.flags = op_flag::kWantAnswer;
+    read.value = Value::copied(encode_string_query(
+        {static_cast<StringQuery::What>(1 + below(8)), int64_t{below(500)} - 200,
+         int64_t{below(500)} - 200, below(2) == 0, below(2) == 0, below(2) == 0, program}));
+    return read;
+  }
+
+  uint64_t now_ms_ = 1'700'000'000'000;
+  const Keyspace* keyspace_ = nullptr;
+  const std::string long_ = std::string(50, 'v');
+
+ private:
+  std::mt19937 random_{1};
+  const Resolve resolve_;
+};
+
+TEST_F(ChunkedStrings, BehaveLikeOrdinaryStringsAndReplicateByDeltas) {
+  StagedKey chunked;
+  StagedKey ordinary;
+  State follower;
+  int deltas = 0;
+  for (int step = 0; step < 10'000; ++step, ++now_ms_) {
+    const StagedKey before = chunked;
+    const Operation write = below(3) > 0    ? random_edit()
+                            : below(2) == 0 ? random_plain_write(State())
+                                            : random_other_write();
+    const Outcome outcome = run(chunked, write);
+    if (write.modification != Modification::kSplitString) {
+      ASSERT_EQ(reply_of(outcome), reply_of(run(ordinary, write, 1, kNeverSplits))) << step;
+    }
+    for (const Operation& read : {random_query(), Operation()}) {
+      ASSERT_EQ(reply_of(run(chunked, read)), reply_of(run(ordinary, read))) << step;
+    }
+    if (!outcome.dot.is_zero()) {
+      const StagedEffect effect = chunked.effect_since(before, 1);
+      follower = merge(follower, effect.state);
+      follower.context.raise(1, outcome.dot.stamp);
+      deltas += Collection::is_change(effect.state) ? 1 : 0;
+    }
+    ASSERT_EQ(digest(follower), chunked.digest()) << step;
+    ASSERT_EQ(version_fingerprint(follower, now_ms_), chunked.fingerprint(now_ms_)) << step;
+  }
+  EXPECT_GT(deltas, 2000);
+}
+
+TEST_F(ChunkedStrings, MergeIntoAValueThatWasWritten) {
+  StagedKey replicas[3];
+  std::set<std::string> written = {"nil"};
+  State read;
+  for (int step = 0; step < 20'000; ++step, ++now_ms_) {
+    const uint32_t at = below(3);
+    if (below(2) == 0) {
+      if (const Operation edit = random_edit(); run(replicas[0], edit).applied) {
+        written.insert(value_of(replicas[0]));
+      }
+    } else if (below(4) == 0) {
+      const Operation write = random_plain_write(std::exchange(read, replicas[at].full_state()));
+      written.emplace(write.value.bytes());
+      run(replicas[at], write, 2 + at);
+    } else {
+      State merged = merge(replicas[at].full_state(), replicas[below(3)].full_state());
+      apply_flush(merged, stamp_at_ms((now_ms_ - 5) / 200 * 200));
+      replicas[at] =
+          Collection::should_page(merged, {}) ? StagedKey(Collection(merged)) : StagedKey(merged);
+      ASSERT_EQ(value_of(replicas[at]), value_of(StagedKey(merged))) << step;
+    }
+    ASSERT_TRUE(written.contains(value_of(replicas[at]))) << step;
+  }
+}
+
+TEST_F(ChunkedStrings, ASplitIsNotAWrite) {
+  StagedKey key;
+  run(key, set(long_), 2);
+  StagedKey remote = key;
+  const State read = key.full_state();
+  ++now_ms_;
+  run(remote, set("later"), 3);
+  ++now_ms_;
+  run(key, modify(Modification::kSplitString));
+  ASSERT_TRUE(key.is_large());
+  EXPECT_EQ(key.fingerprint(now_ms_), version_fingerprint(read, now_ms_));
+  EXPECT_EQ(value_of(StagedKey(merge(key.full_state(), remote.full_state()))), "later");
+  run(key, put(read, "replaced"));
+  EXPECT_EQ(key.full_state().siblings.size(), 1U);
+}
+
+TEST_F(ChunkedStrings, WatchNoticesATtlThatWasAddedAndRemoved) {
+  StagedKey key;
+  run(key, modify(Modification::kAppend, long_));
+  const uint64_t watched = key.fingerprint(now_ms_);
+  run(key, expire(100));
+  run(key, modify(Modification::kPersist));
+  EXPECT_NE(key.fingerprint(now_ms_), watched);
+  now_ms_ += 200;
+  EXPECT_EQ(value_of(key), long_);
+}
+
+TEST_F(ChunkedStrings, AFirstTtlSplitsOnlyAVeryLongString) {
+  StagedKey key;
+  run(key, set(long_));
+  run(key, expire(100));
+  EXPECT_FALSE(key.is_large());
+  run(key, expire(200));
+  EXPECT_TRUE(key.is_large());
+  run(key, set(std::string(128, 'v')));
+  run(key, expire(100), /*actor=*/1, /*chunk_bytes=*/1);
+  EXPECT_TRUE(key.is_large());
+}
+
+TEST_F(ChunkedStrings, AnOutdatedContextKeepsTheEditedString) {
+  StagedKey key;
+  run(key, modify(Modification::kAppend, long_));
+  Operation remove = put(key.full_state(), "");
+  remove.kind = OpKind::kRemove;
+  run(key, modify(Modification::kAppend, "!"));
+  run(key, remove);
+  EXPECT_EQ(value_of(key), long_ + "!");
+}
+
+TEST_F(ChunkedStrings, AReplicaWithoutTheHeaderCannotRemovePartOfTheString) {
+  StagedKey key;
+  run(key, modify(Modification::kAppend, long_));
+  const StagedKey before = key;
+  run(key, modify(Modification::kSetRange, "!", 10));
+  StagedKey lagging(key.effect_since(before, 1).state);
+  EXPECT_EQ(value_of(lagging), "nil");
+  Operation remove = put(lagging.full_state(), "");
+  remove.kind = OpKind::kRemove;
+  run(lagging, remove, 2);
+  EXPECT_EQ(value_of(StagedKey(merge(key.full_state(), lagging.full_state()))), "nil");
+}
+
+TEST_F(ChunkedStrings, AreJoinedInAKeyspaceThatKeepsSiblings) {
+  StagedKey key;
+  run(key, modify(Modification::kAppend, long_));
+  Keyspace siblings;
+  siblings.resolver = kResolverSiblings;
+  keyspace_ = &siblings;
+  run(key, expire(100));
+  run(key, modify(Modification::kAppend, "!"));
+  EXPECT_FALSE(key.is_large());
+  EXPECT_EQ(value_of(key), long_ + "!");
+}
+
+}  // namespace
+}  // namespace kindred::chunked_string_test
