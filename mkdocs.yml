@@ -102,10 +102,12 @@ nav:
       - Web console: design/console.md
       - kindred-ctl: design/kindred-ctl.md
       - Anti-entropy: design/anti-entropy.md
+      - Startup after a crash: design/startup.md
       - Tombstone reaping: design/reaping.md
       - Threads and event loops: design/runtime.md
       - Secrets and logs: design/secrets-and-logs.md
       - Memory, CPU and descriptor limits: design/resources.md
+      - Overload: design/overload.md
       - Storage engines: design/engines.md
       - Disk failures: design/disks.md
       - Restoring backups: design/restore.md

@@ -15,7 +15,7 @@ from redis_benchmark import redis_benchmark
 KEYS = 100_000
 NEW_KEYS = 2_000_000_000  # Large enough that keys are rarely written twice.
 CPU_MAX = {("SET", 1): 2.5, ("SET", 16): 3, ("GET", 1): 2, ("GET", 16): 2}
-SET_RATE_MIN = 0.5
+RATE_MIN = {("SET", KEYS, 1): 0.5, ("SET", NEW_KEYS, 16): 0.35}
 
 
 def children_seconds():
@@ -50,7 +50,7 @@ def compare(requests, keys, pipeline, repetitions):
         report_ratio(f"{name}, CPU relative to Redis", cpu,
                      most=CPU_MAX[name, pipeline] if keys == KEYS else float("inf"))
         report_ratio(f"{name}, rate relative to Redis", rate,
-                     least=SET_RATE_MIN if (name, pipeline) == ("SET", 1) else 0)
+                     least=RATE_MIN.get((name, keys, pipeline), 0))
 
 
 def main():
@@ -65,6 +65,7 @@ def main():
         return
     for pipeline, gets in ((1, options.requests // 5), (16, options.requests)):
         compare({"SET": options.requests, "GET": gets}, KEYS, pipeline, options.repetitions)
+    compare({"SET": 3 * options.requests}, NEW_KEYS, 16, options.repetitions)
 
 
 if __name__ == "__main__":

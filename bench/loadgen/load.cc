@@ -216,7 +216,8 @@ void Load::append_command(Connection* connection) {
     // The prefix keeps counters apart from the keys that SET writes.
     append_bulk(out, "counter:" + std::string(name));
   } else {
-    out->append("*3\r\n$3\r\nSET\r\n");
+    out->append(options_.command == Command::kGetset ? "*3\r\n$6\r\nGETSET\r\n"
+                                                     : "*3\r\n$3\r\nSET\r\n");
     append_bulk(out, name);
     const std::string_view payload(payload_);
     append_bulk(out, payload.substr(random_() % kPayloadSlack, options_.value_bytes));

@@ -48,7 +48,10 @@ bool parse_slots(std::string_view text, std::vector<SlotOwner>* slots) {
 }
 
 bool parse_command(std::string_view text, Command* command) {
-  *command = text == "get" ? Command::kGet : text == "script" ? Command::kScript : Command::kSet;
+  *command = text == "get"      ? Command::kGet
+             : text == "getset" ? Command::kGetset
+             : text == "script" ? Command::kScript
+                                : Command::kSet;
   return *command != Command::kSet || text == "set";
 }
 
@@ -124,7 +127,8 @@ std::string parse_options(const std::vector<std::string_view>& arguments, Option
 
 std::string_view usage() {
   return "kindred-loadgen --ports P[,P...] (--requests N | --seconds S | --fill)\n"
-         "  [--command set|get|script] [--connections 50] [--pipeline 1] [--value-bytes 100]\n"
+         "  [--command set|get|getset|script] [--connections 50] [--pipeline 1] [--value-bytes "
+         "100]\n"
          "  [--keys 100000] [--wait REPLICAS [--wait-each]] [--seed 1]\n"
          "  [--slots FIRST-LAST:PORT[,...]]  requests go to the port that has their key's slot\n"
          "  [--rate N]  N batches a second at most, evenly spaced, each on a free connection\n"

@@ -7,7 +7,7 @@
 
 namespace kindred::bench {
 
-enum class Command { kSet, kGet, kScript };  // kScript: an EVAL of one INCR
+enum class Command { kSet, kGet, kGetset, kScript };  // kScript: an EVAL of one INCR
 
 struct SlotOwner {
   uint16_t first = 0;

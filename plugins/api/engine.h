@@ -157,6 +157,14 @@ class Engine {
     return apply(batch, durability);
   }
 
+  // Stores many writes with the durability of kGroup, at a lower cost than apply(). `next` replaces
+  // the batch with further writes, or returns false if none are left. There must be at least one
+  // write, the keys must be strictly ascending, and no other write may run concurrently. If the
+  // result is kNotSupported, nothing was stored and the caller must use apply().
+  virtual Status load_sorted(const std::function<bool(WriteBatch*)>& /*next*/) {
+    return Status(StatusCode::kNotSupported);
+  }
+
   // Calls `visitor` once for each key with begin <= key < end, in ascending order. An empty `end`
   // means no upper bound. A key that is written or removed during the scan may or may not be
   // visited. Returns kOk even if the visitor stops the scan early.

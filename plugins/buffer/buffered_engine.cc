@@ -36,6 +36,25 @@ constexpr std::uint64_t kLogPerBuffer = 4;
 // cheaply.
 constexpr std::size_t kBatchKeys = 256;
 constexpr std::size_t kBatchBytes = 1 << 20;
+// A buffer of this size is passed to Engine::load_sorted(). Smaller ones would create too many
+// files.
+constexpr std::size_t kLoadedBytesMin = 32 << 20;
+
+// Replaces `batch` with the table's writes from `entry` onwards, and advances `entry`. Returns
+// false at the end of the table.
+bool take_batch(const WriteTable& table, WriteTable::Entry* entry, WriteBatch* batch) {
+  batch->clear();
+  while (entry->written != nullptr && batch->size() < kBatchKeys &&
+         batch->payload_bytes() < kBatchBytes) {
+    if (entry->written->is_removed()) {
+      batch->remove(entry->key);
+    } else {
+      batch->put(entry->key, entry->written->value());
+    }
+    *entry = table.first(entry->key, true);
+  }
+  return !batch->empty();
+}
 
 // A set of buffered writes that are flushed to the engine together, and their log files.
 struct Generation {
@@ -495,20 +514,17 @@ Status BufferedEngine::flush_generation(const Generation& generation) {
   // replaying that would overwrite newer values in the engine. A failed sync is ignored, because
   // completing the flush also makes the writes durable.
   static_cast<void>(generation.sync());
-  WriteBatch batch;
+  const WriteTable& table = *generation.table;
+  WriteTable::Entry entry = table.first({}, false);
+  const auto next = [&](WriteBatch* batch) { return take_batch(table, &entry, batch); };
   flushed_keys_ = 0;
-  WriteTable::Entry entry = generation.table->first({}, false);
-  while (entry.written != nullptr) {
-    batch.clear();
-    while (entry.written != nullptr && batch.size() < kBatchKeys &&
-           batch.payload_bytes() < kBatchBytes) {
-      if (entry.written->is_removed()) {
-        batch.remove(entry.key);
-      } else {
-        batch.put(entry.key, entry.written->value());
-      }
-      entry = generation.table->first(entry.key, true);
+  if (table.bytes() >= kLoadedBytesMin) {
+    if (Status status = engine_->load_sorted(next); status.code != StatusCode::kNotSupported) {
+      return status.ok() ? remove_logs(generation.paths) : status;
     }
+    entry = table.first({}, false);
+  }
+  for (WriteBatch batch; next(&batch);) {
     if (Status status = engine_->apply(batch, is_logged ? Durability::kAsync : Durability::kNone);
         !status.ok()) {
       return status;

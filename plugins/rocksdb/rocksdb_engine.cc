@@ -1,6 +1,7 @@
 #include "plugins/rocksdb/rocksdb_engine.h"
 
 #include <rocksdb/db.h>
+#include <rocksdb/sst_file_writer.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
@@ -97,6 +98,7 @@ class RocksdbEngine : public Engine {
                 bool needs_reopen)
       : options_(options), db_(std::move(db)), needs_reopen_(needs_reopen), dir_(std::move(dir)) {
     cached_only_.read_tier = rocksdb::kBlockCacheTier;
+    remove_incoming();
   }
 
   Capabilities capabilities() const override { return kCapabilities; }
@@ -169,6 +171,29 @@ class RocksdbEngine : public Engine {
     options.sync = durability == Durability::kGroup;
     return change([&](rocksdb::DB& db) {
       return batch.empty() ? db.FlushWAL(true) : db.Write(options, &writes);
+    });
+  }
+
+  // Writes a table file directly, which avoids RocksDB's write-ahead log and memtable.
+  Status load_sorted(const std::function<bool(WriteBatch*)>& next) override {
+    return change([&](rocksdb::DB& db) {
+      if (property("rocksdb.actual-delayed-write-rate") != 0 ||
+          property("rocksdb.is-write-stopped") != 0) {
+        return rocksdb::Status::NotSupported();  // Only ordinary writes wait for compactions.
+      }
+      // Before version 7.10, RocksDB can misorder an ingested file and an older memtable.
+      rocksdb::Status status = db.Flush(rocksdb::FlushOptions());
+      if (status.ok()) {
+        status = write_incoming(next);
+      }
+      if (status.ok()) {
+        rocksdb::IngestExternalFileOptions options;
+        options.move_files = true;
+        options.write_global_seqno = false;
+        status = db.IngestExternalFile({incoming_path()}, options);
+      }
+      remove_incoming();
+      return status;
     });
   }
 
@@ -305,6 +330,30 @@ class RocksdbEngine : public Engine {
       db_.reset(raw);
     }
     return to_status(status);
+  }
+
+  std::string incoming_path() const { return dir_ + "/INCOMING"; }
+  // The file usually does not exist. If it cannot be removed, write_incoming() reports that.
+  void remove_incoming() { options_.env->DeleteFile(incoming_path()).PermitUncheckedError(); }
+
+  rocksdb::Status write_incoming(const std::function<bool(WriteBatch*)>& next) {
+    // A leftover file may be a hard link to a live table, so it must never be overwritten.
+    if (!options_.env->FileExists(incoming_path()).IsNotFound()) {
+      if (rocksdb::Status status = options_.env->DeleteFile(incoming_path()); !status.ok()) {
+        return status;
+      }
+    }
+    rocksdb::SstFileWriter writer(rocksdb::EnvOptions(options_), options_,
+                                  /*column_family=*/nullptr, /*invalidate_page_cache=*/false);
+    rocksdb::Status status = writer.Open(incoming_path());
+    for (WriteBatch batch; status.ok() && next(&batch);) {
+      for (std::size_t i = 0; status.ok() && i < batch.size(); ++i) {
+        const auto [kind, key, value] = batch[i];
+        status = kind == WriteBatch::Kind::kPut ? writer.Put(to_slice(key), to_slice(value))
+                                                : writer.Delete(to_slice(key));
+      }
+    }
+    return status.ok() ? writer.Finish() : status;
   }
 
   static rocksdb::Status erase_range(rocksdb::DB& db, std::string_view begin,

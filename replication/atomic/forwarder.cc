@@ -113,6 +113,16 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
   }
 }
 
+/// Extends the deadline while a replica is busy, unless the client has chosen how long to wait.
+void Forwarder::extend_while_busy(uint16_t partition, Request& request) const {
+  const auto& asked = request.message.operation;
+  const uint64_t start_us = core_.busy.timeout_start_us(partition, request.submitted_us);
+  if (start_us > request.submitted_us &&
+      (asked == nullptr || asked->operation.quorum.timeout_ms == 0)) {
+    request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(start_us));
+  }
+}
+
 void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now) {
   using Status = ExecuteReply::Status;
   const auto queue = queues_.find(partition);
@@ -184,6 +194,7 @@ void Forwarder::end_failed_requests(uint16_t partition, Now now) {
   for (auto& [sequence, request] : queue) {
     if (now.mono_us >= std::min(request.poll_at_us, request.deadline_us)) {
       extend_for_transfer(request, now);
+      extend_while_busy(partition, request);
     }
     const Stamp after = request.message.after;
     const bool has_moved =

@@ -78,6 +78,7 @@ class Forwarder {
             Now now);
   void poll(uint16_t partition, Request& request, Now now);
   void extend_for_transfer(Request& request, Now now) const;
+  void extend_while_busy(uint16_t partition, Request& request) const;
   void end_failed_requests(uint16_t partition, Now now);
   void finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
               Now now);

@@ -78,7 +78,8 @@ bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
   search.wanted_us = now.mono_us;
   const uint64_t wait_us = uint64_t{core_.config.request_timeout_ms} * 1000 / 2;
   return search.lacks_majority ||
-         (now.mono_us > search.began_us + wait_us && !known_route(partition));
+         (now.mono_us > core_.busy.timeout_start_us(partition, search.began_us) + wait_us &&
+          !known_route(partition));
 }
 
 NodeId LeaderLocator::next_to_ask(uint16_t partition, const Search& search) const {

@@ -17,6 +17,8 @@ constexpr uint64_t kLearnedPauseUsMax = 2'000'000;
 /// The peer timeout while any node handles a very large record. Replacing a leader that is merely
 /// busy would not help, because its successor would repeat the same work.
 constexpr uint64_t kBusyTimeoutUs = 1'500'000;
+/// The timeout of a peer that has just reported a backlog, behind which heartbeats may wait.
+constexpr uint64_t kBacklogTimeoutUs = 500'000;
 
 }  // namespace
 
@@ -60,6 +62,13 @@ void PeerMonitor::tick(Now now) {
     if (now.mono_us < busy_until_us && !peer.has_timed_out()) {
       peer.timeout_us = std::max(peer.timeout_us, kBusyTimeoutUs);
       peer.extended_until_us = std::max(peer.extended_until_us, busy_until_us);
+    }
+    if (const uint64_t reported_us = core_.busy.reported_us(node);
+        reported_us != 0 && now.mono_us < reported_us + kBacklogTimeoutUs &&
+        !peer.has_timed_out()) {
+      peer.timeout_us = std::max(peer.timeout_us, kBacklogTimeoutUs);
+      peer.silent_us = std::min(
+          peer.silent_us, now.mono_us - std::min(now.mono_us, reported_us) + kHeartbeatIntervalUs);
     }
     const bool is_awaited = peer.watched_ticks > 0 || peer.has_timed_out();
     peer.watched_ticks -= peer.watched_ticks > 0 ? 1 : 0;

@@ -16,4 +16,7 @@ constexpr uint64_t log_progress_id(uint32_t partition) {
 /// down, so timeouts are extended meanwhile.
 inline constexpr uint64_t kVeryLargeProgressId = log_progress_id(UINT32_MAX);
 
+/// The id under which a node reports that it is busy. See core::BusyNodes.
+inline constexpr uint64_t kBusyProgressId = log_progress_id(UINT32_MAX - 1);
+
 }  // namespace kindred::atomic

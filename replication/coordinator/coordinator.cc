@@ -296,6 +296,22 @@ void Coordinator::tick(Now now) {
   leaderless_writes_.queues().tick(now);
 }
 
+/// Returns the deadline that follows from the reports of busy nodes, or 0 if none applies.
+uint64_t Coordinator::busy_deadline_us(const CoordinatedOp& op) const {
+  if (op.spec.timeout_ms != 0) {
+    return 0;  // The client has chosen how long to wait.
+  }
+  const auto start_for = [&](const auto& nodes) {
+    return core_.busy.timeout_start_us({nodes.data(), nodes.size()}, op.started_us);
+  };
+  const WriteState& write = op.write;
+  const bool awaits_acks = op.stage == Stage::kWriting && !write.waiting.empty();
+  const uint64_t start_us = awaits_acks
+                                ? std::max(start_for(write.waiting), start_for(write.refused))
+                                : core_.busy.timeout_start_us(op.key.partition(), op.started_us);
+  return start_us > op.started_us ? start_us + core_.config.request_timeout_ms * core::kUsPerMs : 0;
+}
+
 void Coordinator::on_due(uint64_t id, Now now) {
   CoordinatedOp* op = requests_.find(id);
   if (op == nullptr) {
@@ -303,6 +319,11 @@ void Coordinator::on_due(uint64_t id, Now now) {
   }
   if (now.mono_us < op->deadline_us) {
     return on_wait(*op, now);
+  }
+  if (const uint64_t due_us = busy_deadline_us(*op); now.mono_us < due_us) {
+    op->deadline_us = due_us;
+    requests_.wake_at(*op, due_us);
+    return on_wait(*op, now);  // This timer may also have been set for a retry.
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;
   const uint64_t key_until_us =

@@ -74,6 +74,7 @@ class Coordinator : private RequestRunner {
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   void adopt_epoch(CoordinatedOp& op, Now now);
   void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now);
+  uint64_t busy_deadline_us(const CoordinatedOp& op) const;
   void on_due(uint64_t id, Now now);
   void on_wait(CoordinatedOp& op, Now now);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 #include "replication/causal/clock.h"
+#include "replication/core/busy_nodes.h"
 #include "replication/core/hints/hint_store.h"
 #include "replication/core/large_work.h"
 #include "replication/core/op_table.h"
@@ -54,6 +55,7 @@ struct ShardCore {
   bool yields = false;
 
   Topology topology;
+  BusyNodes busy{topology};
   UnresponsivePeers unresponsive;
   entropy::BackgroundBudget budget;
   LargeWork large_work;

@@ -10,6 +10,7 @@ constexpr uint64_t kAnnounceIntervalUs = 500'000;
 /// A problem is forgotten unless it is announced again, because the news of its end may be lost.
 constexpr uint64_t kProblemLifetimeUs = 5'000'000;
 constexpr uint64_t kQueryResendUs = 200'000;
+constexpr uint64_t kQueryPausePerMemberUs = 20'000;
 
 }  // namespace
 
@@ -20,9 +21,14 @@ void ClusterHealth::update(LocalView view, uint64_t now_us) {
     return;
   }
   const bool was_healthy = local_.report.is_healthy();
+  // A starting node finds its peers one by one. Announcing each to all the others would take a
+  // cubic number of messages when a cluster starts, so that news waits for the periodic
+  // announcement.
+  local_.report.unreachable = view.report.unreachable;
+  const bool is_urgent = local_.report != view.report;
   local_ = std::move(view);
   recompute();
-  if (!was_healthy || !local_.report.is_healthy()) {
+  if (is_urgent && (!was_healthy || !local_.report.is_healthy())) {
     announce(now_us);
   }
 }
@@ -47,8 +53,12 @@ void ClusterHealth::answer(NodeId to, uint64_t id) {
   ports_.send(to, {HealthMessage::Kind::kReply, id, local_.report});
 }
 
-void ClusterHealth::survey(uint64_t deadline_us, SurveyDone done) {
-  surveys_[++last_id_] = {deadline_us, std::move(done)};
+void ClusterHealth::survey(uint64_t deadline_us, SurveyDone done, uint64_t start_us) {
+  surveys_[++last_id_] = {deadline_us, std::move(done), start_us};
+}
+
+uint64_t ClusterHealth::query_pause_us() const {
+  return kQueryPausePerMemberUs * reports_.size();
 }
 
 void ClusterHealth::tick(uint64_t now_us) {
@@ -111,7 +121,8 @@ void ClusterHealth::announce(uint64_t now_us) {
 /// Queries the live members that have not answered. Returns true if the survey is over.
 bool ClusterHealth::advance(uint64_t id, Survey& survey, uint64_t now_us) {
   const bool is_due = now_us >= survey.resend_us;
-  survey.resend_us = is_due ? now_us + kQueryResendUs : survey.resend_us;
+  survey.resend_us =
+      is_due ? now_us + std::max(kQueryResendUs, query_pause_us()) : survey.resend_us;
   bool is_complete = true;
   for (const auto& [member, report] : reports_) {
     if (member != local_.self && !survey.replies.contains(member)) {

@@ -38,8 +38,11 @@ class ClusterHealth {
   void receive(NodeId from, const HealthMessage& message, uint64_t now_us);
   void answer(NodeId to, uint64_t id);
   /// Asks every live member for a new report. tick() calls `done` once all have answered, or at the
-  /// deadline.
-  void survey(uint64_t deadline_us, SurveyDone done);
+  /// deadline. No query is sent before `start_us`.
+  void survey(uint64_t deadline_us, SurveyDone done, uint64_t start_us = 0);
+  /// Returns the least time between repeated queries to all members. It grows with the cluster, so
+  /// that a node's message rate does not.
+  uint64_t query_pause_us() const;
   /// Call it after every other input, and at least twice a second.
   void tick(uint64_t now_us);
 

@@ -18,7 +18,7 @@ void Readiness::tick(uint64_t now_us) {
     phase_ = Phase::kUnableToServe;  // The node may be cut off and missing writes.
   } else if (phase_ == Phase::kUnableToServe && health_.serves_any_key() && !awaits_bootstrap()) {
     phase_ = Phase::kMeetingPeers;
-    meet_peers(now_us + kMeetPeersUs);
+    meet_peers(now_us, now_us + kMeetPeersUs);
   }
 }
 
@@ -72,8 +72,8 @@ void Readiness::track_join() {
 
 /// Waits until the peers see this node, and this node sees every member that they see. Until then,
 /// stopping another node would leave some coordinator without a quorum.
-void Readiness::meet_peers(uint64_t until_us) {
-  health_.survey(until_us, [this, until_us](const Reports& reports, uint64_t now_us) {
+void Readiness::meet_peers(uint64_t start_us, uint64_t until_us) {
+  const auto done = [this, until_us](const Reports& reports, uint64_t now_us) {
     const LocalView& local = health_.local();
     const bool do_agree = std::ranges::all_of(reports, [&](const auto& member) {
       const std::vector<NodeId>& unreachable = member.second.unreachable;
@@ -81,12 +81,13 @@ void Readiness::meet_peers(uint64_t until_us) {
              std::ranges::includes(unreachable, local.report.unreachable);
     });
     if (!do_agree && now_us < until_us) {
-      return meet_peers(until_us);
+      return meet_peers(now_us + health_.query_pause_us(), until_us);
     }
     phase_ = Phase::kCatchingUp;
     ports_.catch_up(
         [this] { phase_ = awaits_bootstrap() ? Phase::kUnableToServe : Phase::kCaughtUp; });
-  });
+  };
+  health_.survey(until_us, done, start_us);
 }
 
 }  // namespace kindred::health

@@ -27,7 +27,7 @@ class Readiness {
   bool is_any_member_healthy() const;
   bool awaits_bootstrap() const;
   void track_join();
-  void meet_peers(uint64_t until_us);
+  void meet_peers(uint64_t start_us, uint64_t until_us);
 
   ClusterHealth& health_;
   HealthPorts& ports_;

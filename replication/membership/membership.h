@@ -66,6 +66,8 @@ class Membership {
   void link_down(const Address& address, LocalTime now);
   /// Reports that the machine at `address` refused a connection, so no node listens there.
   void link_refused(const Address& address, LocalTime now);
+  /// Reports that a member is working through a backlog. See Swim::note_busy().
+  void note_busy(NodeId member, LocalTime now) { liveness_.note_busy(member, now); }
   /// Call this when the MembershipPorts::persist() request with `token`, and all earlier ones, have
   /// been synced to disk.
   void persisted(PersistToken token, LocalTime now) { store_.persisted(token, now); }

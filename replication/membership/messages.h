@@ -16,7 +16,7 @@
 
 namespace kindred::membership {
 
-inline constexpr std::size_t kSeedsMax = 64;
+inline constexpr std::size_t kSeedsMax = kMembersMax;
 
 /// Identifies the sender at the start of every membership message.
 struct Sender {

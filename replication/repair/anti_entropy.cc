@@ -105,9 +105,11 @@ void AntiEntropy::resume(Now now) {
     if (running_.size() >= kExchangesMax) {
       continue;
     }
-    // Only one exchange at a time may run for the same partition and peer.
-    const auto pair =
-        std::ranges::find_if(waiting_, [this](const Pair& one) { return !running_.contains(one); });
+    // Only one exchange at a time may run for the same partition and peer. After a restart, an
+    // exchange waits until the local tree has been built.
+    const auto pair = std::ranges::find_if(waiting_, [this](const Pair& one) {
+      return core_.replicas.at(one.partition).is_counted && !running_.contains(one);
+    });
     if (pair != waiting_.end()) {
       const Pair next = *pair;
       waiting_.erase(pair);

@@ -320,6 +320,8 @@ void OwnershipHandoff::end(uint16_t partition) {
   core::LocalReplica& replica = core_.replicas.at(partition);
   replica.state = core::ReplicaState::kNone;
   replica.count.reset();
+  replica.is_counted = true;
+  replica.first_count.reset();
   replica.tree.reset();
   core_.round_marks.forget(partition);
   if (std::exchange(replica.lacks_records, false) &&

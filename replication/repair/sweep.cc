@@ -133,10 +133,7 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
     if (!take(entry, progress, now)) {
       return;  // The next tick retries from this record.
     }
-    progress.has_begun = true;
-    progress.slot = entry.key.slot;
-    progress.hash = entry.key.hash;
-    progress.key.assign(entry.key.key);
+    progress.advance_to(entry.key);
   }
   if (done) {
     end_partition();

@@ -1,5 +1,7 @@
 #include "replication/repair/tree_keeper.h"
 
+#include <utility>
+
 #include "replication/core/op_table.h"
 #include "replication/core/store/local_key_state.h"
 
@@ -8,6 +10,8 @@ namespace kindred::repair {
 namespace {
 
 constexpr uint32_t kBuildPageEntriesMax = 256;
+/// The first count after a startup reads one such page per tick, regardless of the budget.
+constexpr uint32_t kCountPageEntriesMax = 4096;
 constexpr uint32_t kBuildPageBytesMax = 1U << 20;
 /// After each batch of records, the verification of a Merkle tree pauses for this multiple of the
 /// time that the batch took, so it runs about 5 % of the time.
@@ -29,6 +33,12 @@ void TreeKeeper::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
+  if (is_counting_ && partition_ == kNone && core_.replicas.uncounted() == 0) {
+    is_counting_ = false;
+    for (const auto& done : std::exchange(count_waiters_, {})) {
+      done();
+    }
+  }
   if (partition_ == kNone || is_check_) {
     // A rebuild preempts a running verification.
     const bool is_found = core_.replicas.may_need_tree_rebuild && find_tree_to_rebuild();
@@ -39,6 +49,23 @@ void TreeKeeper::tick(Now now) {
   if (partition_ != kNone && request_ == 0 && (!is_check_ || now.mono_us >= paused_until_us_)) {
     read(now);
   }
+}
+
+void TreeKeeper::count_later(uint16_t partition) {
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  replica.is_counted = false;
+  replica.count.reset();
+  replica.tree.reset();
+  replica.tree.invalidate();
+  core_.replicas.may_need_tree_rebuild = true;
+  is_counting_ = true;
+}
+
+void TreeKeeper::when_counted(std::function<void()> done) {
+  if (!is_counting_) {
+    return done();
+  }
+  count_waiters_.push_back(std::move(done));
 }
 
 void TreeKeeper::refill_size_ranking(Now now) {
@@ -83,7 +110,7 @@ bool TreeKeeper::find_tree_to_rebuild() {
     if (is_check_ && partition_ != kNone) {
       core_.replicas.at(static_cast<uint16_t>(partition_)).tree.abandon_build();
     }
-    replica.tree.begin_build(core_.replicas.tree_level_max());
+    begin_rebuild(replica);
     is_check_ = false;
     begin(p);
     return true;
@@ -92,20 +119,40 @@ bool TreeKeeper::find_tree_to_rebuild() {
   return false;
 }
 
+/// Whatever invalidates the tree during the scan, such as a flush, also restarts the count.
+void TreeKeeper::begin_rebuild(core::LocalReplica& replica) {
+  if (replica.is_counted) {
+    return replica.tree.begin_build(core_.replicas.tree_level_max());
+  }
+  replica.tree.begin_build_at(core_.replicas.tree_level_max());
+  replica.count.reset();
+  replica.first_count.emplace();
+}
+
+void TreeKeeper::count_key(core::LocalReplica& replica, const KeyRef& key,
+                           const core::KeyStats& stats, Now now) {
+  if (!stats.written) {
+    sweep_.add(key.partition);  // A flush has deleted the key, but its record remains.
+  } else if (!replica.first_count->written.contains(key.hash)) {
+    replica.count.of(database_of(key.key)).change({}, stats, now.cluster_ms);
+  }
+  replica.first_count->advance_to(key);
+}
+
 void TreeKeeper::read(Now now) {
   core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;  // The tree was invalidated again, or the replica was removed.
     return;
   }
-  if (!core_.budget.may_begin(entropy::BackgroundWork::kRebuilds, now.mono_us)) {
+  if (!is_counting_ && !core_.budget.may_begin(entropy::BackgroundWork::kRebuilds, now.mono_us)) {
     return;  // The next tick tries again.
   }
   const uint64_t id = core::counted_id(core_.config.shard_index, core::IdKind::kTree, ++counter_);
   FetchRange range = cursor_.range(static_cast<uint16_t>(partition_), id);
-  range.entries_max = kBuildPageEntriesMax;
+  range.entries_max = is_counting_ ? kCountPageEntriesMax : kBuildPageEntriesMax;
   range.bytes_max = kBuildPageBytesMax;
-  range.values_wanted = false;
+  range.values_wanted = is_counting_;  // The values then count towards `bytes_max`.
   range.accepts_summaries = true;
   request_ = range.id;
   requested_us_ = now.mono_us;
@@ -119,7 +166,8 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;
   }
   request_ = 0;
-  core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
+  core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(partition_));
+  core::ReplicaTree& tree = replica.tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;
     return;
@@ -128,8 +176,10 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;  // The next tick retries the read.
   }
   for (const RangeEntry& entry : entries) {
-    core_.budget.spend(entropy::BackgroundWork::kRebuilds,
-                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
+    if (!is_counting_) {
+      core_.budget.spend(entropy::BackgroundWork::kRebuilds,
+                         entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
+    }
     State state;
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
       core_.store.quarantine(entry.key);  // This also aborts the rebuild.
@@ -143,6 +193,9 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
     }
     tree.building()->add(position, stats.digest);
+    if (!replica.is_counted) {
+      count_key(replica, entry.key, stats, now);
+    }
   }
   if (done) {
     tree.building()->end_last_page();
@@ -155,15 +208,20 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
   }
   if (is_check_) {
     paused_until_us_ = now.mono_us + kCheckPauseFactor * (now.mono_us - requested_us_);
-  } else {
+  } else if (!is_counting_) {
     read(now);
   }
 }
 
 void TreeKeeper::finish_scan() {
   const auto partition = static_cast<uint16_t>(partition_);
-  core::ReplicaTree& tree = core_.replicas.at(partition).tree;
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  core::ReplicaTree& tree = replica.tree;
   partition_ = kNone;
+  if (!std::exchange(replica.is_counted, true) && replica.sweep) {
+    replica.sweep->recounted_databases = 0;  // The waiting sweep must not count the keys again.
+  }
+  replica.first_count.reset();
   if (!is_check_) {
     return tree.finish_build();
   }

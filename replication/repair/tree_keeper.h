@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <span>
+#include <vector>
 
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_cursor.h"
@@ -12,6 +14,9 @@ namespace kindred::repair {
 /// Maintains the Merkle trees of a shard's replicas. It shrinks trees that are too deep, and
 /// rebuilds those that are too shallow or possibly wrong, one at a time within the background
 /// budget. When otherwise idle, it slowly verifies the trees that were loaded from disk at startup.
+///
+/// It also counts the keys of the replicas that the startup did not read. Commands such as DBSIZE
+/// wait for those scans, so the budget does not limit them. See docs/design/startup.md.
 class TreeKeeper {
  public:
   TreeKeeper(core::ShardCore& core, Sweep& sweep) : core_(core), sweep_(sweep) {}
@@ -23,11 +28,19 @@ class TreeKeeper {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
+  /// Schedules a scan that builds the replica's tree and counts its keys. Call this only at
+  /// startup.
+  void count_later(uint16_t partition);
+  /// Returns true until those scans have finished. The Sweep must not run before then.
+  bool is_counting() const { return is_counting_; }
+  /// Calls `done` as soon as is_counting() is false, possibly before this returns.
+  void when_counted(std::function<void()> done);
   /// Verifies all trees, which also passes every stored key to the SizeRanking. Does nothing during
   /// another scan, or within a minute of the previous call that took effect.
   void refill_size_ranking(Now now);
   bool active() const {
-    return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_;
+    return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_ ||
+           is_counting_;
   }
 
  private:
@@ -38,6 +51,9 @@ class TreeKeeper {
   void begin(uint32_t partition);
   void read(Now now);
   void finish_scan();
+  void begin_rebuild(core::LocalReplica& replica);
+  void count_key(core::LocalReplica& replica, const KeyRef& key, const core::KeyStats& stats,
+                 Now now);
 
   core::ShardCore& core_;
   Sweep& sweep_;
@@ -47,6 +63,8 @@ class TreeKeeper {
   uint64_t request_ = 0;
   KeyCursor cursor_;
   bool has_unchecked_ = false;
+  bool is_counting_ = false;
+  std::vector<std::function<void()>> count_waiters_;
   bool is_check_ = false;      // Whether the current scan is a verification instead of a rebuild.
   uint64_t requested_us_ = 0;  // The time at which the current batch of records was requested.
   uint64_t paused_until_us_ = 0;

@@ -134,7 +134,8 @@ size_t Replica::loading_bytes_of(const Task& task) {
 }
 
 void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
-  if (loading_bytes_ > core_.config.loading_bytes_max && from != core_.self) {
+  if (loading_bytes_ > core_.config.loading_bytes_max && from != core_.self &&
+      core::TableId::kind_of(message.id) != core::IdKind::kExchangedKey) {
     return refuse(from, message, AckStatus::kBehind);  // The sender retries if it has to.
   }
   Task& task = make_task(Task::Kind::kReplicate, from);

@@ -140,7 +140,7 @@ void Shard::set_alive(NodeId peer, bool alive, Now now) {
     coordinator_.on_peer_up(now);
     hinted_handoff_.on_peer_up(peer);
     if (core_.topology.has_cluster()) {
-      reaper_.round_lookup().request_unknown(now);
+      reaper_.round_lookup().request_missing(now);
     }
   }
 }
@@ -378,9 +378,11 @@ void Shard::tick(Now now) {
     bootstrap_.tick(now);
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
-    sweep_.tick(now);
+    if (!tree_keeper_.is_counting()) {
+      sweep_.tick(now);
+    }
   }
-  if (!sweep_.active()) {
+  if (tree_keeper_.is_counting() || !sweep_.active()) {
     tree_keeper_.tick(now);
   }
   if (anti_entropy_.active()) {

@@ -70,6 +70,9 @@ class Shard {
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
+  /// Reports that a node, which may be this one, is working through a backlog. This restarts the
+  /// timeouts of the requests that wait for it.
+  void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
   /// Prefetches the partition data that upcoming requests will read.
   void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting
@@ -217,6 +220,16 @@ class Shard {
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
   /// handoff.
   bool count_existing(const KeyRef& key, const State& state, Now now);
+  /// Reports at startup that a partition may have records that were not passed to count_existing().
+  /// The shard serves the partition at once and counts its keys in the background. If this node no
+  /// longer owns the partition, a handoff starts.
+  void count_later(uint16_t partition) {
+    note_found(partition);
+    tree_keeper_.count_later(partition);
+  }
+  /// Calls `done` once those keys have been counted, possibly before this returns. It must not call
+  /// into the shard.
+  void when_counted(std::function<void()> done) { tree_keeper_.when_counted(std::move(done)); }
   /// Stops all further writes at the end of a clean shutdown, so that the results of
   /// saved_replica() remain accurate.
   void seal();

@@ -70,13 +70,13 @@ std::string set_partitions(Config& config, Words words) {
 }
 
 std::string add_seed(Config& config, Words words) {
-  constexpr size_t kSeedsMax = 64;
+  constexpr size_t kSeedsMax = 1024;
   const auto seed = words.size() == 1 ? parse_seed(words[0]) : std::nullopt;
   if (!seed) {
     return must_be("HOST:PEERPORT", words);
   }
   if (config.seeds.size() == kSeedsMax) {
-    return "may be given 64 times at most";
+    return "may be given 1024 times at most";
   }
   config.seeds.push_back(*seed);
   return "";
@@ -367,7 +367,7 @@ constexpr Directive kDirectives[] = {
      "Maximum time that a worker with 12 or more busy clients waits for further requests, so that they can share "
      "messages and disk syncs. Use 0 to disable the delay.", kNumber<&Config::batch_delay_us, 0, 10'000>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
-     "How long a request waits for its quorum.", kNumber<&Config::request_timeout_ms, 1, 3'600'000>},
+     "How long a request waits for its quorum without progress.", kNumber<&Config::request_timeout_ms, 1, 3'600'000>},
     {"tombstone-grace-ms", "MILLISECONDS", "86400000", kRuntime, kOnce,
      "Minimum age at which tombstones are removed, once all replicas agree. Expired keys qualify after at most one "
      "minute. Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "

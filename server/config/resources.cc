@@ -31,7 +31,7 @@ constexpr MemoryShare kMemoryShares[] = {
     {"merkle_trees", &MemoryPlan::merkle_trees, 3, 64 * kMiB},
     {"expiry_index", &MemoryPlan::expiry_index, 2},
     {"requests", &MemoryPlan::requests, 2},
-    {"storage_queue", &MemoryPlan::storage_queue, 10},
+    {"storage_queue", &MemoryPlan::storage_queue, 10, 256 * kMiB},
     {"peer_queues", &MemoryPlan::peer_queues, 8, 2048 * kMiB},
     {"collections", &MemoryPlan::collections, 12},
 };

@@ -272,6 +272,7 @@ void replication_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "fallback_coordinated", shard.fallback_coordinated);
   line(out, "restamped_writes", shard.restamped_writes);
   line(out, "whole_copies", metrics.sum.whole_copies);
+  line(out, "copies_counting", metrics.sum.uncounted_replicas);
   line(out, "filling_copies", metrics.sum.filling_copies);
 }
 
@@ -335,6 +336,9 @@ void cluster_section(const NodeMetrics&, std::string* out) {
 }
 
 void keyspace_section(const NodeMetrics& metrics, std::string* out) {
+  if (metrics.sum.uncounted_replicas != 0) {
+    return;  // The counts would be too low.
+  }
   for (size_t number = 0; number < kDatabases; ++number) {
     if (const KeyMetrics& own = metrics.sum.databases[number]; own.keys > 0) {
       line(out, "db" + std::to_string(number),

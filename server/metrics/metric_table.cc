@@ -214,6 +214,8 @@ constexpr MetricSpec kMetrics[] = {
      of_shard<&ShardMetrics::restamped_writes>},
     {"kindred_copies_whole", kGauge, "whole_copies", "Fully bootstrapped partition replicas on this node.",
      [](Metrics f) { return number(f.node.sum.whole_copies); }},
+    {"kindred_copies_counting", kGauge, "copies_counting", "Partition replicas whose keys are still being counted after a restart.",
+     [](Metrics f) { return number(f.node.sum.uncounted_replicas); }},
     {"kindred_copies_filling", kGauge, "filling_copies", "Partition replicas on this node that are still bootstrapping.",
      [](Metrics f) { return number(f.node.sum.filling_copies); }},
 

@@ -77,6 +77,7 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   actor = actor != 0 ? actor : other.actor;
   filling_copies += other.filling_copies;
   whole_copies += other.whole_copies;
+  uncounted_replicas += other.uncounted_replicas;
   failed_writes += other.failed_writes;
   engine.records += other.engine.records;
   engine.data_bytes += other.engine.data_bytes;

@@ -73,6 +73,7 @@ struct WorkerMetrics {
   ActorId actor = 0;
   uint64_t filling_copies = 0;
   uint64_t whole_copies = 0;
+  uint64_t uncounted_replicas = 0;
   uint64_t tree_bytes = 0;
   uint64_t failed_writes = 0;
   plugins::EngineStats engine;

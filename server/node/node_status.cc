@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "protocol/resp/ascii.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/worker/reports.h"
 #include "server/worker/settings.h"
@@ -11,11 +12,25 @@
 namespace kindred::node {
 
 void NodeStatus::report_info(worker::Requester requester, std::vector<std::string> sections) {
-  worker::sum_worker_metrics(context_.workers,
-                             [this, requester, sections](const metrics::WorkerMetrics& sum) {
-                               context_.workers.reply(requester, &session::ServiceClient::text_done,
-                                                      metrics::info_text(snapshot(sum), sections));
-                             });
+  const auto report = [this, requester, sections] {
+    worker::sum_worker_metrics(
+        context_.workers, [this, requester, sections](const metrics::WorkerMetrics& sum) {
+          context_.workers.reply(requester, &session::ServiceClient::text_done,
+                                 metrics::info_text(snapshot(sum), sections));
+        });
+  };
+  // Health checks use INFO, so only a request that names the key counts waits for them.
+  const auto is_keyspace = [](const std::string& name) {
+    return resp::equals_ignoring_case(name, "keyspace");
+  };
+  if (std::ranges::none_of(sections, is_keyspace)) {
+    return report();
+  }
+  context_.workers.await_all(
+      [](worker::Worker& worker, const auto& done) {
+        worker.driver() ? worker.driver()->shard().when_counted(done) : done();
+      },
+      report);
 }
 
 void NodeStatus::render_page(admin::AdminPage page, const admin::Respond& respond) {

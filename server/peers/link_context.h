@@ -24,6 +24,9 @@ class PeerLinkEvents {
   virtual void link_down(const membership::Address& address) = 0;
   /// Reports that nothing listens at the address. This is never called from within a send.
   virtual void link_refused(const membership::Address& /*address*/) {}
+  /// Reports periodically that frames for `peer` are queued and the queue is moving. This may be
+  /// called from within a send.
+  virtual void link_busy(NodeId /*peer*/) {}
   /// Reports that the large frame of message `id` is making progress, so that its request does not
   /// time out. This is also called while the frame is queued behind another one that is being sent.
   virtual void note_frame_progress(MessageId /*id*/) {}

@@ -9,10 +9,16 @@
 
 namespace kindred::peers {
 
-void OutgoingLink::send(std::string_view frame) {
-  if (!admit(frame.size(), queue_.size() - queue_sent_,
+void OutgoingLink::send(std::string_view frame, bool is_urgent) {
+  const size_t queued = queue_.size() - queue_sent_;
+  if (!admit(frame.size(), queued + backlog_bytes_,
              std::min(LinkContext::kQueuedBytesMax, context_.queue_budget_bytes),
              is_essential(frame))) {
+    return;
+  }
+  if (up_ && (queued >= peer::kPartBytes || !backlog_.empty()) && !is_urgent &&
+      !is_membership(frame)) {
+    backlog_bytes_ += backlog_.emplace_back(frame).size();
     return;
   }
   if (up_ && queue_.empty() && !mac_) {
@@ -119,23 +125,42 @@ void OutgoingLink::drained() {
   if (connection_ == nullptr || !up_) {
     return;
   }
-  for (int parts = 0; up_; ++parts) {
+  for (int parts = 0; up_;) {
     while (queue_sent_ < queue_.size()) {
       const size_t taken = connection_->send(std::string_view(queue_).substr(queue_sent_));
       if (taken == 0) {
         return;
       }
-      queue_sent_ += taken;
-      progress_us_ = io::Loop::mono_us();
+      note_sent(taken);
     }
     clear_queue();
+    if (!backlog_.empty()) {
+      append_backlog();
+      continue;
+    }
     if (large_.empty() || resume_timer_.active()) {
       return;
     }
-    if (parts == kPartsPerIteration) {
+    if (parts++ == kPartsPerIteration) {
       return resume_timer_.start(0);
     }
     append_part();
+  }
+}
+
+void OutgoingLink::note_sent(size_t bytes) {
+  queue_sent_ += bytes;
+  progress_us_ = io::Loop::mono_us();
+  if (progress_us_ > busy_since_us_ + kBusyReportUs && recipient_ != 0) {
+    busy_since_us_ = progress_us_;
+    context_.events.link_busy(recipient_);
+  }
+}
+
+void OutgoingLink::append_backlog() {
+  for (; !backlog_.empty() && queue_.size() < peer::kPartBytes; backlog_.pop_front()) {
+    append(backlog_.front());
+    backlog_bytes_ -= backlog_.front().size();
   }
 }
 
@@ -162,6 +187,13 @@ bool OutgoingLink::is_essential(std::string_view frame) {
          header.kind != peer::FrameKind::kData && header.kind != peer::FrameKind::kPublication;
 }
 
+bool OutgoingLink::is_membership(std::string_view frame) {
+  peer::FrameHeader header;
+  return peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header) ==
+             peer::FrameError::kNone &&
+         header.kind == peer::FrameKind::kMembership;
+}
+
 bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit) {
   used_us_ = io::Loop::mono_us();
   if (connection_ == nullptr) {
@@ -169,7 +201,7 @@ bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool 
     return false;
   }
   if (queue_.size() == queue_sent_ && large_.empty()) {
-    progress_us_ = used_us_;
+    progress_us_ = busy_since_us_ = used_us_;
   } else if (waiting != 0 && waiting + bytes > waiting_max && !ignores_limit) {
     ++context_.metrics.frames_dropped;
     if (used_us_ > progress_us_ + context_.stuck_us_max) {
@@ -222,6 +254,7 @@ bool OutgoingLink::handle_handshake_frame(const peer::Frame& frame) {
 
 void OutgoingLink::begin() {
   up_ = true;
+  busy_since_us_ = io::Loop::mono_us();
   pause_ms_ = kFirstPauseMs;
   connect_timer_.stop();
   std::string gathered = hello_frame() + queue_;
@@ -316,6 +349,8 @@ void OutgoingLink::disconnect() {
   reader_.reset();
   up_ = false;
   clear_queue();
+  backlog_.clear();
+  backlog_bytes_ = 0;
 }
 
 void OutgoingLink::renew() {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <optional>
 #include <span>
@@ -23,7 +24,9 @@ class OutgoingLink final : public io::TcpHandler {
         connect_timer_(context_.loop, [this] { on_connect_timeout(); }) {
     dial();
   }
-  void send(std::string_view frame);
+  /// Urgent frames and membership frames overtake a backlog, so that a busy node does not appear to
+  /// have failed.
+  void send(std::string_view frame, bool is_urgent = false);
   void send_large(peer::LargeFrame frame);
   void drop_large();
   /// Declares for which node the following frames are meant. Returns false if they must be dropped,
@@ -48,6 +51,7 @@ class OutgoingLink final : public io::TcpHandler {
   static constexpr uint64_t kFirstPauseMs = 50;
   static constexpr uint64_t kPauseMsMax = 1000;
   static constexpr uint64_t kUnusedUsMax = 10'000'000;
+  static constexpr uint64_t kBusyReportUs = 50'000;
   static constexpr uint64_t kHandshakeMsMax = 3000;
   static constexpr uint64_t kRenewCheckMs = 5;
   static constexpr uint64_t kReconnectMsMax = 250;
@@ -59,6 +63,10 @@ class OutgoingLink final : public io::TcpHandler {
   /// Returns true for small membership and control frames. They are rare and essential, so they are
   /// sent even if the queue is full.
   static bool is_essential(std::string_view frame);
+  static bool is_membership(std::string_view frame);
+  void note_sent(size_t bytes);
+  /// Moves the next frames from `backlog_` to `queue_`.
+  void append_backlog();
   /// Decides whether a frame can be queued and updates the metrics. Returns false if it must be
   /// dropped. `waiting` is the number of bytes already in its queue.
   bool admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit);
@@ -99,6 +107,12 @@ class OutgoingLink final : public io::TcpHandler {
   uint64_t used_us_ = io::Loop::mono_us();
   std::string queue_;
   size_t queue_sent_ = 0;
+  /// The frames that wait behind a long `queue_`. They have no authentication tags yet, so other
+  /// frames can overtake them.
+  std::deque<std::string> backlog_;
+  size_t backlog_bytes_ = 0;
+  /// The last time at which the queues were empty or were reported as busy.
+  uint64_t busy_since_us_ = 0;
   PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
   /// True if the throttle required a pause after the most recently sent part of a large frame.
   bool is_throttled_ = false;

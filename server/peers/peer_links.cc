@@ -22,6 +22,9 @@ void PeerLinks::set_secret(const std::string& secret, const std::string& alterna
 }
 
 void PeerLinks::set_hello(const peer::LinkHello& hello) {
+  if (hello == context_.hello) {
+    return;  // A node without a cluster calls this after every message that it receives.
+  }
   context_.hello = hello;
   for (auto& [address, link] : outgoing_) {
     link.send_hello();

@@ -44,6 +44,10 @@ class PeerLinks final : private IncomingLinkPorts {
   /// link yet. Delivery is not guaranteed. In particular, frames are dropped while a link is
   /// waiting to reconnect.
   void send(const membership::Address& to, std::string_view frame) override;
+  /// Like send(), for a small frame that may overtake queued ones.
+  void send_urgent(const membership::Address& to, std::string_view frame) {
+    link_to(to).send(frame, /*is_urgent=*/true);
+  }
   /// Sends a frame larger than kPartBytes without copying it.
   void send_large(const membership::Address& to, peer::LargeFrame frame) {
     link_to(to).send_large(std::move(frame));

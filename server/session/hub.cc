@@ -91,6 +91,7 @@ void SessionHub::begin_iteration() {
 }
 
 void SessionHub::resume() {
+  flow_.resume();
   window_.resume();
   scheduler_.resume();
   if (gateway_.router().is_migrating()) {

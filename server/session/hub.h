@@ -12,6 +12,7 @@
 #include "server/load/hot_keys.h"
 #include "server/session/clients/blocked_clients.h"
 #include "server/session/clients/client_pause.h"
+#include "server/session/clients/flow_control.h"
 #include "server/session/clients/request_window.h"
 #include "server/session/clients/scheduler.h"
 #include "server/session/clients/session_table.h"
@@ -123,6 +124,7 @@ class SessionHub final : public ServiceClient {
   SessionTable& sessions() { return sessions_; }
   SessionScheduler& scheduler() { return scheduler_; }
   RequestWindow& window() { return window_; }
+  FlowControl& flow() { return flow_; }
   StoreGateway& gateway() { return gateway_; }
   ClientPause& client_pause() { return pause_; }
   SharedCounters& counters() { return counters_; }
@@ -169,6 +171,7 @@ class SessionHub final : public ServiceClient {
   SessionTable sessions_;
   SessionScheduler scheduler_;
   RequestWindow window_{*this};
+  FlowControl flow_{*this};
   ClientPause pause_;
   BlockedClients blocked_;
   StoreGateway gateway_;

@@ -172,6 +172,9 @@ void Session::process() {
   info_.last_active_ms = hub_.gateway().now_ms();
   const auto begin = std::chrono::steady_clock::now();
   stalled_ = !run();
+  if (!schedule_.waits_for_capacity) {
+    hub_.flow().revoke(flow_share_);  // Other stalls can last as long as the client likes.
+  }
   if (lifecycle_.has_input_ended() && !stalled_) {
     start_close("");
   }
@@ -218,15 +221,19 @@ bool Session::reserve_input() {
   return bytes <= kUnreservedBytesMax || login_needed() || hub_.window().reserve(*this, bytes);
 }
 
-/// Returns false if a command has to wait for memory. The commands of a running transaction or
-/// script never do.
+/// Returns false if a command has to wait for memory or for commands in flight. The commands of a
+/// running transaction or script never do.
 bool Session::reserve_command(std::span<const std::string_view> args, bool returns_data) {
-  size_t bytes = returns_data ? window_share_.reply_bytes : 0;
+  if (is_internal() || transaction_.running()) {
+    return true;
+  }
+  size_t bytes = 0;
   for (const std::string_view arg : args) {
     bytes += arg.size();
   }
-  return bytes < RequestWindow::kReservedBytesMin || is_internal() || transaction_.running() ||
-         hub_.window().reserve(*this, bytes);
+  const size_t memory = bytes + (returns_data ? window_share_.reply_bytes : 0);
+  return (memory < RequestWindow::kReservedBytesMin || hub_.window().reserve(*this, memory)) &&
+         hub_.flow().admit(*this, bytes + transaction_.queued_bytes());
 }
 
 /// If the session has used up its budget of requests and has more to do, pauses it until the
@@ -243,7 +250,7 @@ bool Session::yield_if_over_budget() {
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
 bool Session::execute_next() {
-  if (!limiter_.has_capacity() || window_share_.waits_for_room) {
+  if (!limiter_.has_capacity() || window_share_.waits_for_room || flow_share_.wanted_bytes != 0) {
     return false;
   }
   const ParsedRequest& parsed = reader_.current();
@@ -254,16 +261,16 @@ bool Session::execute_next() {
   }
   const bool writes =
       spec != nullptr && spec->has(commands::CommandFlag::kWrite) && !transaction_.queueing();
-  const RequestWindow::Write verdict =
-      writes ? hub_.window().admit_write(*this) : RequestWindow::Write::kRuns;
-  if (verdict == RequestWindow::Write::kWaits) {
+  const FlowControl::Write verdict =
+      writes ? hub_.flow().admit_write(*this) : FlowControl::Write::kRuns;
+  if (verdict == FlowControl::Write::kWaits) {
     return false;
   }
   if (const std::string error = admit_request(*this, spec, args); !error.empty()) {
     reject(spec, error);
-  } else if (verdict == RequestWindow::Write::kFails) {
+  } else if (verdict == FlowControl::Write::kFails) {
     reject(spec,
-           "TRYAGAIN this node's disk is not keeping up with writes; nothing was done. Retry, or "
+           "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or "
            "use another node");
   } else if (transaction_.queueing() && !bypasses_queue(spec->id)) {
     queue(*spec, args);
@@ -271,6 +278,7 @@ bool Session::execute_next() {
     return false;
   }
   window_share_.next_bytes = 0;
+  hub_.flow().revoke(flow_share_);
   reader_.advance();
   return true;
 }
@@ -337,11 +345,11 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   }
   const bool may_block = spec.has(commands::CommandFlag::kBlocking);
   const bool returns_data = spec.needs_cluster && !may_block && may_have_large_reply(spec, args);
-  if (spec.needs_cluster && !reserve_command(args, returns_data)) {
+  const bool uses_cluster = spec.needs_cluster || spec.id == commands::CommandId::kExec;
+  if (uses_cluster && !reserve_command(args, returns_data)) {
     return false;
   }
-  if ((spec.needs_cluster || spec.id == commands::CommandId::kExec) &&
-      hub_.scheduler().is_full_for(*this)) {
+  if (uses_cluster && hub_.scheduler().is_full_for(*this)) {
     hub_.scheduler().wait_for_capacity(*this);
     return false;
   }
@@ -395,6 +403,7 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
     // A blocking command may wait forever, so it gives up its reservation.
     slot.reserved_bytes = may_block ? 0 : static_cast<uint32_t>(window_share_.next_bytes);
     window_share_.running_bytes += slot.reserved_bytes;
+    slot.flow_bytes = may_block ? 0 : FlowControl::start(flow_share_);
     if (hub_.settings().slow_log_us >= 0) {
       pack_slow_args(spec, args, &slot.shown);
     }
@@ -585,6 +594,8 @@ void Session::close_reply(uint32_t sequence) {
     count_late_reply(hub_.hot_keys(), slot);
   }
   window_share_.running_bytes -= std::exchange(slot.reserved_bytes, 0);
+  hub_.flow().finish(flow_share_, std::exchange(slot.flow_bytes, 0));
+  flow_share_.last_reply_bytes = bytes;
   if (slot.returns_data) {
     window_share_.reply_bytes = std::max(bytes, window_share_.reply_bytes / 4 * 3);
   }
@@ -700,6 +711,7 @@ void Session::disconnect() {
   hub_.tracking().stop(*this);
   hub_.tracking().note_closing(*this);
   lifecycle_.mark_closed();
+  hub_.flow().close(flow_share_);
   count_memory();
   auth_.end_login_delay();
   replies_.drop_output();

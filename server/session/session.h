@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/session/clients/client_memory.h"
+#include "server/session/clients/flow_control.h"
 #include "server/session/clients/request_window.h"
 #include "server/session/clients/waiter.h"
 #include "server/session/connection/authentication.h"
@@ -131,6 +132,7 @@ class Session final : private resp::LargeBulkSender {
   Authentication& auth() { return auth_; }
   ScheduleFlags& schedule() { return schedule_; }
   WindowShare& window_share() { return window_share_; }
+  FlowShare& flow_share() { return flow_share_; }
   const Lifecycle& lifecycle() const { return lifecycle_; }
   const InternalMode& internal() const { return internal_; }
   /// Returns the CLIENT TRACKING state, which the hub owns, or null if tracking is off.
@@ -239,6 +241,7 @@ class Session final : private resp::LargeBulkSender {
   Lifecycle lifecycle_;
   ScheduleFlags schedule_;
   WindowShare window_share_;
+  FlowShare flow_share_;
   InternalMode internal_;
   PipelineOrder order_;
   LastWrite last_write_;

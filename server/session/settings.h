@@ -34,6 +34,8 @@ struct SessionSettings {
   size_t client_bytes_max = 0;
   /// The limit on this worker's large requests and replies in progress. See RequestWindow.
   size_t request_bytes_max = SIZE_MAX;
+  /// The limit on the size of this worker's commands in flight. See FlowControl.
+  size_t running_bytes_max = SIZE_MAX;
   /// Writes wait while more than this is queued for the node's storage engine.
   size_t storage_queue_bytes_max = SIZE_MAX;
   /// A command whose reply may be large, such as GET, waits if its connection has too many commands

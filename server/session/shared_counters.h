@@ -24,6 +24,8 @@ struct SharedCounters {
   std::atomic<uint32_t> wanted_changes{0};
   /// The size of the writes that wait for the storage engine.
   alignas(64) std::atomic<size_t> storage_queue_bytes{0};
+  /// The monotonic time at which the storage engine was last seen to make progress with them.
+  std::atomic<uint64_t> storage_progress_ms{0};
   alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;
   /// Logs a destructive command, if set. Any worker may call it.

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "replication/core/backlog_detector.h"
+
 namespace kindred::storage {
 
 /// Adds the size of one worker's unfinished writes to a total for the node. Only that worker may
@@ -21,18 +23,23 @@ class QueueMeter {
   }
 
   void add(size_t bytes) {
+    ++counts_.started;
     bytes_ += counted(bytes);
     if (bytes_ > published_ + kUnpublishedBytesMax) {
       publish();
     }
   }
-  void remove(size_t bytes) { bytes_ -= counted(bytes); }
+  void remove(size_t bytes) {
+    ++counts_.finished;
+    bytes_ -= counted(bytes);
+  }
   void publish() {
     if (total_ != nullptr && bytes_ != published_) {
       total_->fetch_add(bytes_ - std::exchange(published_, bytes_), std::memory_order_relaxed);
     }
   }
 
+  core::QueueCounts counts() const { return counts_; }
   bool is_full() const { return exceeds(bytes_max_); }
   /// Returns whether writes arrive faster than the engine stores them.
   bool is_filling() const { return exceeds(bytes_max_ / 8); }
@@ -57,6 +64,7 @@ class QueueMeter {
   size_t write_bytes_max_ = SIZE_MAX;
   size_t bytes_ = 0;
   size_t published_ = 0;
+  core::QueueCounts counts_;
 };
 
 }  // namespace kindred::storage

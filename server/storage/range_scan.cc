@@ -1,6 +1,7 @@
 #include "server/storage/range_scan.h"
 
 #include <algorithm>
+#include <set>
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
@@ -35,6 +36,93 @@ std::string without_values(const KeyRef& key, std::string_view record, KeySize* 
   record::encode_record(key, state, &bare);
   return bare;
 }
+
+class InventoryScan {
+ public:
+  InventoryScan(plugins::Engine& engine, const KeyPartitions& partitions,
+                const InventoryVisitor& visitor)
+      : engine_(engine), partitions_(partitions), visitor_(visitor) {}
+
+  Inventory run() {
+    for (uint32_t slots = 0; slots < partitions_.slot_partitions(); ++slots) {
+      if (inventory_.status.ok() && visitor_.wanted(slots)) {
+        scan_data(slots);
+      }
+    }
+    const auto visit = [this](std::string_view stored_key, std::string_view record) {
+      report(stored_key, record, visitor_.wanted);
+      return true;
+    };
+    for (const record::StoredKeyRange& range :
+         {record::all_round_marks_range(), record::all_log_records_range(),
+          record::all_hints_range()}) {
+      if (inventory_.status.ok()) {
+        inventory_.status = engine_.scan(range.begin, range.end, visit);
+      }
+    }
+    return inventory_;
+  }
+
+ private:
+  bool is_over_limit() const { return data_bytes_ >= visitor_.data_bytes_max; }
+
+  // Scans one range of hash slots. It has a default partition, and one more for each keyspace with
+  // its own replica count.
+  void scan_data(uint32_t slots) {
+    std::set<uint32_t> unknown;
+    for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
+      if (const uint32_t partition = partitions_.in_layer(slots, layer);
+          visitor_.knows(partition)) {
+        ++inventory_.known_replicas;
+      } else {
+        unknown.insert(partition);
+      }
+    }
+    // Records of a partition that has moved away need a handoff. Even over the limit, the scan
+    // therefore checks whether the range of an unassigned partition is empty.
+    bool is_skipped = is_over_limit() && std::ranges::all_of(unknown, visitor_.is_assigned);
+    const auto visit = [&](std::string_view stored_key, std::string_view record) {
+      is_skipped = is_over_limit();
+      if (!is_skipped) {
+        data_bytes_ += stored_key.size() + record.size();
+        report(stored_key, record, [&](uint32_t partition) { return unknown.contains(partition); });
+      }
+      return !is_skipped;
+    };
+    if (!is_skipped && !unknown.empty()) {
+      const record::StoredKeyRange bounds = record::partition_range(slots, partitions_);
+      inventory_.status = engine_.scan(bounds.begin, bounds.end, visit);
+    }
+    if (is_skipped) {
+      std::ranges::for_each(unknown, visitor_.skipped);
+    }
+  }
+
+  void report(std::string_view stored_key, std::string_view record,
+              const std::function<bool(uint32_t partition)>& is_wanted) {
+    KeyRef key;
+    if (!record::decode_stored_key(stored_key, partitions_, &key)) {
+      ++inventory_.damaged;
+    } else if (!is_wanted(key.partition)) {
+      return;
+    } else if (!record::decode_record(key, record, &state_)) {
+      ++inventory_.damaged;
+      visitor_.damaged(key);
+    } else {
+      visitor_.found(key, state_);
+    }
+    if (++inventory_.records % kRecordsBetweenProgress == 0) {
+      visitor_.progress(inventory_.records);
+    }
+  }
+
+  plugins::Engine& engine_;
+  const KeyPartitions& partitions_;
+  const InventoryVisitor& visitor_;
+  Inventory inventory_;
+  uint64_t data_bytes_ = 0;
+  State state_;
+};
 
 }  // namespace
 
@@ -147,52 +235,7 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
 
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
                          const InventoryVisitor& visitor) {
-  Inventory inventory;
-  State state;
-  // Which partitions of the current slot range were restored from saved state and need no scan.
-  // There is one entry per layer: the default partitions, and those of each keyspace with its own
-  // replica count.
-  std::vector<bool> known(partitions.layers());
-  const auto visit = [&](std::string_view stored_key, std::string_view record) {
-    KeyRef key;
-    if (!record::decode_stored_key(stored_key, partitions, &key)) {
-      ++inventory.damaged;
-    } else if (!visitor.wanted(key.partition) ||
-               known[partitions.layer_of_partition(key.partition)]) {
-      return true;
-    } else if (!record::decode_record(key, record, &state)) {
-      ++inventory.damaged;
-      visitor.damaged(key);
-    } else {
-      visitor.found(key, state);
-    }
-    if (++inventory.records % kRecordsBetweenProgress == 0) {
-      visitor.progress(inventory.records);
-    }
-    return true;
-  };
-  for (uint32_t slots = 0; slots < partitions.slot_partitions() && inventory.status.ok(); ++slots) {
-    if (!visitor.wanted(slots)) {
-      continue;
-    }
-    for (uint32_t layer = 0; layer < partitions.layers(); ++layer) {
-      known[layer] = visitor.knows(partitions.in_layer(slots, layer));
-      inventory.known_replicas += known[layer] ? 1 : 0;
-    }
-    if (std::find(known.begin(), known.end(), false) != known.end()) {
-      const record::StoredKeyRange bounds = record::partition_range(slots, partitions);
-      inventory.status = engine.scan(bounds.begin, bounds.end, visit);
-    }
-  }
-  known.assign(known.size(), false);
-  for (const record::StoredKeyRange& range :
-       {record::all_round_marks_range(), record::all_log_records_range(),
-        record::all_hints_range()}) {
-    if (inventory.status.ok()) {
-      inventory.status = engine.scan(range.begin, range.end, visit);
-    }
-  }
-  return inventory;
+  return InventoryScan(engine, partitions, visitor).run();
 }
 
 std::string quarantine_key(std::string_view stored_key) {

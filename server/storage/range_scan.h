@@ -97,13 +97,20 @@ struct InventoryVisitor {
   std::function<bool(uint32_t partition)> wanted;
   /// Returns true if the partition's records can be skipped. Called once per partition.
   std::function<bool(uint32_t partition)> knows;
+  /// Returns true if the partition is assigned to this node.
+  std::function<bool(uint32_t partition)> is_assigned;
+  /// Reports a partition that may have unread records, because `data_bytes_max` was reached.
+  std::function<void(uint32_t partition)> skipped;
   std::function<void(const KeyRef&, const State&)> found;
   std::function<void(const KeyRef&)> damaged;
   std::function<void(uint64_t records)> progress;  // Called periodically.
+  /// The scan stops reading user data after about this many bytes.
+  uint64_t data_bytes_max = UINT64_MAX;
 };
 
 /// Scans the engine at startup, verifies each record and passes it to `visitor`. The scan covers
-/// user data, tombstone cleanup state, partition logs and hinted writes.
+/// user data up to the visitor's limit, and all tombstone cleanup state, partition logs and hinted
+/// writes.
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
                          const InventoryVisitor& visitor);
 

@@ -126,6 +126,8 @@ class StateStore {
   QueueMeter& queue() { return queue_; }
   /// Returns the meter for the part of queue() that other nodes sent to this node's replicas.
   QueueMeter& replica_queue() { return replica_queue_; }
+  /// Counts the loads that were passed to reader threads.
+  core::QueueCounts read_counts() const { return read_counts_; }
 
  protected:
   KeyPartitions partitions_;
@@ -133,6 +135,7 @@ class StateStore {
   uint64_t failed_writes_ = 0;
   QueueMeter queue_;
   QueueMeter replica_queue_;
+  core::QueueCounts read_counts_;
 };
 
 }  // namespace kindred::storage

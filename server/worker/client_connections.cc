@@ -11,6 +11,9 @@ namespace kindred::worker {
 
 namespace {
 constexpr size_t kReadBytes = 16 * 1024;
+/// After this much input in one event loop iteration, each further client gets one short read. A
+/// long iteration would make the node appear dead to its peers.
+constexpr size_t kIterationBytesMax = size_t{2} << 20;
 /// Input up to this size holds too few requests to benefit from prefetching on its own, so it is
 /// batched with the input of other clients.
 constexpr size_t kGatheredBytesMax = 512;
@@ -24,6 +27,9 @@ struct ClientConnections::Client final : io::TcpHandler {
 
   std::span<char> read_buffer() override {
     const std::span<char> buffer = session->writable(kReadBytes);
+    if (owner.iteration_bytes_ > kIterationBytesMax) {
+      return buffer.first(std::min(buffer.size(), kReadBytes));
+    }
     return session->reader().parser().arriving_bytes() < peers::LargeValueThrottle::kValueBytesMin
                ? buffer
                : buffer.first(
@@ -32,6 +38,7 @@ struct ClientConnections::Client final : io::TcpHandler {
 
   void received(size_t bytes) override {
     session->commit(bytes);
+    owner.iteration_bytes_ += bytes;
     if (std::exchange(gathered_bytes, gathered_bytes + bytes) == 0) {
       owner.gathered_.push_back(session->id());
     }
@@ -59,7 +66,8 @@ struct ClientConnections::Client final : io::TcpHandler {
     // Stop reading while the session wants no input: it may hold pointers into its input buffer,
     // which another read could move. Also stop while a large value is throttled, and after a long
     // read so that other clients are served. update() resumes reading.
-    if (!session->wants_read() || is_paused || bytes >= resp::LargeBulk::kReadBytesMax) {
+    if (!session->wants_read() || is_paused || bytes >= resp::LargeBulk::kReadBytesMax ||
+        owner.iteration_bytes_ > kIterationBytesMax) {
       connection->stop_reading();
     }
   }
@@ -185,6 +193,7 @@ void ClientConnections::prefetch_keys(std::span<const session::SessionId> ids) {
 }
 
 bool ClientConnections::pump() {
+  iteration_bytes_ = 0;
   hub_.scheduler().take_changed(&changed_);
   for (const session::SessionId id : changed_) {
     update(id);
@@ -210,7 +219,7 @@ void ClientConnections::schedule_timers() {
   if (!paused_.empty() && !pause_end_.active()) {
     pause_end_.start(pause_ms_);
   }
-  if (hub_.window().needs_polling() && !window_poll_.active()) {
+  if ((hub_.window().needs_polling() || hub_.flow().is_holding_back()) && !window_poll_.active()) {
     window_poll_.start(session::RequestWindow::kPollMs);
   }
   if (hub_.any_yields() && !yield_timer_.active()) {

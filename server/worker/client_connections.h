@@ -81,6 +81,7 @@ class ClientConnections {
       paused_;             // The sessions pausing between chunks of a very large value.
   uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
   io::Timer pause_end_;
+  size_t iteration_bytes_ = 0;  // The bytes read from all clients in this event loop iteration.
   io::Timer window_poll_{loop_, before_commands_};  // Starts an iteration for the RequestWindow.
   BatchDelay batch_delay_;
   size_t open_count_ = 0;

@@ -19,6 +19,8 @@ class PeerSender {
   virtual void send_large(NodeId to, peer::LargeFrame frame) = 0;
   /// Notifies the node `waiter` that its large request `id` is still in progress.
   virtual void send_progress_notice(NodeId waiter, MessageId id) = 0;
+  /// Notifies all workers and peers that this node is working through a backlog.
+  virtual void report_busy() = 0;
   /// Reports progress in reading, computing, writing or sending a key's large record. May be called
   /// from any thread.
   virtual void note_key_progress(uint64_t key_hash) = 0;

@@ -77,6 +77,7 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   metrics.operations_in_flight = shard.operations_in_flight();
   core::LocalReplicas& replicas = shard.replicas();
   metrics.filling_copies = replicas.count(core::ReplicaState::kBootstrapping);
+  metrics.uncounted_replicas = replicas.uncounted();
   metrics.whole_copies = replicas.count(core::ReplicaState::kBootstrapped);
   for (uint32_t partition = 0; partition < replicas.size(); ++partition) {
     core::LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));

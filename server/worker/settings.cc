@@ -8,6 +8,9 @@ namespace kindred::worker {
 namespace {
 
 constexpr uint32_t kLoginDelayMs = 100;
+/// The size of a node's commands in flight. More would only lengthen the queues of disks and links.
+constexpr size_t kRunningBytesPerNode = size_t{4} << 20;
+constexpr size_t kRunningBytesPerWorkerMin = size_t{2} << 20;
 
 }  // namespace
 
@@ -36,6 +39,9 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   const config::MemoryPlan memory = config::memory_plan(config);
   settings.client_bytes_max = memory.clients;
   settings.request_bytes_max = memory.requests / worker_count;
+  settings.running_bytes_max =
+      std::min(settings.request_bytes_max,
+               std::max(kRunningBytesPerNode / worker_count, kRunningBytesPerWorkerMin));
   settings.storage_queue_bytes_max = memory.storage_queue;
   settings.notify_events = config.notify_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;

@@ -15,7 +15,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY = "Ready to accept connections"
 RELOADED = "Finished reloading"
 READY_TIMEOUT_S = 30
-SEEDS_MAX = 64  # The most seed addresses that a server accepts.
 
 
 def server_program():
@@ -80,7 +79,7 @@ class Node(Process):
 
     def set_seeds(self, nodes):
         """Makes the nodes' current addresses the seeds from the next start."""
-        self.set_option("seed", *(f"{node.host}:{node.peer_port}" for node in nodes[:SEEDS_MAX]))
+        self.set_option("seed", *(f"{node.host}:{node.peer_port}" for node in nodes))
 
     def reload(self):
         """Sends SIGHUP and waits until the node has read its files again."""
@@ -110,7 +109,7 @@ class Cluster:
         self._prefix = prefix
         self._added_numbers = itertools.count(size + 1)
         ports = ports or [(free_port(), free_port()) for _ in range(size)]
-        seeds = [peer for _, peer in ports[:SEEDS_MAX]] if size > 1 else []
+        seeds = [peer for _, peer in ports] if size > 1 else []
         self.nodes = [self._make_node(number, port, peer, seeds, {})
                       for number, (port, peer) in enumerate(ports, 1)]
 

@@ -1,4 +1,5 @@
 // Elections, retries, restarts and moves (docs/design/leader.md).
+#include "replication/core/backlog_detector.h"
 #include "tests/scenarios/leader_cluster.h"
 
 namespace kindred::leader_test {
@@ -291,6 +292,85 @@ TEST_F(Failover, BootstrapWaitsForTheLog) {
   EXPECT_EQ(shard(2).replicas().at(kPartition).state, core::ReplicaState::kBootstrapping);
   heal();
   EXPECT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
+}
+
+/// Requests wait for busy replicas, but not for failed ones.
+class BusyReplicas : public LeaderCluster {
+ protected:
+  void delay_replica_answers() {
+    delay([](const Message& message) {
+      return std::holds_alternative<ReplicateAck>(message) ||
+             std::holds_alternative<FetchReply>(message) ||
+             leader_body<AppendReply>(message) != nullptr;
+    });
+  }
+  void stay_busy(NodeId busy, uint64_t ms) {
+    for (uint64_t passed = 0; passed < ms; passed += 50) {
+      pass_ms(50);
+      for (NodeId node = 1; node <= kNodes; ++node) {
+        shard(node).note_busy(busy, world_.now);
+      }
+    }
+  }
+  std::vector<ClientToken> submit_all_kinds() {
+    return {submit(1, set("a")), submit(4, set("b")),          submit(1, get()),
+            submit(4, get()),    submit(1, increment(kOther)), submit(4, increment(2))};
+  }
+};
+
+TEST_F(BusyReplicas, RequestsOutlastTheirTimeout) {
+  const uint64_t elections = total(&core::ShardMetrics::leader_elections);
+  delay_replica_answers();
+  const auto tokens = submit_all_kinds();
+  stay_busy(2, 5000);
+  heal();
+  for (const ClientToken token : tokens) {
+    EXPECT_EQ(await(token).code, OutcomeCode::kOk) << token;
+  }
+  EXPECT_EQ(total(&core::ShardMetrics::leader_elections), elections);
+}
+
+TEST_F(BusyReplicas, RequestsFailOneTimeoutAfterTheLastReport) {
+  delay_replica_answers();
+  const auto tokens = submit_all_kinds();
+  stay_busy(2, 2000);
+  pass_ms(1020);
+  for (const ClientToken token : tokens) {
+    EXPECT_TRUE(is_answered(token)) << token;
+  }
+}
+
+TEST_F(BusyReplicas, ReplicaThatHasAnsweredDoesNotProlongAWrite) {
+  delay_replica_answers();
+  const ClientToken token = submit(1, set("a"));
+  stay_busy(1, 1050);
+  EXPECT_TRUE(is_answered(token));
+}
+
+TEST_F(BusyReplicas, ExplicitTimeoutIsKept) {
+  delay_replica_answers();
+  Operation read = get();
+  read.quorum.timeout_ms = 200;
+  const ClientToken token = submit(1, read);
+  stay_busy(2, 250);
+  EXPECT_TRUE(is_answered(token));
+}
+
+TEST_F(BusyReplicas, WaitForALostMessageIsBounded) {
+  delay_replica_answers();
+  const ClientToken token = submit(1, set("a"));
+  stay_busy(2, core::BusyNodes::kExtensionUsMax / 1000 + 1050);
+  EXPECT_TRUE(is_answered(token));
+}
+
+TEST(BacklogDetector, ReportsOnlyAQueueThatIsLateAndMoving) {
+  core::BacklogDetector detector;
+  EXPECT_FALSE(detector.sample({10, 5}, true));
+  EXPECT_FALSE(detector.sample({20, 15}, true)) << "the queue keeps up";
+  EXPECT_FALSE(detector.sample({30, 16}, false));
+  EXPECT_TRUE(detector.sample({30, 17}, false));
+  EXPECT_TRUE(detector.sample({30, 17}, true)) << "the engine is compacting";
+  EXPECT_FALSE(detector.sample({40, 17}, false)) << "the disk hangs";
 }
 
 }  // namespace

@@ -140,6 +140,46 @@ TEST(SavedTrees, RestoredTreeMatchesAFullScan) {
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
 }
 
+TEST(SavedTrees, WithoutThemKeysAreCountedDuringWritesAndFlushes) {
+  for (uint64_t prng_seed = 0; prng_seed < 6; ++prng_seed) {
+    World world(prng_seed);
+    write_all_kinds(world);
+    for (uint64_t i = kKeys; i < 10 * kKeys; ++i) {
+      write(world, 1, world.key(i), OpKind::kSet);
+      world.deliver_all();
+    }
+    shard::Shard& back = start(world, {}).shard();
+    back.count_later(kPartition);
+    EXPECT_FALSE(back.saved_replica(kPartition));
+    bool is_counted = false;
+    back.when_counted([&] { is_counted = true; });
+    EXPECT_FALSE(is_counted);
+    for (uint64_t turn = 0; turn < 20; ++turn) {
+      world.tick();
+      for (uint64_t i = 0; i < 50; ++i) {
+        write(world, 1 + i % 2, world.key(world.random() % 300 * 40),
+              i % 3 == 0 ? OpKind::kModify : OpKind::kSet, i % 5 == 0 ? 1'000'000 : 0);
+      }
+      if (turn == prng_seed) {
+        world.install(2);  // All keys are newer than this flush, but it resets the counts.
+      }
+      world.deliver_all();
+    }
+    EXPECT_TRUE(is_counted);
+    world.pass_ms(5'000);
+    expect_as_counted(world);
+  }
+}
+
+TEST(SavedTrees, WithoutThemARepairWaitsForTheTree) {
+  World world(40);
+  write_all_kinds(world);
+  start(world, {}).shard().count_later(kPartition);
+  const RepairReport report = world.repair(kStopped);
+  EXPECT_TRUE(report.ok);
+  EXPECT_EQ(report.keys_compared, 0U);
+}
+
 // A write that was stored during shutdown would be in the engine but not in the saved tree.
 TEST(SavedTrees, NoWriteIsStoredAfterSaving) {
   World world(42);

@@ -30,6 +30,8 @@ add_test(NAME sim_contests_test
 set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_addresses_test COMMAND kindred-sim --seeds 40 --seconds 20 --address-changes)
 set_tests_properties(sim_addresses_test PROPERTIES TIMEOUT 300)
+add_test(NAME sim_busy_disks_test COMMAND kindred-sim --seeds 40 --seconds 15 --busy-disks --clients all)
+set_tests_properties(sim_busy_disks_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_transactions_test
   COMMAND kindred-sim --seeds 40 --seconds 10 --clients bank,serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)

@@ -44,6 +44,7 @@ constexpr const char* kUsage =
     "  --clients KIND[,...]        contention workloads, such as counters, bank or all\n"
     "  --ring-changes              change the ring in every seed (default: every fourth)\n"
     "  --address-changes           also restart members at other addresses\n"
+    "  --busy-disks                with --clients, replace all faults by long compactions\n"
     "  --peaceful                  run only the seeds without faults\n"
     "  --keep-going                list failing seeds instead of stopping at the first\n"
     "  --resume FILE               save progress in FILE, and resume from it\n"
@@ -90,6 +91,8 @@ bool activate(const std::string& name) {
 bool with_ring_changes = false;
 /// Set by --address-changes.
 bool with_address_changes = false;
+/// Set by --busy-disks.
+bool with_busy_disks = false;
 /// Set by --peaceful, which runs only the seeds without faults.
 bool is_peaceful_only = false;
 
@@ -136,6 +139,7 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   constexpr uint64_t kRingChangesEvery = 4;
   Plan plan = make_plan(seed, seconds);
   if (!workload_kinds.empty()) {
+    plan.busy_disks = with_busy_disks;
     add_workloads(plan, workload_kinds);
   }
   if ((with_ring_changes || seed % kRingChangesEvery == 0) && !plan.is_fault_free) {
@@ -185,12 +189,12 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
   if (again != verdict) {
     std::printf("NOT DETERMINISTIC: a second run of the seed had a different result\n");
   }
-  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s%s\n",
+  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s%s%s\n",
               static_cast<unsigned long long>(seed), options.seconds,
               with_ring_changes ? " --ring-changes" : "",
               with_address_changes ? " --address-changes" : "",
-              workload_list.empty() ? "" : " --clients ", workload_list.c_str(),
-              options.bug.empty() ? "" : " --bug ", options.bug.c_str());
+              with_busy_disks ? " --busy-disks" : "", workload_list.empty() ? "" : " --clients ",
+              workload_list.c_str(), options.bug.empty() ? "" : " --bug ", options.bug.c_str());
 }
 
 /// Each bug's known seed must fail with the bug and pass without it.
@@ -473,6 +477,8 @@ int main(int argc, char** argv) {
       sim::with_ring_changes = true;
     } else if (name == "--address-changes") {
       sim::with_address_changes = true;
+    } else if (name == "--busy-disks") {
+      sim::with_busy_disks = true;
     } else if (name == "--peaceful") {
       sim::is_peaceful_only = true;
     } else if (name == "--clients") {

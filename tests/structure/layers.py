@@ -10,7 +10,7 @@ POSIX = {
     "arpa/inet.h", "dirent.h", "dlfcn.h", "errno.h", "fcntl.h", "fnmatch.h", "malloc.h", "netdb.h",
     "netinet/in.h", "netinet/tcp.h", "poll.h", "pthread.h", "sched.h", "signal.h", "stdbool.h", "stddef.h",
     "stdint.h", "string.h", "sys/epoll.h", "sys/eventfd.h", "sys/file.h", "sys/ioctl.h", "sys/mman.h",
-    "sys/random.h", "sys/resource.h", "sys/socket.h", "sys/stat.h", "sys/statvfs.h",
+    "sys/random.h", "sys/resource.h", "sys/socket.h", "sys/stat.h", "sys/statvfs.h", "sys/sysmacros.h",
     "sys/syscall.h", "sys/time.h", "sys/types.h", "sys/uio.h", "sys/un.h", "sys/utsname.h",
     "sys/wait.h", "time.h", "unistd.h",
 }

@@ -95,6 +95,7 @@ std::string encode_control(const ControlMessage& message) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
     writer.u64(reply->id);
     writer.u64(reply->keys);
+    writer.u8(reply->is_counting ? 1 : 0);
   } else if (const auto* asked = std::get_if<SurveyRequest>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kSurveyRequest));
     writer.u64(asked->id);
@@ -142,7 +143,7 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       return reader.complete() && database < kDatabases;
     }
     case ControlKind::kCountKeysReply:
-      *message = CountKeysReply{reader.u64(), reader.u64()};
+      *message = CountKeysReply{reader.u64(), reader.u64(), reader.boolean()};
       return reader.complete();
     case ControlKind::kSurveyRequest:
       *message = SurveyRequest{reader.u64(), static_cast<SurveyTopic>(reader.u8()),

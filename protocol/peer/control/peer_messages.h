@@ -36,6 +36,7 @@ struct CountKeys {
 struct CountKeysReply {
   uint64_t id = 0;
   uint64_t keys = 0;
+  bool is_counting = false;  // If true, the sender has restarted and does not know `keys` yet.
   friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
 };
 

@@ -31,7 +31,7 @@ void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, 
                   return finish(id, /*ok=*/false, later);
                 }
                 found->second.digest = held.front().digest();
-                found->second.deadline_us = core_.large_work.deadline_after(later.mono_us + 1);
+                found->second.asked_us = later.mono_us + 1;
                 advance(id, later);
               });
 }
@@ -53,7 +53,9 @@ void KeyChecks::advance(MessageId id, Now now) {
   }
   // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
   // still making progress on loading a huge collection.
-  if (now.mono_us > check.deadline_us && count(PeerState::kExchanging) == 0 &&
+  const uint64_t start_us = core_.busy.timeout_start_us(partition, check.asked_us);
+  if (now.mono_us > core_.large_work.deadline_after(start_us) &&
+      count(PeerState::kExchanging) == 0 &&
       now.mono_us > core_.large_work.extended_deadline_us(check.key.hash())) {
     return finish(id, /*ok=*/false, now);
   }
@@ -102,7 +104,7 @@ void KeyChecks::on_reply(NodeId from, const FetchReply& reply, Now now) {
 void KeyChecks::tick(Now now) {
   for (auto next = checks_.begin(); next != checks_.end();) {
     const MessageId id = next->first;
-    if (next->second.deadline_us != 0) {
+    if (next->second.asked_us != 0) {
       advance(id, now);
     }
     next = checks_.upper_bound(id);

@@ -37,8 +37,9 @@ class KeyChecks {
     IsEligible is_eligible;
     Callback then;
     Digest digest = 0;
-    /// The monotonic time at which the check fails, or 0 while the key is still loading locally.
-    uint64_t deadline_us = 0;
+    /// The monotonic time at which the peers were first asked, or 0 while the key is still loading
+    /// locally.
+    uint64_t asked_us = 0;
     uint64_t resend_at_us = 0;
     std::map<NodeId, PeerState> peers;
   };

@@ -243,7 +243,8 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     executor_->answer(id);
     return true;
   }
-  if (!is_uncountable && (now.mono_us < batch.sealed_us + context_.request_timeout_us() * 9 / 10 ||
+  const uint64_t start_us = core.busy.timeout_start_us(log_.partition(), batch.sealed_us);
+  if (!is_uncountable && (now.mono_us < start_us + context_.request_timeout_us() * 9 / 10 ||
                           followers_.is_transferring(now))) {
     return false;
   }

@@ -76,7 +76,8 @@ Election::Result Election::advance(Now now) {
       now.mono_us < context_.core.large_work.extended_deadline_us(transfer_)) {
     return result;
   }
-  if (now.mono_us > began_us_ + 2 * context_.request_timeout_us()) {
+  if (now.mono_us > context_.core.busy.timeout_start_us(log_.partition(), began_us_) +
+                        2 * context_.request_timeout_us()) {
     return Result::kLost;
   }
   if (now.mono_us >= resend_at_us_) {

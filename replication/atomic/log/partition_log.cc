@@ -219,7 +219,8 @@ void PartitionLog::watch_disk(Now now) {
       now.mono_us < core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
     disk_progress_us_ = now.mono_us;
   }
-  is_disk_stalled_ = now.mono_us > disk_progress_us_ + context_.request_timeout_us() / 4;
+  const uint64_t start_us = core.busy.timeout_start_us({&core.self, 1}, disk_progress_us_);
+  is_disk_stalled_ = now.mono_us > start_us + context_.request_timeout_us() / 4;
 }
 
 void PartitionLog::on_stored(StoreToken token, bool ok) {
@@ -271,10 +272,11 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
   if (resolved > 0) {
     waiter.through = std::max(waiter.through, entries_.committed().index);
   }
-  if (waiter.gives_up_us == 0) {
-    waiter.gives_up_us = now.mono_us + context_.request_timeout_us() / 2;
+  const uint64_t start_us = context_.core.busy.timeout_start_us(partition_, waiter.began_us);
+  if (waiter.began_us == 0) {
+    waiter.began_us = now.mono_us;
   } else if (now.mono_us >=
-             std::max(waiter.gives_up_us,
+             std::max(start_us + context_.request_timeout_us() / 2,
                       context_.core.large_work.extended_deadline_us(log_progress_id(
                           context_.core.topology.partitions().first_layer(partition_))))) {
     waiter.give_up_on_prepared();

@@ -127,9 +127,8 @@ class PartitionLog {
     /// The transactions to wait for. An empty id means waiting for the repair of a key whose log
     /// entry was discarded.
     std::vector<TransactionId> prepared = {};
-    /// The monotonic time at which to stop waiting for the transactions in `prepared`, or 0 until
-    /// the wait begins.
-    uint64_t gives_up_us = 0;
+    /// The monotonic time at which the wait for the transactions in `prepared` began, or 0.
+    uint64_t began_us = 0;
     bool has_given_up = false;
 
     void give_up_on_prepared() {

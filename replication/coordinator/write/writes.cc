@@ -334,7 +334,12 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
       ack.status == AckStatus::kUnclean && write.hint_assignment(from) == nullptr;
   if (ack.status == AckStatus::kStale || ack.status == AckStatus::kBehind || must_reload) {
     write.refused.push_back(from);
-    return parts_.requests.wake_at(*op, now.mono_us + core::kEpochRetryUs);
+    // A busy replica refuses writes because its queue is full, and quick retries would add to its
+    // load.
+    constexpr uint64_t kBusyRetryUs = 200'000;
+    const uint64_t busy_us = core_.busy.reported_us(from);
+    return parts_.requests.wake_at(*op, std::max(now.mono_us + core::kEpochRetryUs,
+                                                 busy_us != 0 ? busy_us + kBusyRetryUs : 0));
   }
   write.highest = std::max(write.highest, ack.highest);
   if (from != core_.self && ack.status == AckStatus::kStored &&

@@ -42,7 +42,7 @@ void ExpiryWatch::begin_search(ExpiryIndex::Moment from, Now now) {
   from_ = from;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
-    bool may_have_any = replica.sweep.has_value();
+    bool may_have_any = replica.sweep.has_value() || !replica.is_counted;
     replica.count.for_each([&](DatabaseId, LiveCount& count) {
       may_have_any |= count.expiring(now.cluster_ms) != 0 || count.expired(now.cluster_ms) != 0;
     });

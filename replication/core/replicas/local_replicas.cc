@@ -31,6 +31,13 @@ bool SweepProgress::is_ahead(const KeyRef& other) const {
                            std::tuple(other.slot, other.hash, other.key.size(), other.key);
 }
 
+void SweepProgress::advance_to(const KeyRef& last) {
+  has_begun = true;
+  slot = last.slot;
+  hash = last.hash;
+  key.assign(last.key);
+}
+
 bool SweepProgress::note_written(const KeyRef& other) {
   return is_ahead(other) && written.insert(other.hash).second;
 }
@@ -43,7 +50,12 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
   // never counted and must not be subtracted.
   const DatabaseId database = database_of(key.key);
   const bool is_uncounted = is_first && has_database(replica.sweep->recounted_databases, database);
-  replica.count.of(database).change(is_uncounted ? KeyStats() : before, after, now_ms);
+  if (replica.is_counted) {
+    replica.count.of(database).change(is_uncounted ? KeyStats() : before, after, now_ms);
+  } else if (replica.first_count) {
+    const bool is_unread = replica.first_count->note_written(key);
+    replica.count.of(database).change(is_unread ? KeyStats() : before, after, now_ms);
+  }
   size_ranking_.note(key, after, now_ms);
   if (before.digest != after.digest) {
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
@@ -52,6 +64,10 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
 
 uint32_t LocalReplicas::count(ReplicaState state) const {
   return static_cast<uint32_t>(std::ranges::count(replicas_, state, &LocalReplica::state));
+}
+
+uint32_t LocalReplicas::uncounted() const {
+  return static_cast<uint32_t>(std::ranges::count(replicas_, false, &LocalReplica::is_counted));
 }
 
 bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_before,
@@ -150,6 +166,7 @@ void LocalReplicas::split(uint16_t partition, uint16_t around) {
   part.state = parent.state;
   part.catches_up = parent.catches_up;
   part.lacks_records = parent.lacks_records;
+  part.is_counted = parent.is_counted;
   part.actor = parent.actor;
   part.mark = parent.mark;
   part.saved_mark = parent.saved_mark;

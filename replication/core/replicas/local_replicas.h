@@ -2,6 +2,7 @@
 
 #include <bit>
 #include <cstdint>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <unordered_set>
@@ -52,6 +53,7 @@ struct SweepProgress {
   std::unordered_set<uint64_t> written;
 
   bool is_ahead(const KeyRef& other) const;
+  void advance_to(const KeyRef& last);
   /// Records a write. Returns true if the sweep has not reached the key and this is its first write
   /// since the sweep started.
   bool note_written(const KeyRef& other);
@@ -85,6 +87,9 @@ struct alignas(64) LocalReplica {
   /// True if the replica lost records and has not been bootstrapped since. The flag is stored with
   /// the RoundMark.
   bool lacks_records = false;
+  /// False if the startup skipped the replica's records and the background scan has not read them
+  /// all yet. `count` is then too low and `tree` is not exact.
+  bool is_counted = true;
   ActorId actor = 0;
   RoundMark mark;
   /// An estimate of the 99th percentile read latency, which decides when a read is hedged.
@@ -92,6 +97,8 @@ struct alignas(64) LocalReplica {
   std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
   ReplicaKeyCounts count;
   ReplicaTree tree;
+  /// The progress of the scan that will set `is_counted`, once that scan has begun.
+  std::optional<SweepProgress> first_count;
   RoundMark saved_mark;  // The value of `mark` that was last passed to the storage engine.
   /// If false, the replica must learn the current tombstone cleanup round from a peer before it
   /// accepts data.
@@ -115,10 +122,13 @@ struct alignas(64) LocalReplica {
 /// id is derived from the old one, so writes in progress can recognise it and continue. After a
 /// data loss, the new id is random and those writes fail. The result is 0 only if `actor` is 0.
 constexpr ActorId successor_of(ActorId actor) {
-  // The random bits are multiplied as one 48-bit number. The sequence repeats within n steps only
-  // if that number ends in many zero bits, which has a probability of about 4n / 2^48.
+  // The 48 random bits step through all of their nonzero values before any value repeats.
   constexpr int kToLowBits = std::countl_zero(kActorNodeBits);
-  const uint64_t next = std::rotl(actor, kToLowBits) * 0x9e3779b97f4a7c15ULL;
+  constexpr uint64_t kPeriod = std::rotl(~kActorNodeBits, kToLowBits);
+  constexpr uint64_t kStep = uint64_t{1} << 31;
+  static_assert(std::gcd(kStep, kPeriod) == 1);
+  const uint64_t bits = std::rotl(actor, kToLowBits) & kPeriod;
+  const uint64_t next = actor == 0 ? 0 : (bits + kStep - 1) % kPeriod + 1;
   return make_actor(actor, std::rotr(next, kToLowBits));
 }
 
@@ -144,6 +154,8 @@ class LocalReplicas {
   LocalReplica& at(uint16_t partition) { return replicas_[partition]; }
   const LocalReplica& at(uint16_t partition) const { return replicas_[partition]; }
   uint32_t count(ReplicaState state) const;
+  /// Returns the number of replicas whose keys have not been counted since the startup.
+  uint32_t uncounted() const;
   SizeRanking& size_ranking() { return size_ranking_; }
   /// Prefetches the memory that note_change() will access.
   void expect_change(const KeyRef& key) const {

@@ -70,8 +70,11 @@ bool ReplicaTree::fit(uint8_t level_max) {
 }
 
 void ReplicaTree::begin_build(uint8_t level_max) {
-  build_ = std::make_unique<entropy::TreeBuild>(
-      tree_.slots(), entropy::MerkleTree::level_for(tree_.keys() * kGrowth, level_max));
+  begin_build_at(entropy::MerkleTree::level_for(tree_.keys() * kGrowth, level_max));
+}
+
+void ReplicaTree::begin_build_at(uint8_t level) {
+  build_ = std::make_unique<entropy::TreeBuild>(tree_.slots(), level);
 }
 
 void ReplicaTree::begin_check() {

@@ -66,6 +66,8 @@ class ReplicaTree {
   /// Starts a rebuild at a depth that suits the number of keys. finish_build() completes it, and
   /// invalidate() cancels it.
   void begin_build(uint8_t level_max);
+  /// Starts a rebuild at the given depth, for a replica whose number of keys is unknown.
+  void begin_build_at(uint8_t level);
   entropy::TreeBuild* building() { return build_.get(); }
   /// Replaces the tree with the completed rebuild.
   void finish_build();

@@ -181,7 +181,7 @@ std::string Discovery::joining_reason() const {
 void Discovery::greet_seeds(LocalTime now) {
   formation_->expire(now.mono_us);
   next_hello_us_ = now.mono_us + kHelloIntervalUs;
-  for (const Address& address : formation_->addresses_to_contact(now.mono_us)) {
+  for (const Address& address : formation_->next_round(now.mono_us)) {
     greet(address);
   }
 }
@@ -288,7 +288,10 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
     if (hello.is_reply && hello.dialed != hello.member.peer_address) {
       formation_->heard(hello.dialed, hello, now.mono_us);
     }
-    decide_formation(now);
+    // A decision examines the seeds of every node. With many nodes, it is left to the next round.
+    if (!formation_->is_large()) {
+      decide_formation(now);
+    }
   }
   if (!self_.is_member()) {
     return false;

@@ -40,7 +40,7 @@ void Formation::refused(const Address& address, uint64_t mono_us) {
 
 void Formation::expire(uint64_t mono_us) {
   std::erase_if(refusals_,
-                [&](const auto& entry) { return entry.second.last_us + kFreshUsMax < mono_us; });
+                [&](const auto& entry) { return entry.second.last_us + fresh_us() < mono_us; });
   std::erase_if(superseded_,
                 [&](const auto& entry) { return entry.second + kSupersededUs < mono_us; });
   for (auto& [address, peer] : peers_) {
@@ -106,12 +106,40 @@ std::vector<Address> Formation::addresses_to_contact(uint64_t mono_us) const {
   return {addresses.begin(), addresses.end()};
 }
 
+std::vector<Address> Formation::next_round(uint64_t mono_us) {
+  std::vector<Address> due = addresses_to_contact(mono_us);
+  std::map<Address, uint64_t> before = std::exchange(greeted_in_, {});
+  for (const Address& address : due) {
+    greeted_in_[address] = before[address];
+  }
+  if (due.size() > kHellosPerRound) {
+    // Each node begins after its own address, so that the nodes do not all greet the same peers.
+    std::ranges::rotate(due, std::ranges::upper_bound(due, self_.peer_address));
+    std::ranges::stable_sort(due, {}, [this](const Address& one) { return greeted_in_.at(one); });
+    due.resize(kHellosPerRound);
+    if (greeted_in_.contains(promised_address_) &&
+        std::ranges::count(due, promised_address_) == 0) {
+      due.push_back(promised_address_);
+    }
+  }
+  ++round_;
+  for (const Address& address : due) {
+    greeted_in_[address] = round_;
+  }
+  return due;
+}
+
+uint64_t Formation::fresh_us() const {
+  const std::size_t rounds = (greeted_in_.size() + kHellosPerRound - 1) / kHellosPerRound;
+  return kFreshUsMax * std::max<std::size_t>(rounds, 1);
+}
+
 std::vector<Address> Formation::seeds() const {
   std::vector<Address> others;
   std::ranges::copy_if(seeds_.addresses, std::back_inserter(others),
                        [this](const Address& seed) { return !is_self(seed); });
   for (const auto& [address, peer] : peers_) {
-    if (peer.is_caller && std::ranges::count(others, address) == 0) {
+    if (peer.is_caller && std::ranges::count(seeds_.addresses, address) == 0) {
       others.push_back(address);
     }
   }
@@ -119,8 +147,8 @@ std::vector<Address> Formation::seeds() const {
 }
 
 bool Formation::should_contact(const Address& address, uint64_t mono_us) const {
-  return (address == promised_address_ && !is_self(address)) ||
-         closure(mono_us).addresses.contains(address);
+  const bool is_listed = address == promised_address_ || greeted_in_.contains(address);
+  return (is_listed && !is_self(address)) || closure(mono_us).addresses.contains(address);
 }
 
 bool Formation::is_node_of_closure(NodeId node, uint64_t mono_us) const {
@@ -134,7 +162,7 @@ bool Formation::is_self(const Address& address) const {
 const Hello* Formation::fresh_hello(const Address& address, uint64_t mono_us) const {
   const auto known = peers_.find(address);
   if (known == peers_.end() || !known->second.is_fresh ||
-      known->second.heard_us + kFreshUsMax < mono_us) {
+      known->second.heard_us + fresh_us() < mono_us) {
     return nullptr;
   }
   return &known->second.hello;

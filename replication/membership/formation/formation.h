@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <set>
@@ -47,7 +48,9 @@ enum class PromiseBinding : uint8_t {
 /// See docs/design/cluster-formation.md.
 class Formation {
  public:
-  /// A Hello older than this is ignored.
+  /// The number of addresses that one round greets. A larger closure takes several rounds.
+  static constexpr std::size_t kHellosPerRound = 16;
+  /// A Hello is ignored if it is older than this, times the rounds that the closure takes.
   static constexpr uint64_t kFreshUsMax = 3'000'000;
   static constexpr std::size_t kAddressesMax = kMembersMax;
   /// How long an address must refuse connections before a cluster may form without it.
@@ -85,6 +88,11 @@ class Formation {
   /// Returns the addresses to send Hello messages to: the seeds, their seeds and so on, and the
   /// node whose cluster this node has promised to join.
   std::vector<Address> addresses_to_contact(uint64_t mono_us) const;
+  /// Returns those of the addresses that are due for a Hello: the promised node, and the
+  /// kHellosPerRound that have waited longest.
+  std::vector<Address> next_round(uint64_t mono_us);
+  /// Returns whether this node knows more nodes than one round greets.
+  bool is_large() const { return std::max(greeted_in_.size(), peers_.size()) > kHellosPerRound; }
   /// Returns this node's seeds without its own addresses. If the node needs more peers than its
   /// seeds may list, the nodes that have it as their seed are included.
   std::vector<Address> seeds() const;
@@ -123,6 +131,7 @@ class Formation {
 
   bool is_self(const Address& address) const;
   bool counts_callers() const;
+  uint64_t fresh_us() const;
   /// Returns the Hello of the node that holds the promise, or else of the node at its last address.
   const Hello* founder_hello(const Promise& promise, uint64_t mono_us) const;
   bool may_omit_absent(const Closure& closure) const;
@@ -144,6 +153,9 @@ class Formation {
   std::set<Address> announced_;
   Address promised_address_;
   std::map<Address, Peer> peers_;
+  uint64_t round_ = 0;
+  /// The addresses to contact as of the last round, each with the round that last greeted it, or 0.
+  std::map<Address, uint64_t> greeted_in_;
   std::map<Address, Refusals> refusals_;
   std::map<DirectoryId, uint64_t> superseded_;  // The time at which each was replaced.
 };

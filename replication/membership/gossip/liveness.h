@@ -55,6 +55,11 @@ class Liveness {
   /// Probes a member that has just joined, and assumes meanwhile that it is up. See Swim::expect().
   void expect(NodeId member, LocalTime now, SwimEffects* effects);
   void link_lost(NodeId member, LocalTime now, SwimEffects* effects);
+  void note_busy(NodeId member, LocalTime now) {
+    if (swim_) {
+      swim_->note_busy(member, now.mono_us);
+    }
+  }
   void tick(LocalTime now, SwimEffects* effects);
   uint64_t next_deadline_us() const;
   /// Discards all gossip about other members. See Swim::clear_gossip().

@@ -15,6 +15,9 @@ constexpr double kTimeoutPhi = 8;
 // If a deadline is missed by more than this, the node assumes that it was paused.
 constexpr uint64_t kOwnPauseUs = 300'000;
 constexpr std::size_t kRepeatedProbesMax = 16;
+// With these weights, a node is congested while over a quarter of its recent answers are slow.
+constexpr int kSlowAnswerWeight = 3;
+constexpr int kCongestedSlowness = 12;
 
 constexpr uint64_t kEarlyProbeIntervalUs = 100'000;
 // The maximum number of concurrent probes that this node runs on behalf of other nodes.
@@ -115,6 +118,17 @@ void Swim::link_lost(NodeId member, uint64_t now_us, SwimEffects* effects) {
   end_step();
 }
 
+void Swim::note_busy(NodeId member, uint64_t now_us) {
+  constexpr uint64_t kUnansweredUsMax = 10'000'000;
+  begin_step(now_us, nullptr);
+  if (SwimPeer* peer = find_peer(member);
+      peer != nullptr &&
+      (peer->unanswered_since_us == 0 || now_us_ < peer->unanswered_since_us + kUnansweredUsMax)) {
+    peer->busy_us = now_us_;
+  }
+  end_step();
+}
+
 void Swim::tick(uint64_t now_us, SwimEffects* effects) {
   begin_step(now_us, effects);
   expire_probes();
@@ -209,7 +223,7 @@ uint64_t Swim::deadline() const {
       next = std::min(next, probe.sent_us + config_.period_us);
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0) {
-      next = std::min(next, peer->unanswered_since_us + link_timeout_us(*peer));
+      next = std::min(next, link_deadline_us(*peer));
     }
   }
   for (const NodeId id : suspected_) {
@@ -257,8 +271,16 @@ void Swim::begin_period() {
       send_probe(*peer);
     }
   }
-  probe_unanswered();
+  if (!is_congested()) {
+    probe_unanswered();
+  }
   probe_one_down();
+}
+
+// Slow answers from many members indicate overload rather than failures. Further probes and
+// suspicions would multiply the traffic of a large cluster and keep it overloaded.
+bool Swim::is_congested() const {
+  return peers_.size() > config_.fan_out && slowness_ >= kCongestedSlowness;
 }
 
 // Probes members with an outstanding reply again, so that one lost message does not mark them down.
@@ -300,7 +322,7 @@ void Swim::check_probe(Probe& probe) {
   probe.is_evaluated = true;
   SwimPeer* peer = find_peer(probe.member);
   const bool is_isolated = heard_us_ <= probe.sent_us;
-  if (!is_isolated && peer->gossip.state == SwimState::kAlive) {
+  if (!is_isolated && peer->gossip.state == SwimState::kAlive && peer->busy_us <= probe.sent_us) {
     ++metrics_.suspicions;
     apply_rumour(*peer,
                  {probe.member, peer->gossip.incarnation, SwimState::kSuspect, peer->gossip.flags},
@@ -313,6 +335,9 @@ void Swim::expire_probes() {
   for (std::size_t i = 0; i < probes_.size(); ++i) {
     Probe& probe = probes_[i];
     SwimPeer* peer = find_peer(probe.member);
+    if (is_congested()) {
+      probe.helpers_asked = probe.is_evaluated = true;
+    }
     if (!probe.helpers_asked && probe.sent_us + late_us(*peer) <= now_us_) {
       probe_indirectly(probe);
     }
@@ -320,7 +345,7 @@ void Swim::expire_probes() {
       check_probe(probe);
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0 &&
-        peer->unanswered_since_us + link_timeout_us(*peer) <= now_us_) {
+        link_deadline_us(*peer) <= now_us_) {
       link_failed(*peer);
     }
   }
@@ -354,9 +379,10 @@ void Swim::expire_suspicions() {
 }
 
 bool Swim::answered_since_suspected(const SwimPeer& peer) const {
+  const uint64_t alive_us = std::max(peer.answered_us, peer.busy_us);
   return peer.link == LinkState::kUp &&
-         (peer.suspicion_began_us != 0 ? peer.answered_us > peer.suspicion_began_us
-                                       : now_us_ < peer.answered_us + config_.link_timeout_us_min);
+         (peer.suspicion_began_us != 0 ? alive_us > peer.suspicion_began_us
+                                       : now_us_ < alive_us + config_.link_timeout_us_min);
 }
 
 uint64_t Swim::late_us(const SwimPeer& peer) const {
@@ -364,8 +390,9 @@ uint64_t Swim::late_us(const SwimPeer& peer) const {
                     config_.late_us_max);
 }
 
-uint64_t Swim::link_timeout_us(const SwimPeer& peer) const {
-  return std::clamp(peer.answers.elapsed_us_at(timeout_deviations_), config_.link_timeout_us_min,
+uint64_t Swim::link_deadline_us(const SwimPeer& peer) const {
+  return std::max(peer.unanswered_since_us, peer.busy_us) +
+         std::clamp(peer.answers.elapsed_us_at(timeout_deviations_), config_.link_timeout_us_min,
                     config_.link_timeout_us_max);
 }
 
@@ -545,6 +572,8 @@ void Swim::answered(SwimPeer& peer, uint64_t sequence) {
   }
   const uint64_t answer_us = now_us_ - done.back().sent_us;
   peer.answers.add(answer_us);
+  slowness_ = std::clamp(slowness_ + (answer_us > config_.late_us_max ? kSlowAnswerWeight : -1), 0,
+                         2 * kCongestedSlowness);
   effects_->answers.push_back({member, answer_us + paused_us_ - done.back().slept_us});
   std::erase_if(probes_, [&](const Probe& probe) {
     return probe.member == member && probe.sequence <= sequence;
@@ -563,7 +592,8 @@ void Swim::on_ping_request(SwimPeer& from, const SwimMessage& message) {
   SwimPeer* subject = find_peer(message.subject);
   const auto helped =
       std::ranges::count_if(probes_, [](const Probe& probe) { return probe.requester != 0; });
-  if (subject == nullptr || static_cast<std::size_t>(helped) >= kIndirectProbesMax) {
+  if (subject == nullptr || is_congested() ||
+      static_cast<std::size_t>(helped) >= kIndirectProbesMax) {
     return;
   }
   send_probe(*subject);
@@ -707,7 +737,7 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
     // Receiving its message does not prove that our messages reach it.
     refresh(peer);
   }
-  if (should_contact) {
+  if (should_contact && !is_congested()) {
     probe_early(peer);
   }
 }

@@ -108,6 +108,7 @@ struct SwimPeer {
   /// The time of the last reply, on a clock that stops while this process is paused.
   uint64_t answered_us = 0;
   uint64_t unanswered_since_us = 0;  // The time of the oldest unanswered probe, or 0 for none.
+  uint64_t busy_us = 0;              // When the member last reported that it is busy, or 0.
   uint64_t probed_us = 0;
   uint64_t accepted_from = 0;  // Replies with a lower sequence number are ignored.
   uint64_t suspicion_ends_us = 0;
@@ -167,6 +168,9 @@ class Swim {
   void expect(NodeId member, uint64_t now_us, SwimEffects* effects);
   /// Reports that the TCP link to a member was reset, refused or closed.
   void link_lost(NodeId member, uint64_t now_us, SwimEffects* effects);
+  /// Gives a member that reports a backlog more time to answer probes. The time is limited, because
+  /// the report does not prove that probes reach the member.
+  void note_busy(NodeId member, uint64_t now_us);
   /// Runs the timers that are due. Call it at next_deadline_us(). Extra calls are harmless.
   void tick(uint64_t now_us, SwimEffects* effects);
   /// Returns when tick() is due: 0 initially, and kNever if there are no other members.
@@ -214,12 +218,13 @@ class Swim {
   void begin_period();
   void probe_one_down();
   void probe_unanswered();
+  bool is_congested() const;
   void check_probe(Probe& probe);
   void expire_probes();
   void expire_suspicions();
   bool answered_since_suspected(const SwimPeer& peer) const;
   uint64_t late_us(const SwimPeer& peer) const;
-  uint64_t link_timeout_us(const SwimPeer& peer) const;
+  uint64_t link_deadline_us(const SwimPeer& peer) const;
   uint64_t suspicion_us() const;
   uint64_t random();
 
@@ -256,6 +261,7 @@ class Swim {
   std::vector<NodeId> pass_;  // The shuffled probe order for the current pass over all members.
   std::size_t pass_next_ = 0;
   NodeId last_down_probed_ = 0;  // The down member that was probed most recently.
+  int slowness_ = 0;             // Rises with each slow answer, and falls with each prompt one.
 
   uint64_t now_us_ = 0;  // The current time, on a clock that stops while this process is paused.
   uint64_t paused_us_ = 0;

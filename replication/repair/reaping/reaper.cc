@@ -74,7 +74,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   // regardless.
   const bool is_counted =
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
-  return replica.state != core::ReplicaState::kNone &&
+  return replica.state != core::ReplicaState::kNone && replica.is_counted &&
          (!is_counted || replica.count.dead(now.cluster_ms) != 0 || replica.count.crowded() != 0);
 }
 

@@ -1,12 +1,15 @@
 #include "replication/repair/reaping/round_lookup.h"
 
 #include <algorithm>
+#include <vector>
 
 namespace kindred::repair {
 namespace {
 
 constexpr size_t kLookupsMax = 1024;
 constexpr uint64_t kLookupRetryUs = 200'000;
+/// A retry may send a message to every member, so a large cluster retries less often.
+constexpr uint64_t kLookupRetryPerMemberUs = 40'000;
 
 }  // namespace
 
@@ -30,12 +33,23 @@ bool RoundLookup::on_reply(const RoundReply& reply, Now now) {
 
 void RoundLookup::request_unknown(Now now) {
   has_unknown_ = false;
-  retry_at_us_ = now.mono_us + kLookupRetryUs;
   requests_.clear();
+  request_missing(now);
+}
+
+void RoundLookup::request_missing(Now now) {
+  if (requests_.empty()) {
+    const uint64_t members = core_.topology.cluster().members.size();
+    retry_at_us_ = now.mono_us + std::max(kLookupRetryUs, kLookupRetryPerMemberUs * members);
+  }
+  std::vector<bool> is_in_flight(core_.replicas.size());
+  for (const auto& [id, partition] : requests_) {
+    is_in_flight[partition] = true;
+  }
   for (uint32_t p = 0; p < core_.replicas.size() && requests_.size() < kLookupsMax; ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (core_.topology.is_mine(partition) && !core_.replicas.at(partition).knows_round &&
-        !core_.topology.others_up(partition).empty()) {
+    if (!is_in_flight[p] && core_.topology.is_mine(partition) &&
+        !core_.replicas.at(partition).knows_round && !core_.topology.others_up(partition).empty()) {
       has_unknown_ = true;
       request_current_round(partition);
     }

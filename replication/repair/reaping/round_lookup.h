@@ -18,8 +18,10 @@ class RoundLookup {
   RoundLookup(core::ShardCore& core, std::function<uint64_t()> next_id)
       : core_(core), next_id_(std::move(next_id)) {}
 
-  /// Sends the requests. Call this when replicas are added or a peer comes up.
+  /// Sends the requests, and abandons earlier ones. Call this when replicas are added.
   void request_unknown(Now now);
+  /// Sends only the requests that are not in flight. Call this when a peer comes up.
+  void request_missing(Now now);
   /// Makes the next tick call request_unknown().
   void note_unknown() {
     has_unknown_ = true;

@@ -1,6 +1,5 @@
 #include "server/node/cluster/cluster_queries.h"
 
-#include <numeric>
 #include <string>
 #include <utility>
 #include <variant>
@@ -53,11 +52,12 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
     channel_.send_frame(node, peer::control_frame(channel_.origin(), answer));
   };
   if (const auto* count = std::get_if<peer::CountKeys>(&message)) {
-    count_own_keys(count->database, count->partitions, [reply, id = count->id](uint64_t keys) {
-      reply(peer::CountKeysReply{id, keys});
-    });
+    count_own_keys(count->database, count->partitions,
+                   [reply, id = count->id](std::optional<uint64_t> keys) {
+                     reply(peer::CountKeysReply{id, keys.value_or(0), !keys});
+                   });
   } else if (const auto* total = std::get_if<peer::CountKeysReply>(&message)) {
-    key_counts_.answered(total->id, total->keys);
+    key_counts_.answered(total->id, total->is_counting ? std::nullopt : std::optional(total->keys));
   } else if (const auto* request = std::get_if<peer::SurveyRequest>(&message)) {
     surveys_.receive(from.node, *request);
   } else if (const auto* answer = std::get_if<peer::SurveyReply>(&message)) {
@@ -69,14 +69,21 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
 
 // Counts the local live keys in `partitions`, then calls `done` asynchronously on the main thread.
 void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
-                                    const std::function<void(uint64_t)>& done) {
-  context_.workers.gather<uint64_t>(
+                                    const std::function<void(std::optional<uint64_t>)>& done) {
+  context_.workers.gather<std::optional<uint64_t>>(
       [database, partitions](worker::Worker& worker, const auto& answer) {
         worker::ShardDriver* driver = worker.driver();
-        answer(driver != nullptr ? driver->count_live_keys(database, partitions) : 0);
+        answer(driver != nullptr ? driver->count_live_keys(database, partitions) : std::nullopt);
       },
-      [done](const std::vector<uint64_t>& counts) {
-        done(std::reduce(counts.begin(), counts.end()));
+      [done](const std::vector<std::optional<uint64_t>>& counts) {
+        uint64_t sum = 0;
+        for (const std::optional<uint64_t>& keys : counts) {
+          if (!keys) {
+            return done(std::nullopt);
+          }
+          sum += *keys;
+        }
+        done(sum);
       });
 }
 
@@ -99,8 +106,9 @@ void ClusterQueries::expire_queries() {
 void ClusterQueries::ask_count(NodeId holder, uint64_t query, DatabaseId database,
                                std::vector<uint16_t> partitions) {
   if (holder == channel_.self_id()) {
-    count_own_keys(database, partitions,
-                   [this, query](uint64_t keys) { key_counts_.answered(query, keys); });
+    count_own_keys(database, partitions, [this, query](std::optional<uint64_t> keys) {
+      key_counts_.answered(query, keys);
+    });
     return;
   }
   const std::string frame = peer::control_frame(

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -35,7 +36,7 @@ class ClusterQueries final : private KeyCountPorts {
 
  private:
   void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
-                      const std::function<void(uint64_t)>& done);
+                      const std::function<void(std::optional<uint64_t>)>& done);
   void start_timer();
   void expire_queries();
 
@@ -43,6 +44,7 @@ class ClusterQueries final : private KeyCountPorts {
     return views_.reachable_replicas(partition);
   }
   bool is_node_reachable(NodeId node) override { return channel_.is_node_reachable(node); }
+  std::vector<NodeId> bootstrapped_nodes() override { return views_.live_members().preferred; }
   void ask_count(NodeId holder, uint64_t query, DatabaseId database,
                  std::vector<uint16_t> partitions) override;
   void counted(worker::Requester requester, uint64_t keys) override {

@@ -36,7 +36,10 @@ void HealthHost::refresh() {
 
   const bool is_busy =
       health_.is_surveying() || drain_.is_handing_over() || (context_.state.is_ready && !shards_);
-  const uint64_t tick_ms = is_busy ? kHealthBusyTickMs : kHealthIdleTickMs;
+  // A tick examines every member, so a large cluster ticks less often.
+  const uint64_t busy_ms =
+      std::clamp<uint64_t>(2 * membership_.others().size(), kHealthBusyTickMs, kHealthIdleTickMs);
+  const uint64_t tick_ms = is_busy ? busy_ms : kHealthIdleTickMs;
   if (std::exchange(tick_ms_, tick_ms) != tick_ms) {
     timer_.start(shards_ ? tick_ms : 0, tick_ms);
   }

@@ -9,6 +9,13 @@ namespace kindred::node {
 
 namespace {
 constexpr std::string_view kNoLiveReplica = "NOREPLICAS read needs R=1 replicas, up=0";
+constexpr std::string_view kStillCounting =
+    "LOADING Kindred is counting its keys after a restart; retry when copies_counting in INFO is 0";
+}  // namespace
+
+void KeyCounts::Count::restart_timeout(uint64_t now_us) {
+  retry_at_us = now_us + uint64_t{timeout_ms} * 500;
+  deadline_us = now_us + uint64_t{timeout_ms} * 1000;
 }
 
 void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
@@ -18,8 +25,8 @@ void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t
   count.requester = requester;
   count.database = database;
   count.timeout_ms = timeout_ms;
-  count.retry_at_us = now_us + uint64_t{timeout_ms} * 500;
-  count.deadline_us = now_us + uint64_t{timeout_ms} * 1000;
+  count.began_us = now_us;
+  count.restart_timeout(now_us);
   std::vector<uint16_t> all(partition_count);
   std::iota(all.begin(), all.end(), uint16_t{0});
   if (!ask(count, all)) {
@@ -28,11 +35,17 @@ void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t
 }
 
 NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
-  const std::vector<NodeId> owners = ports_.reachable_replicas(partition);
-  const auto holder = std::find_if(owners.begin(), owners.end(), [&](NodeId owner) {
-    return !count.unresponsive.contains(owner);
-  });
-  return holder == owners.end() ? 0 : *holder;
+  std::vector<NodeId> owners = ports_.reachable_replicas(partition);
+  std::erase_if(owners, [&](NodeId owner) { return count.unresponsive.contains(owner); });
+  if (!owners.empty() && count.counting.contains(owners.front())) {
+    // A node that is still copying its data is no substitute, because its count is too low.
+    std::vector<NodeId> substitutes = ports_.bootstrapped_nodes();
+    std::erase_if(substitutes, [&](NodeId node) { return count.counting.contains(node); });
+    if (const auto found = std::ranges::find_first_of(owners, substitutes); found != owners.end()) {
+      return *found;
+    }
+  }
+  return owners.empty() ? 0 : owners.front();
 }
 
 /// Requests counts for `partitions`. Returns false and sends nothing if a partition has no replica
@@ -54,14 +67,20 @@ bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
   return true;
 }
 
-void KeyCounts::answered(uint64_t query_id, uint64_t keys) {
+void KeyCounts::answered(uint64_t query_id, std::optional<uint64_t> keys) {
   for (auto at = counts_.begin(); at != counts_.end(); ++at) {
     Count& count = at->second;
-    if (count.open.erase(query_id) == 0) {
+    const auto query = count.open.extract(query_id);
+    if (query.empty()) {
       continue;
     }
-    count.keys += keys;
-    if (count.open.empty()) {
+    if (!keys) {
+      count.counting.insert(query.mapped().holder);
+      count.unresponsive.erase(query.mapped().holder);
+      std::ranges::copy(query.mapped().partitions, std::back_inserter(count.postponed));
+    }
+    count.keys += keys.value_or(0);
+    if (count.open.empty() && count.postponed.empty()) {
       ports_.counted(count.requester, count.keys);
       counts_.erase(at);
     }
@@ -94,6 +113,14 @@ bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& unresponsive) {
 void KeyCounts::tick(uint64_t now_us) {
   for (auto at = counts_.begin(); at != counts_.end();) {
     Count& count = at->second;
+    if (count.open.empty()) {  // Only postponed partitions remain.
+      count.restart_timeout(now_us);
+      const bool is_late = now_us >= count.began_us + kCountingWaitUs;
+      if (is_late || !ask(count, std::exchange(count.postponed, {}))) {
+        at = fail(at, is_late ? kStillCounting : kNoLiveReplica);
+        continue;
+      }
+    }
     if (now_us >= count.deadline_us) {
       at = fail(at, "NOQUORUM read R=1 answered=0 within " + std::to_string(count.timeout_ms) +
                         " ms for some of the keys");

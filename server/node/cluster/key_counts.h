@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -21,6 +22,8 @@ class KeyCountPorts {
   /// Returns the partition's live replicas in order of preference.
   virtual std::vector<NodeId> reachable_replicas(uint16_t partition) = 0;
   virtual bool is_node_reachable(NodeId node) = 0;
+  /// Returns the live nodes that have all their data.
+  virtual std::vector<NodeId> bootstrapped_nodes() = 0;
   /// Asks a node to count its live keys in `partitions`. The reply, if any, goes to
   /// KeyCounts::answered().
   virtual void ask_count(NodeId holder, uint64_t query_id, DatabaseId database,
@@ -41,7 +44,10 @@ class KeyCounts {
 
   void begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
              uint32_t timeout_ms, uint64_t now_us);
-  void answered(uint64_t query_id, uint64_t keys);
+  /// `keys` is nullopt if the node is still counting after a restart. The next tick() then asks
+  /// another replica, or the same one again, for up to kCountingWaitUs in total.
+  void answered(uint64_t query_id, std::optional<uint64_t> keys);
+  static constexpr uint64_t kCountingWaitUs = 60'000'000;
   /// Checks for timeouts. Call this regularly unless idle() is true.
   void tick(uint64_t now_us);
   bool idle() const { return counts_.empty(); }
@@ -61,6 +67,11 @@ class KeyCounts {
     uint64_t deadline_us = 0;
     std::map<uint64_t, Query> open;
     std::set<NodeId> unresponsive;
+    std::set<NodeId> counting;        // The nodes that have answered that they are still counting.
+    std::vector<uint16_t> postponed;  // The partitions that those nodes were asked for.
+    uint64_t began_us = 0;
+
+    void restart_timeout(uint64_t now_us);
   };
   using CountMap = std::map<uint64_t, Count>;
 

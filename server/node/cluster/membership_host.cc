@@ -56,11 +56,14 @@ bool MembershipHost::receive(const membership::Address& from, std::string_view p
   if (!message) {
     return false;
   }
+  membership_.receive(from, *message, local_time());
   if (std::holds_alternative<membership::Gossip>(*message)) {
     gossip_.received(peer::kFrameHeaderBytes + payload.size());
+    // after_step() examines every member, so one tick runs it for all gossip that has arrived.
+    timer_.start(0);
+  } else {
+    after_step();
   }
-  membership_.receive(from, *message, local_time());
-  after_step();
   return true;
 }
 

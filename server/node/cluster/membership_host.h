@@ -54,6 +54,7 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void link_refused(const membership::Address& address) {
     membership_.link_refused(address, local_time());
   }
+  void note_busy(NodeId member) { membership_.note_busy(member, local_time()); }
   void set_bootstrapped(bool is_bootstrapped) {
     membership_.set_bootstrapped(is_bootstrapped, local_time());
   }

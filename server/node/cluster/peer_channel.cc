@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <utility>
+#include "replication/atomic/progress_ids.h"
+#include "replication/core/backlog_detector.h"
 #include "replication/membership/addresses/identity.h"
 #include "server/config/resources.h"
 
@@ -82,7 +84,44 @@ void PeerChannel::send_large(NodeId to, peer::LargeFrame frame) {
 }
 
 void PeerChannel::send_progress_notice(NodeId waiter, MessageId id) {
-  send_frame(waiter, peer::control_frame(origin(), peer::ProgressNotice{id}));
+  if (const membership::Address* address = route_to(waiter)) {
+    links_->send_urgent(*address, peer::control_frame(origin(), peer::ProgressNotice{id}));
+  }
+}
+
+void PeerChannel::report_busy() {
+  // Each worker reports by itself, so most of their reports are redundant.
+  const uint64_t interval_us =
+      core::BacklogDetector::interval_ms(context_.config->request_timeout_ms) * 1000;
+  const uint64_t now_us = io::Loop::mono_us();
+  if (!is_running_ || now_us < reported_busy_us_ + interval_us / 2) {
+    return;
+  }
+  reported_busy_us_ = now_us;
+  note_busy(self_);
+  for (const membership::Member& member : cluster_config_->members) {
+    if (member.id != self_) {
+      send_progress_notice(member.id, atomic::kBusyProgressId);
+    }
+  }
+}
+
+void PeerChannel::report_busy_link(NodeId peer) {
+  // The link is in the middle of sending, so the notice has to be sent later.
+  context_.workers.main().mail().post(worker::Job{[this, peer] {
+    if (is_running_) {
+      note_busy(peer);
+      send_progress_notice(peer, atomic::kBusyProgressId);
+    }
+  }});
+}
+
+void PeerChannel::note_busy(NodeId node) {
+  context_.workers.run_on_all([node](worker::Worker& worker) {
+    if (worker.driver() != nullptr) {
+      worker.driver()->shard().note_busy(node, worker.state().refresh_now());
+    }
+  });
 }
 
 // Records that work on a key's large record is progressing, so that requests waiting for the key do

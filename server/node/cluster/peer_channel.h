@@ -52,6 +52,11 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   void send_large(NodeId to, peer::LargeFrame frame) override;
   void send_progress_notice(NodeId waiter, MessageId id) override;
   void note_key_progress(uint64_t key_hash) override;
+  void report_busy() override;
+  /// Notifies both ends that the link to `peer` is working through a backlog.
+  void report_busy_link(NodeId peer);
+  /// Notifies all workers that `node` is busy.
+  void note_busy(NodeId node);
 
  private:
   /// Prepares the link to a peer and returns its address, or null if nothing can be sent.
@@ -62,6 +67,7 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   std::map<NodeId, membership::Address> peer_addresses_;
   std::shared_ptr<const membership::ClusterConfig> cluster_config_;
   NodeId self_ = 0;
+  uint64_t reported_busy_us_ = 0;
   std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.
 };
 

@@ -1,5 +1,7 @@
 #include "server/node/cluster/peer_dispatcher.h"
 
+#include "replication/atomic/progress_ids.h"
+
 #include <variant>
 
 namespace kindred::node {
@@ -60,6 +62,10 @@ void PeerDispatcher::receive_control(const peer::LinkHello& from,
   if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
     receivers_.health.receive(from.node, *condition);
   } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
+    if (work->id == atomic::kBusyProgressId) {
+      receivers_.membership.note_busy(from.node);
+      return channel_.note_busy(from.node);
+    }
     context_.shared.transfers.record(work->id, io::Loop::mono_us());
     context_.shared.transfers.record(LargeRecordPorts::kAnyKey, io::Loop::mono_us());
   } else if (!receivers_.catalog.receive(from, message)) {

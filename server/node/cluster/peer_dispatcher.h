@@ -44,6 +44,7 @@ class PeerDispatcher final : public peers::PeerLinkEvents {
   void link_refused(const membership::Address& to) override {
     receivers_.membership.link_refused(to);
   }
+  void link_busy(NodeId peer) override { channel_.report_busy_link(peer); }
   void note_key_progress(uint64_t key_hash) override { channel_.note_key_progress(key_hash); }
   void note_frame_progress(MessageId id) override {
     context_.shared.transfers.record(id, io::Loop::mono_us());

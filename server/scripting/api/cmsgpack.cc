@@ -43,8 +43,9 @@ class Packer {
   void append(std::string_view bytes) {
     std::string& out = engine_.scratch();
     if (out.size() + bytes.size() > ScriptEngine::encoded_bytes_max()) {
-      luaL_error(lua_, "not enough memory");
+      abort_for_encoded_size(lua_);
     }
+    engine_.require_room(lua_, 2 * (out.size() + bytes.size()));  // The buffer and the result.
     out.append(bytes);
   }
   void put(int byte) {

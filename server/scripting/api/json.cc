@@ -1,7 +1,9 @@
 // Wraps cjson to make it safe for untrusted scripts. The library computes sizes in 32 bits, and its
-// buffer does not count towards Lua's memory limit.
+// buffers are outside the Lua heap. The wrappers check that a call fits within the memory limit,
+// and let no buffer outlive the call.
 #include <algorithm>
 #include <cmath>
+#include <string_view>
 
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/runtime/engine.h"
@@ -17,7 +19,6 @@ namespace {
 
 constexpr int kJsonDepthMax = 1000;   // cjson's default nesting limit.
 constexpr int kStackDepthMax = 3900;  // The nesting that fits in a C function's Lua stack.
-constexpr size_t kKeptBufferBytesMax = size_t{1} << 20;
 
 /// Computes an upper bound on the buffer size that cjson needs to encode a value.
 class JsonSize {
@@ -35,7 +36,7 @@ class JsonSize {
     const int type = lua_type(lua_, -1);
     bytes_ += type == LUA_TSTRING ? kBytesPerByte * lua_objlen(lua_, -1) + 2 : kScalarBytes;
     if (bytes_ > ScriptEngine::encoded_bytes_max()) {
-      luaL_error(lua_, "Cannot serialise, the text may be too long");
+      abort_for_encoded_size(lua_);
     }
     if (type == LUA_TTABLE) {
       add_table(depth + 1);
@@ -78,7 +79,7 @@ class JsonSize {
     const auto max = static_cast<double>(ScriptEngine::encoded_bytes_max());
     bytes_ += static_cast<size_t>(std::min(kNullBytes * elements, max));
     if (bytes_ > ScriptEngine::encoded_bytes_max()) {
-      luaL_error(lua_, "Cannot serialise, the text may be too long");
+      abort_for_encoded_size(lua_);
     }
   }
 
@@ -114,32 +115,64 @@ int change_settings(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-/// Frees cjson's cached buffer by toggling encode_keep_buffer, which is the second upvalue.
-void free_buffer(lua_State* lua) {
-  lua_pushvalue(lua, lua_upvalueindex(2));
-  lua_call(lua, 0, 1);
-  const bool is_kept = lua_toboolean(lua, -1) != 0;
-  lua_pop(lua, 1);
-  for (const int keeps : {0, 1}) {
-    if (is_kept) {
-      lua_pushvalue(lua, lua_upvalueindex(2));
-      lua_pushboolean(lua, keeps);
-      lua_call(lua, 1, 0);
-    }
+/// Implements encode_keep_buffer(). The setting is only remembered, in the upvalue.
+int remember_keep_buffer(lua_State* lua) {
+  luaL_argcheck(lua, lua_gettop(lua) <= 1, 2, "found too many arguments");
+  if (!lua_isnoneornil(lua, 1)) {
+    constexpr const char* kOptions[] = {"off", "on", nullptr};
+    ScriptEngine::of(lua).running().note_json_changed();
+    lua_pushboolean(lua, lua_isboolean(lua, 1) ? lua_toboolean(lua, 1)
+                                               : luaL_checkoption(lua, 1, nullptr, kOptions));
+    lua_replace(lua, lua_upvalueindex(1));
   }
+  lua_pushvalue(lua, lua_upvalueindex(1));
+  return 1;
+}
+
+/// Calls the wrapped function, which needs at most `bytes` of memory, with the only argument.
+int convert_json(lua_State* lua, size_t bytes) {
+  lua_pushvalue(lua, lua_upvalueindex(1));
+  lua_insert(lua, 1);
+  return ScriptEngine::of(lua).call_with_room(lua, bytes) != 0 ? raise_again(lua) : 1;
 }
 
 int encode_json(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
   JsonSize size(lua);
   size.add();
-  lua_pushvalue(lua, lua_upvalueindex(1));
-  lua_insert(lua, 1);
-  const bool has_failed = lua_pcall(lua, 1, 1, 0) != 0;
-  if (size.bytes() > kKeptBufferBytesMax) {
-    free_buffer(lua);
+  return convert_json(lua, 2 * size.bytes());  // The buffer and the result.
+}
+
+/// Returns an upper bound on the memory for cjson's buffer and the values that `json` describes.
+size_t decoded_bytes_max(std::string_view json) {
+  // A table may have twice as many slots as it uses.
+  constexpr size_t kTableBytes = 80;
+  constexpr size_t kElementBytes = 32;
+  constexpr size_t kFieldBytes = 48;  // In addition to kElementBytes.
+  constexpr size_t kStringBytes = 40;
+  size_t bytes = 2 * json.size();
+  for (size_t at = 0; at < json.size(); ++at) {
+    if (json[at] == '"') {
+      bytes += kStringBytes;
+      for (++at; at < json.size() && json[at] != '"';) {
+        at += json[at] == '\\' ? 2 : 1;
+      }
+    } else if (json[at] == '[' || json[at] == '{') {
+      bytes += kTableBytes;
+    } else if (json[at] == ',') {
+      bytes += kElementBytes;
+    } else if (json[at] == ':') {
+      bytes += kFieldBytes;
+    }
   }
-  return has_failed ? raise_again(lua) : 1;
+  return bytes;
+}
+
+int decode_json(lua_State* lua) {
+  luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
+  size_t size = 0;
+  const char* json = luaL_checklstring(lua, 1, &size);
+  return convert_json(lua, decoded_bytes_max({json, size}));
 }
 
 void guard(lua_State* lua);
@@ -152,19 +185,29 @@ int new_json_instance(lua_State* lua) {
 
 /// Installs the wrappers in the cjson table on top of the stack.
 void guard(lua_State* lua) {
-  lua_getfield(lua, -1, "encode");
-  lua_getfield(lua, -2, "encode_keep_buffer");
-  lua_pushcclosure(lua, encode_json, 2);
-  lua_setfield(lua, -2, "encode");
+  lua_getfield(lua, -1, "encode_keep_buffer");
+  lua_pushboolean(lua, 0);
+  lua_call(lua, 1, 0);
+  lua_pushboolean(lua, 1);
+  lua_pushcclosure(lua, remember_keep_buffer, 1);
+  lua_setfield(lua, -2, "encode_keep_buffer");
+  wrap(lua, "encode", encode_json);
+  wrap(lua, "decode", decode_json);
   wrap(lua, "new", new_json_instance);
   for (const char* name :
        {"encode_sparse_array", "encode_max_depth", "decode_max_depth", "encode_number_precision",
-        "encode_keep_buffer", "encode_invalid_numbers", "decode_invalid_numbers"}) {
+        "encode_invalid_numbers", "decode_invalid_numbers"}) {
     wrap(lua, name, change_settings);
   }
 }
 
 }  // namespace
+
+void abort_for_encoded_size(lua_State* lua) {
+  ScriptRunner& runner = ScriptEngine::of(lua).running();
+  runner.abort("not enough memory: the encoded text may be too long (over 64 MB)");
+  runner.check_time_slice(lua);
+}
 
 void open_json(lua_State* lua) {
   lua_pushcfunction(lua, luaopen_cjson);

@@ -12,6 +12,9 @@ void open_cmsgpack(lua_State* lua);
 void open_struct(lua_State* lua);
 /// Pushes a new cjson table that has its own settings.
 void open_json(lua_State* lua);
+/// Aborts the script with a Lua error, because an encoder would exceed
+/// ScriptEngine::encoded_bytes_max().
+void abort_for_encoded_size(lua_State* lua);
 /// Pushes the redis table, with redis.call() and the rest of the scripting API.
 void open_redis(lua_State* lua);
 /// Pushes the redis table for a function library that is loading, with redis.register_function().

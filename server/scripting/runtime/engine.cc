@@ -51,8 +51,8 @@ ScriptEngine& ScriptEngine::of(lua_State* lua) {
   return *static_cast<ScriptEngine*>(self);
 }
 
-/// Lua's allocator. It enforces the memory limit only while a script runs. At other times no
-/// lua_pcall() would catch the out-of-memory error, and Lua would terminate the process.
+/// Lua's allocator. A script that reaches the limit is aborted, so that it cannot catch the error
+/// and commit a part of its work.
 void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t new_size) {
   auto& engine = *static_cast<ScriptEngine*>(self);
   if (new_size == 0) {
@@ -61,8 +61,11 @@ void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t ne
     return nullptr;
   }
   const bool grows = new_size > old_size;
-  if (grows && engine.running_ != nullptr &&
-      engine.memory_bytes_ + (new_size - old_size) > memory_bytes_max()) {
+  if (grows && engine.memory_bytes_ + (new_size - old_size) > engine.ceiling_bytes_) {
+    if (engine.running_ != nullptr && !engine.running_->is_aborted()) {
+      engine.running_->abort(kOutOfMemory);
+    }
+    engine.next_collection_ = {};  // The script's garbage must not make the next script fail.
     return nullptr;
   }
   void* const moved = std::realloc(bytes, new_size);  // NOLINT(cppcoreguidelines-no-malloc)
@@ -70,6 +73,30 @@ void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t ne
     engine.memory_bytes_ += new_size - old_size;
   }
   return moved;
+}
+
+bool ScriptEngine::has_room_for(size_t bytes) {
+  if (bytes <= memory_bytes_max() && memory_bytes_ + bytes > memory_bytes_max()) {
+    const size_t ceiling = std::exchange(ceiling_bytes_, SIZE_MAX);
+    lua_gc(lua_, LUA_GCCOLLECT, 0);
+    ceiling_bytes_ = ceiling;
+  }
+  return memory_bytes_ + bytes <= memory_bytes_max();
+}
+
+void ScriptEngine::require_room(lua_State* lua, size_t bytes) {
+  if (!has_room_for(bytes)) {
+    running_->abort(kOutOfMemory);
+    running_->end_if_aborted(lua);
+  }
+}
+
+int ScriptEngine::call_with_room(lua_State* lua, size_t bytes) {
+  require_room(lua, bytes);
+  const size_t ceiling = std::exchange(ceiling_bytes_, SIZE_MAX);
+  const int status = lua_pcall(lua, 1, 1, 0);
+  ceiling_bytes_ = ceiling;
+  return status;
 }
 
 bool ScriptEngine::compile(const catalog::Script& script, std::string* error) {
@@ -84,13 +111,17 @@ bool ScriptEngine::compile(const catalog::Script& script, std::string* error) {
   // Pause the collector, so that the heap growth is an upper bound on the script's size.
   lua_gc(lua_, LUA_GCSTOP, 0);
   const size_t bytes_before = memory_bytes_;
+  // The compiler needs temporary space in addition to its result.
+  const size_t ceiling = std::exchange(ceiling_bytes_, bytes_before + 2 * kFactoryBytesMax);
   const bool is_loaded = load_factory(code);
+  ceiling_bytes_ = ceiling;
   const size_t bytes = memory_bytes_ - bytes_before;
   lua_gc(lua_, LUA_GCRESTART, 0);
   if (!is_loaded || bytes > kFactoryBytesMax) {
     *error = is_loaded ? "the compiled script takes too much memory (over 64 MB)"
                        : lua_tostring(lua_, -1);
     lua_pop(lua_, 1);
+    collect_garbage();
     return false;
   }
   if (factories_.size() == kFactoriesMax || factory_bytes_ + bytes > kFactoryBytesMax) {

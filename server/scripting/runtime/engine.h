@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -47,6 +48,11 @@ class ScriptEngine {
   /// Returns the size of the Lua heap. Scripts fail if it would exceed memory_bytes_max().
   size_t memory_bytes() const { return memory_bytes_; }
   static constexpr size_t memory_bytes_max() { return size_t{256} << 20; }
+  /// The reason with which a script is aborted at that limit.
+  static constexpr const char* kOutOfMemory =
+      "not enough memory: scripts may use 256 MB per worker, so process the data in smaller parts";
+  /// Returns whether `bytes` more fit within the limit. It collects garbage if that is necessary.
+  [[nodiscard]] bool has_room_for(size_t bytes);
   /// Limits the output of one cjson or cmsgpack call, which is built outside the Lua heap and
   /// cannot be interrupted.
   static constexpr size_t encoded_bytes_max() { return size_t{64} << 20; }
@@ -62,6 +68,13 @@ class ScriptEngine {
   /// Returns a scratch buffer for C functions that Lua calls. A local std::string would leak,
   /// because Lua errors skip destructors. Clear the buffer before use.
   std::string& scratch() { return scratch_; }
+  /// Aborts the running script with a Lua error unless `bytes` more fit within the memory limit.
+  /// Call this before building something outside the Lua heap.
+  void require_room(lua_State* lua, size_t bytes);
+  /// Calls a C function that cannot recover from a refused Lua allocation. The function
+  /// and its one argument are on the stack, and `bytes` bounds the memory that it needs. Returns
+  /// the result of lua_pcall().
+  int call_with_room(lua_State* lua, size_t bytes);
   void log(int level, std::string_view text) const { log_(level, text); }
 
  private:
@@ -77,6 +90,9 @@ class ScriptEngine {
 
   Log log_;
   size_t memory_bytes_ = 0;
+  /// Allocations fail beyond this heap size. It is unlimited wherever no lua_pcall() would catch
+  /// the error, because Lua would then terminate the process.
+  size_t ceiling_bytes_ = SIZE_MAX;
   ScriptRunner* running_ = nullptr;  // The runner whose Lua code is executing right now, or null.
   std::string scratch_;
   lua_State* lua_ = nullptr;

@@ -40,6 +40,24 @@ size_t format_argument(double number, std::span<char> text) {
   return static_cast<size_t>(std::snprintf(text.data(), text.size(), "%.17g", number));
 }
 
+/// Frees a large buffer, because memory that is kept between calls would escape the limit.
+void release_if_large(std::string& buffer) {
+  constexpr size_t kKeptBytesMax = size_t{16} << 10;
+  if (buffer.capacity() > kKeptBytesMax) {
+    std::string().swap(buffer);
+  }
+}
+
+/// Returns the memory that copies of the strings need.
+size_t bytes_of_copies(std::span<const std::string_view> strings) {
+  constexpr size_t kOverheadBytes = 48;
+  size_t bytes = 0;
+  for (const std::string_view string : strings) {
+    bytes += kOverheadBytes + string.size();
+  }
+  return bytes;
+}
+
 void time_slice_hook(lua_State* lua, lua_Debug*) {
   ScriptEngine::of(lua).running().check_time_slice(lua);
 }
@@ -85,12 +103,25 @@ void ScriptRunner::begin(std::string_view name, int32_t seed) {
   random_.seed(seed);
   resp_version_ = resp::RespVersion::kResp2;
   abort_text_.clear();
+  has_failed_ = false;
   lua_settop(lua_, 0);
+}
+
+/// Returns false and aborts the script if its arguments do not fit in the Lua heap.
+bool ScriptRunner::admit(std::span<const std::string_view> keys,
+                         std::span<const std::string_view> args) {
+  if (!engine_.has_room_for(bytes_of_copies(keys) + bytes_of_copies(args))) {
+    abort(ScriptEngine::kOutOfMemory);
+  }
+  return !is_aborted();
 }
 
 void ScriptRunner::start(const catalog::Script& script, std::span<const std::string_view> keys,
                          std::span<const std::string_view> args, int32_t seed) {
   begin(script.sha, seed);
+  if (!admit(keys, args)) {
+    return;
+  }
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables_);
   push_strings(lua_, keys);
   lua_setfield(lua_, -2, "KEYS");
@@ -117,8 +148,12 @@ ScriptRunner::Pause ScriptRunner::resume() {
   if (reason_ == Pause::kTimeSliceOver || reason_ == Pause::kEnd) {
     begin_time_slice();
   }
+  engine_.ceiling_bytes_ = ScriptEngine::memory_bytes_max();
   fiber_->resume();
+  engine_.ceiling_bytes_ = SIZE_MAX;
   engine_.running_ = nullptr;
+  release_if_large(engine_.scratch_);
+  release_if_large(answer_);
   return reason_;
 }
 
@@ -157,6 +192,9 @@ void ScriptRunner::clear() {
 }
 
 void ScriptRunner::answer(std::string_view reply) {
+  if (!engine_.has_room_for(reply.size())) {
+    return abort(ScriptEngine::kOutOfMemory);
+  }
   answer_.assign(reply);
   is_refused_ = false;
 }
@@ -239,6 +277,11 @@ bool ScriptRunner::take_arguments(lua_State* lua) {
     }
     arguments_.emplace_back(bytes, size);
   }
+  // The arguments may all be the same Lua string, but the command copies each of them.
+  if (bytes_of_copies(arguments_) > ScriptEngine::memory_bytes_max()) {
+    abort(ScriptEngine::kOutOfMemory);
+    end_if_aborted(lua);
+  }
   return true;
 }
 
@@ -265,8 +308,9 @@ void ScriptRunner::write_result(resp::ReplyWriter& reply) {
     reply.error("ERR " + abort_text_);
   } else if (has_failed_) {
     write_error(reply);
-  } else {
-    write_value(lua_, resp_version_, reply);
+  } else if (!write_value(lua_, resp_version_, reply)) {
+    abort("the script's reply is too large (over 256 MB or 4 million values)");
+    reply.error("ERR " + abort_text_);
   }
   lua_settop(lua_, 0);
 }
@@ -379,6 +423,9 @@ void ScriptRunner::start(const catalog::Library& library, const catalog::Library
                          std::span<const std::string_view> keys,
                          std::span<const std::string_view> args, int32_t seed) {
   begin(function.name, seed);
+  if (!admit(keys, args)) {
+    return;
+  }
   lua_pushcfunction(lua_, describe_error);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, libraries_.at(library.name).callbacks);
   lua_getfield(lua_, -1, function.name.c_str());

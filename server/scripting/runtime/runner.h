@@ -84,7 +84,7 @@ class ScriptRunner {
   void finish();
 
   /// Writes the script's result or error. Call this once, after kEnd. An aborted script always
-  /// produces the abort error.
+  /// produces the abort error. A result that is too large aborts the script.
   void write_result(resp::ReplyWriter& reply);
 
   // --- Interface for the C functions that Lua calls ---
@@ -125,6 +125,8 @@ class ScriptRunner {
 
   void begin(std::string_view name, int32_t seed);
   void reset_hook();
+  [[nodiscard]] bool admit(std::span<const std::string_view> keys,
+                           std::span<const std::string_view> args);
   void run();
   void clear();
   void set_library_globals(int table);

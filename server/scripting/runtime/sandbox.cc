@@ -236,6 +236,45 @@ int call_with_handler(lua_State* lua) {
   return lua_gettop(lua);
 }
 
+/// Makes room on a coroutine's stack for the arguments of the current call. Lua does that outside
+/// any protected call of the coroutine, where a refused allocation would terminate the process.
+void grow_coroutine(lua_State* lua, lua_State* coroutine) {
+  using Growth = std::pair<lua_State*, int>;
+  Growth growth(coroutine, lua_gettop(lua));
+  const lua_CFunction grow = [](lua_State* caller) {
+    const auto [target, slots] = *static_cast<Growth*>(lua_touserdata(caller, 1));
+    lua_checkstack(target, slots);  // Lua checks again and reports a stack that is full.
+    return 0;
+  };
+  lua_pushcfunction(lua, grow);
+  lua_pushlightuserdata(lua, &growth);
+  if (ScriptEngine::of(lua).call_with_room(lua, 0) != 0) {
+    lua_error(lua);
+  }
+  lua_pop(lua, 1);
+}
+
+int resume_coroutine(lua_State* lua) {
+  if (lua_isthread(lua, 1)) {
+    grow_coroutine(lua, lua_tothread(lua, 1));
+  }
+  return call_original(lua);
+}
+
+/// The result of coroutine.wrap(). Its upvalues are the coroutine and Lua's own result.
+int resume_wrapped(lua_State* lua) {
+  grow_coroutine(lua, lua_tothread(lua, lua_upvalueindex(1)));
+  return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
+}
+
+int wrap_coroutine(lua_State* lua) {
+  call_original(lua);
+  lua_getupvalue(lua, -1, 1);
+  lua_insert(lua, -2);
+  lua_pushcclosure(lua, resume_wrapped, 2);
+  return 1;
+}
+
 /// Makes reading an undefined field of the table on top of the stack an error.
 void refuse_unknown(lua_State* lua) {
   lua_createtable(lua, 0, 1);
@@ -335,6 +374,10 @@ void Sandbox::guard_functions(lua_State* lua) {
   }
   lua_pop(lua, 1);
 
+  lua_getfield(lua, -1, "coroutine");
+  wrap(lua, "resume", resume_coroutine);
+  wrap(lua, "wrap", wrap_coroutine);
+  lua_pop(lua, 1);
   lua_getfield(lua, -1, "bit");
   wrap(lua, "tohex", bits_to_hex);
   lua_pop(lua, 1);

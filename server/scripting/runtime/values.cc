@@ -162,20 +162,24 @@ class ValueWriter {
 
   /// Pops and writes the top value. The output is limited, because a table that contains itself
   /// could expand without bound.
-  void write_all() {
+  bool write_all() {
     const size_t begin = reply_.size();
     write();
+    is_too_large_ = is_too_large_ || reply_.size() > kReplyBytesMax;
     if (is_too_large_) {
       reply_.buffer().truncate(begin);
-      reply_.error("ERR the script's reply is too large");
     }
+    return !is_too_large_;
   }
 
  private:
+  static constexpr size_t kReplyValuesMax = size_t{4} << 20;
+  static constexpr size_t kReplyBytesMax = size_t{256} << 20;
+
   void write() {
-    constexpr size_t kReplyValuesMax = size_t{4} << 20;
-    constexpr size_t kReplyBytesMax = size_t{256} << 20;
-    is_too_large_ = is_too_large_ || ++values_ > kReplyValuesMax || reply_.size() > kReplyBytesMax;
+    const size_t bytes = lua_type(lua_, -1) == LUA_TSTRING ? lua_objlen(lua_, -1) : 0;
+    is_too_large_ =
+        is_too_large_ || ++values_ > kReplyValuesMax || reply_.size() + bytes > kReplyBytesMax;
     if (is_too_large_) {
       lua_pop(lua_, 1);
       return;
@@ -340,8 +344,8 @@ void push_error(lua_State* lua, std::string_view text) {
   lua_setfield(lua, -2, "err");
 }
 
-void write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply) {
-  ValueWriter(lua, version, reply).write_all();
+bool write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply) {
+  return ValueWriter(lua, version, reply).write_all();
 }
 
 }  // namespace kindred::scripting

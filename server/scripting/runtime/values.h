@@ -19,7 +19,8 @@ void push_reply(lua_State* lua, std::string_view reply);
 void push_error(lua_State* lua, std::string_view text);
 
 /// Pops a Lua value and writes it as a reply. `version` is the script's redis.setresp() setting. It
-/// may allocate, but never raises a Lua error.
-void write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply);
+/// may allocate, but never raises a Lua error. Returns false and writes nothing if the reply is too
+/// large.
+[[nodiscard]] bool write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply);
 
 }  // namespace kindred::scripting

@@ -64,27 +64,6 @@ void RequestWindow::settle(Session& session, size_t output_bytes) {
   held_bytes_ -= released;
 }
 
-RequestWindow::Write RequestWindow::check_storage() {
-  if (hub_.counters().storage_queue_bytes.load(std::memory_order_relaxed) <=
-      hub_.settings().storage_queue_bytes_max) [[likely]] {
-    storage_deadline_ms_ = 0;
-    return Write::kRuns;
-  }
-  const uint64_t now_ms = hub_.service().mono_ms();
-  if (storage_deadline_ms_ == 0) {
-    storage_deadline_ms_ = now_ms + hub_.settings().request_timeout_ms;
-  }
-  return now_ms < storage_deadline_ms_ ? Write::kWaits : Write::kFails;
-}
-
-RequestWindow::Write RequestWindow::admit_write(Session& session) {
-  const Write verdict = check_storage();
-  if (verdict == Write::kWaits && !std::exchange(session.window_share().waits_for_storage, true)) {
-    writers_.push_back(session.id());
-  }
-  return verdict;
-}
-
 /// The window waits longer if the delay is the cluster's own, or if admitting more requests would
 /// soon get clients disconnected.
 bool RequestWindow::is_patience_over(uint64_t now_ms) const {
@@ -104,17 +83,11 @@ void RequestWindow::resume() {
     return;
   }
   const uint64_t now_ms = hub_.service().mono_ms();
-  if (check_storage() != Write::kWaits) {
-    for (const SessionId id : std::exchange(writers_, {})) {
-      if (Session* session = hub_.sessions().find(id)) {
-        session->window_share().waits_for_storage = false;
-        hub_.scheduler().note_stall_ended(*session);
-      }
-    }
-    if (!waiting_.empty() && is_patience_over(now_ms)) {
-      ++round_;
-      held_bytes_ = 0;
-    }
+  if (hub_.flow().is_holding_back()) {
+    last_turn_ms_ = now_ms;  // More requests would only wait for the cluster too.
+  } else if (is_patience_over(now_ms)) {
+    ++round_;
+    held_bytes_ = 0;
   }
   const size_t limit = hub_.settings().request_bytes_max;
   // If the window is full because of slow clients, single commands may exceed it and pass the

@@ -3,7 +3,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <vector>
 #include "server/session/service/token.h"
 
 namespace kindred::session {
@@ -21,7 +20,6 @@ struct WindowShare {
   /// The predicted size of a reply with stored data. It starts high and follows the real sizes.
   size_t reply_bytes = size_t{1} << 20;
   bool waits_for_room = false;
-  bool waits_for_storage = false;
 };
 
 /// Limits the memory of one worker's requests in progress by making sessions wait their turn. A
@@ -45,20 +43,12 @@ class RequestWindow {
   /// Releases the part of the session's reservations that it no longer uses.
   void settle(Session& session, size_t output_bytes);
 
-  enum class Write : uint8_t { kRuns, kWaits, kFails };
-  /// Decides whether a write may start. It waits while the storage queue is full, and fails once
-  /// that has lasted for the request timeout.
-  [[nodiscard]] Write admit_write(Session& session);
-
-  bool needs_polling() const {
-    return !waiting_.empty() || !writers_.empty() || storage_deadline_ms_ != 0;
-  }
+  bool needs_polling() const { return !waiting_.empty(); }
   /// Continues waiting sessions in arrival order, as far as there is room.
   void resume();
 
  private:
   void grant(WindowShare& share, size_t bytes);
-  Write check_storage();
   bool is_patience_over(uint64_t now_ms) const;
 
   SessionHub& hub_;
@@ -66,9 +56,7 @@ class RequestWindow {
   size_t running_bytes_ = 0;
   uint64_t round_ = 0;
   uint64_t last_turn_ms_ = 0;
-  uint64_t storage_deadline_ms_ = 0;  // 0 unless the storage queue is full.
   std::deque<SessionId> waiting_;
-  std::vector<SessionId> writers_;  // The sessions that wait for the storage queue.
 };
 
 }  // namespace kindred::session

@@ -52,6 +52,7 @@ struct ReplySlot {
   boost::container::small_vector<load::KeyTag, 1> counted_keys;
   uint32_t counted_times = 0;   // The result of HotKeys::sample() for `counted_keys`.
   uint32_t reserved_bytes = 0;  // The command's part of WindowShare::running_bytes.
+  uint32_t flow_bytes = 0;      // The command's part of FlowShare::running_bytes.
   bool returns_data = false;    // Whether the size of the reply predicts that of later ones.
   std::string shown;            // The arguments, saved for SLOWLOG while the command is in flight.
   /// Bytes that the handler saves until the reply is written, such as the key name or the encoded

@@ -286,11 +286,11 @@ void CommandRunner::end_lua() {
     std::string error;
     return lua_->end_load(&error) ? start_lua() : abort("ERR " + error);
   }
+  resp::ReplyWriter reply(command().version);
+  lua_->write_result(reply);
   if (lua_->is_aborted() && is_atomic()) {
     result_.status = ProcedureResult::Status::kAborted;
   }
-  resp::ReplyWriter reply(command().version);
-  lua_->write_result(reply);
   end_command(reply.view());
 }
 

@@ -89,6 +89,7 @@ void KeyAccess::count_key(const KeyRef& key) {
                                          key.hash + key.database)) {
     result_.is_confined = false;
     computed_prefix_.add(key.database, key.key);
+    written_bytes_ += key.key.size();  // The lock keeps the name even if the key is only read.
     hashes_.push_back(key.hash + key.database);
   }
 }

@@ -275,6 +275,7 @@ void ThreadedStore::flush() {
     readers_.set_partitions(partitions_);
   }
   if (!loads_.empty()) {
+    read_counts_.started += loads_.size();
     readers_.submit(&loads_);
   }
   if (has_writes) {
@@ -296,6 +297,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
         finish_large(result, client);
         break;
       case StorageResult::Kind::kLoad:
+        ++read_counts_.finished;
         finish_load(result, client);
         break;
       case StorageResult::Kind::kLongLoad:

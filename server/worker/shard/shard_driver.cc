@@ -100,6 +100,9 @@ bool ShardDriver::shed_if_behind(NodeId from, const Message& message) {
       !(write->key.hint_for == 0 ? store_.replica_queue() : store_.queue()).is_full()) [[likely]] {
     return false;
   }
+  if (core::TableId::kind_of(write->id) == core::IdKind::kExchangedKey) {
+    return false;  // A repair waits for its writes, so it slows down by itself.
+  }
   if (write->id != 0) {
     send(from, ReplicateAck{.id = write->id, .status = AckStatus::kBehind});
   }
@@ -263,11 +266,14 @@ void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view t
   outlet_.storage_changed(storage_fault, text);
 }
 
-uint64_t ShardDriver::count_live_keys(DatabaseId database,
-                                      const std::vector<uint16_t>& partitions) {
+std::optional<uint64_t> ShardDriver::count_live_keys(DatabaseId database,
+                                                     const std::vector<uint16_t>& partitions) {
   uint64_t keys = 0;
   for (const uint16_t partition : partitions) {
     if (partition < shard_.replicas().size()) {
+      if (!shard_.replicas().at(partition).is_counted) {
+        return std::nullopt;
+      }
       keys += shard_.replicas().at(partition).count.of(database).live(worker_.now.cluster_ms);
     }
   }

@@ -16,6 +16,9 @@
 namespace kindred::worker {
 namespace {
 
+/// A node reads at most about this much user data before it serves clients.
+constexpr uint64_t kStartupDataBytesMax = uint64_t{16} << 20;
+
 /// Returns the interval at which anti-entropy and tombstone cleanup run. Tombstone cleanup runs
 /// even if anti-entropy is disabled.
 uint64_t cycle_interval_ms(const config::Config& config) {
@@ -68,6 +71,13 @@ storage::Inventory ShardHost::take_inventory(const std::optional<record::Shutdow
   };
   visitor.damaged = [&](const KeyRef& key) { damaged.emplace_back(key.key, key); };
   visitor.progress = progress;
+  visitor.is_assigned = [&](uint32_t partition) {
+    return shard.cluster().holds(partition, state_.view->self);
+  };
+  visitor.skipped = [&](uint32_t partition) {
+    shard.count_later(static_cast<uint16_t>(partition));
+  };
+  visitor.data_bytes_max = kStartupDataBytesMax / state_.worker_count;
   storage::Inventory inventory =
       kindred::storage::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
   if (!inventory.status.ok()) {
@@ -85,6 +95,9 @@ storage::Inventory ShardHost::take_inventory(const std::optional<record::Shutdow
 }
 
 void ShardHost::schedule_timers() {
+  if (driver_) {
+    busy_reporter_.schedule();
+  }
   if (!store_.has_deferred_writes()) {
     deferred_writes_timer_.stop();
   } else if (!deferred_writes_timer_.active()) {
@@ -157,6 +170,7 @@ core::ShardConfig ShardHost::current_config() const {
 }
 
 void ShardHost::tick() {
+  busy_reporter_.poll();
   driver_->shard().tick(state_.refresh_now());
   reporter_.update_bootstrap_count();
   reporter_.check_rebuilt_trees();

@@ -8,6 +8,7 @@
 #include "protocol/record/saved_replica.h"
 #include "server/io/background_thread.h"
 #include "server/storage/range_scan.h"
+#include "server/worker/shard/busy_reporter.h"
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
 #include "server/worker/worker_mail.h"
@@ -88,6 +89,7 @@ class ShardHost final : private ShardOutlet {
   ReplicaReporter& reporter_;
   const plugins::Capabilities engine_capabilities_ = engine_.capabilities();
   std::optional<ShardDriver> driver_;
+  BusyReporter busy_reporter_{state_, mail_, store_};
   io::Timer tick_{state_.loop, [this] { tick(); }};
   io::Timer cycle_timer_{state_.loop, [this] { start_cycle(); }};
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_timer_`.

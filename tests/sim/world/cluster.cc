@@ -115,6 +115,7 @@ std::vector<SimNode*> SimCluster::members() {
 void SimCluster::run() {
   start_nodes();
   faults_.schedule();
+  busy_disks_.schedule();
   membership_checker_.watch_replicas();
   std::vector<std::unique_ptr<Client>> clients;
   for (uint32_t i = 0; i < plan_.clients; ++i) {

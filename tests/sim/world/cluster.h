@@ -13,6 +13,7 @@
 #include "tests/sim/checkers/oracle.h"
 #include "tests/sim/checkers/workload_checker.h"
 #include "tests/sim/workloads/program.h"
+#include "tests/sim/world/busy_disks.h"
 #include "tests/sim/world/event_queue.h"
 #include "tests/sim/world/faults.h"
 #include "tests/sim/world/network.h"
@@ -53,6 +54,7 @@ class SimCluster {
   Network& network() { return network_; }
   const std::vector<KeyRef>& keys() const { return key_refs_; }
   uint32_t key_index(const KeyRef& key) const;
+  BusyDisks& busy_disks() { return busy_disks_; }
   uint32_t node_count() const { return static_cast<uint32_t>(nodes_.size()); }
   SimNode& node(Number number) { return *nodes_[number - 1]; }
   bool is_healing() const { return is_healing_; }
@@ -125,6 +127,7 @@ class SimCluster {
   Network network_;
   MembershipChecker membership_checker_;
   Faults faults_;
+  BusyDisks busy_disks_{*this};
   Operator operator_;
   WorkloadChecker workload_checker_;
   std::vector<std::string> key_names_;

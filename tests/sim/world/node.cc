@@ -275,7 +275,7 @@ StoreStatus SimNode::store_later(uint32_t key, uint8_t shard, StoreToken token, 
       disk_fault_ == StorageFault::kNone &&
       (cluster_.is_healing() ||
        !cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_failure_chance));
-  later(delay_us, [this, key, number = last_store_, ok] {
+  later(cluster_.busy_disks().delay_store(*this, delay_us), [this, key, number = last_store_, ok] {
     store_done(key, number, ok && disk_fault_ == StorageFault::kNone);
   });
   return StoreStatus::kPending;
@@ -751,6 +751,8 @@ void SimNode::report_transfer_progress(uint8_t index) {
 
 void SimNode::take_inventory(uint8_t index) {
   shard::Shard& shard = shards_[index]->shard();
+  // A node with much data counts its keys in the background.
+  const bool counts_later = cluster_.plan().seed % 4 == 3;
   std::vector<uint32_t> key_locations(disk_.size());
   std::iota(key_locations.begin(), key_locations.end(), 0);
   std::stable_partition(key_locations.begin(), key_locations.end(), [this](uint32_t disk_index) {
@@ -768,6 +770,8 @@ void SimNode::take_inventory(uint8_t index) {
       shard.found_corrupt(key);
     } else if (!record::decode_record(key, disk_.at(i).visible.bytes, &state)) {
       cluster_.oracle().fail("an engine holds a record that can't be read");
+    } else if (!state.never_written() && key.hint_for == 0 && counts_later) {
+      shard.count_later(key.partition);
     } else if (!state.never_written()) {
       shards_[index]->count_existing(i, state);
     }

@@ -321,7 +321,7 @@ std::string describe(const Plan& plan) {
 
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   Prng prng(plan.seed * 2 + 0xc047e57);
-  plan.is_fault_free = prng.one_in(4);
+  plan.is_fault_free = prng.one_in(4) || plan.busy_disks;
   if (plan.is_fault_free) {
     without_faults(plan);
   }

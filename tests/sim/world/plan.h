@@ -109,6 +109,7 @@ struct Plan {
   /// The longest disk stall. One store in 200 stalls, as does one in 20 loads and node record
   /// writes.
   uint64_t stall_us_max = 500'000;
+  bool busy_disks = false;  // If true, stores wait for long compactions. See BusyDisks.
 
   // Clocks, in ms.
   int64_t clock_skew_ms_max = 0;

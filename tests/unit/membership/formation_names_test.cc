@@ -89,6 +89,25 @@ class NamedNodes {
   uint64_t below(uint64_t bound) { return world.prng()() % bound; }
 };
 
+TEST(FormationByName, AHundredNodesFormOneClusterAtALimitedMessageRate) {
+  for (const bool has_one_seed : {true, false}) {
+    NamedNodes nodes(100, 100);
+    if (has_one_seed) {
+      nodes.resolve({0});
+    }
+    nodes.start({nodes.all.begin(), nodes.all.end() - 1});
+    nodes.world.run_ms(4'000);
+    const uint64_t before = nodes.world.driver(50).messages_sent;
+    nodes.world.run_ms(2'000);
+    // Greeting and answering every node in each round would take 784 messages.
+    EXPECT_LT(nodes.world.driver(50).messages_sent - before, 200U);
+    nodes.start(nodes.all);
+    nodes.world.run_ms(12'000);
+    EXPECT_TRUE(nodes.world.all_see_each_other(nodes.all));
+    EXPECT_EQ(nodes.stored_clusters(), 1U);
+  }
+}
+
 TEST(FormationByName, AnExpectedMajorityFormsOneClusterWhateverDnsAnswers) {
   std::size_t formed_early = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 400; ++prng_seed) {

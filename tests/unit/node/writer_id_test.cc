@@ -9,10 +9,9 @@ namespace kindred::core {
 namespace {
 
 // A repeated writer id would give two writes the same version, and one of them would be lost.
-// The test covers typical ids. See successor_of() for the rare ones that have short cycles.
 TEST(WriterIds, SuccessorsNameTheirNodeAndDoNotRepeat) {
   const uint64_t node_id = 0x1234'5678'9abc'def0;
-  for (const uint64_t random_bits : {1ULL, 0xfedc'ba98'7654'3210ULL}) {
+  for (const uint64_t random_bits : {0ULL, 1ULL, 0x8000'0000ULL, ~0ULL, 0xfedc'ba98'7654'3210ULL}) {
     std::set<ActorId> seen_ids;
     ActorId writer_id = make_actor(node_id, random_bits);
     for (int step = 0; step < 1000; ++step) {
@@ -20,6 +19,13 @@ TEST(WriterIds, SuccessorsNameTheirNodeAndDoNotRepeat) {
       ASSERT_TRUE(seen_ids.insert(writer_id).second);
       writer_id = successor_of(writer_id);
     }
+  }
+}
+
+TEST(WriterIds, OnlyZeroIsFollowedByZero) {
+  EXPECT_EQ(successor_of(0), 0U);
+  for (int bit = 0; bit < 64; ++bit) {
+    EXPECT_NE(successor_of(make_actor(0, ~(1ULL << bit))), 0U);
   }
 }
 

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <string>
+#include <utility>
 
 namespace kindred::plugins::rocks {
 namespace {
@@ -17,6 +18,35 @@ class RocksdbEngineTest : public testing::Test {
   OpenOptions options_{.dir = testing::TempDir() + "/kindred-rocksdb-XXXXXX",
                        .settings = {{"write-buffer-bytes", "262144"}, {"compression", "none"}}};
 };
+
+TEST_F(RocksdbEngineTest, SortedLoadIsOrderedWithOtherWritesAcrossARestart) {
+  OpenedEngine opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  for (const char* key : {"a", "b", "c", "d"}) {
+    ASSERT_TRUE(opened.engine->put(key, "1", Durability::kAsync).ok());
+  }
+  WriteBatch loaded;
+  loaded.put("a", "2");
+  loaded.remove("b");
+  loaded.put("c", "2");
+  const Status status = opened.engine->load_sorted([&](WriteBatch* batch) {
+    *batch = std::exchange(loaded, WriteBatch());
+    return !batch->empty();
+  });
+  ASSERT_TRUE(status.ok()) << status.text();
+  ASSERT_TRUE(opened.engine->put("c", "3", Durability::kAsync).ok());
+  ASSERT_TRUE(opened.engine->close().ok());
+
+  opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  std::string found;
+  const auto collect = [&](std::string_view key, std::string_view value) {
+    found.append(key).append(value);
+    return true;
+  };
+  ASSERT_TRUE(opened.engine->scan("", "", collect).ok());
+  EXPECT_EQ(found, "a2c3d1");
+}
 
 // RocksDB opens only 16 table files at startup. Ascending keys produce many more, because files
 // that do not overlap are not merged.

@@ -31,6 +31,7 @@ class Ports final : public node::KeyCountPorts {
     return in_reach;
   }
   bool is_node_reachable(NodeId node) override { return !down.contains(node); }
+  std::vector<NodeId> bootstrapped_nodes() override { return bootstrapped; }
   void ask_count(NodeId holder, uint64_t query_id, DatabaseId,
                  std::vector<uint16_t> partitions) override {
     asked.push_back({holder, query_id, std::move(partitions)});
@@ -40,6 +41,7 @@ class Ports final : public node::KeyCountPorts {
 
   std::map<uint16_t, std::vector<NodeId>> owners;
   std::set<NodeId> down;
+  std::vector<NodeId> bootstrapped = {1, 2, 3};
   std::vector<Asked> asked;
   std::optional<uint64_t> total;
   std::string error;
@@ -54,6 +56,31 @@ class KeyCountsTest : public testing::Test {
   Ports ports_;
   node::KeyCounts counts_{ports_};
 };
+
+TEST_F(KeyCountsTest, AnotherReplicaAnswersForANodeThatIsStillCounting) {
+  begin();
+  counts_.answered(ports_.asked[0].query_id, std::nullopt);
+  counts_.answered(ports_.asked[1].query_id, 5);
+  EXPECT_FALSE(ports_.total);
+  counts_.tick(1);
+  EXPECT_EQ(ports_.asked.back().holder, 2U);
+  counts_.answered(ports_.asked.back().query_id, 10);
+  EXPECT_EQ(ports_.total, 15U);
+}
+
+TEST_F(KeyCountsTest, TheOnlyCompleteReplicaIsAwaitedForALimitedTime) {
+  ports_.bootstrapped = {1};
+  begin();
+  counts_.answered(ports_.asked[0].query_id, std::nullopt);
+  counts_.answered(ports_.asked[1].query_id, 5);
+  counts_.tick(node::KeyCounts::kCountingWaitUs - 1);
+  EXPECT_EQ(ports_.error, "");
+  EXPECT_EQ(ports_.asked.back().holder, 1U);
+  counts_.answered(ports_.asked.back().query_id, std::nullopt);
+  counts_.tick(node::KeyCounts::kCountingWaitUs);
+  EXPECT_TRUE(ports_.error.starts_with("LOADING "));
+  EXPECT_FALSE(ports_.total);
+}
 
 TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstReplica) {
   begin();

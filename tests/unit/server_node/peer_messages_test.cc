@@ -18,6 +18,7 @@ TEST(PeerMessages, RoundTrip) {
       CountKeys{7, {0, 3, 16383}},
       CountKeys{8, {}},
       CountKeysReply{9, 1ULL << 40},
+      CountKeysReply{9, 0, true},
       SurveyRequest{10, SurveyTopic::kHistory, "request"},
       SurveyReply{11, "answer"},
       health::HealthMessage{health::HealthMessage::Kind::kReply,

@@ -309,7 +309,20 @@ TEST_F(LimitsTest, LargeArgumentsWaitForTheRequestWindow) {
   EXPECT_EQ(talk(*senders[4], set.substr(50)), "+OK\r\n") << "stalled clients stop counting";
 }
 
-TEST_F(LimitsTest, WritesWaitForTheStorageQueueUntilTheTimeout) {
+TEST_F(LimitsTest, LargeCommandsWaitForTheBytesInFlight) {
+  worker_.settings().running_bytes_max = 10'000;
+  Session& first = worker_.connect();
+  ASSERT_TRUE(hub().flow().admit(first, 5000));
+  ASSERT_TRUE(hub().flow().admit(worker_.connect(), 5000));
+  EXPECT_EQ(say(session_, "SET k " + std::string(3000, 'v')), "");
+  EXPECT_FALSE(session_.wants_read());
+  EXPECT_EQ(say(worker_.connect(), "SET small v"), "+OK\r\n");
+  hub().close(first.id());
+  let_run();
+  EXPECT_EQ(sent(session_), "+OK\r\n");
+}
+
+TEST_F(LimitsTest, WritesWaitForTheStorageQueueWhileItMoves) {
   worker_.settings().storage_queue_bytes_max = 1;
   hub().counters().storage_queue_bytes = 2;
   EXPECT_EQ(say(session_, "SET k v"), "");
@@ -320,6 +333,10 @@ TEST_F(LimitsTest, WritesWaitForTheStorageQueueUntilTheTimeout) {
 
   hub().counters().storage_queue_bytes = 2;
   EXPECT_EQ(say(session_, "SET k w"), "");
+  worker_.service().set_now_ms(hub().service().mono_ms() + 5000);
+  hub().counters().storage_progress_ms = hub().service().mono_ms();
+  let_run();
+  EXPECT_EQ(sent(session_), "");
   worker_.service().set_now_ms(hub().service().mono_ms() + worker_.settings().request_timeout_ms);
   let_run();
   EXPECT_THAT(sent(session_), HasSubstr("-TRYAGAIN"));

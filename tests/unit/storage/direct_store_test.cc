@@ -203,6 +203,21 @@ TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
   EXPECT_EQ(load("k"), "copy");
 }
 
+TEST_F(DirectStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNotEmpty) {
+  ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
+  const uint32_t moved_away = record::make_key("k", kTestPartitions).partition;
+  const uint32_t assigned = moved_away ^ 1;
+  std::set<uint32_t> skipped;
+  InventoryVisitor taker;
+  taker.wanted = [](uint32_t) { return true; };
+  taker.knows = [](uint32_t) { return false; };
+  taker.is_assigned = [&](uint32_t one) { return one == assigned; };
+  taker.skipped = [&](uint32_t one) { skipped.insert(one); };
+  taker.data_bytes_max = 0;
+  EXPECT_EQ(take_inventory(*engine_, kTestPartitions, taker).records, 0U);
+  EXPECT_EQ(skipped, (std::set{moved_away, assigned}));
+}
+
 TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
   const KeyRef log = KeyRef::log_record(3, kTestPartitions, (uint64_t{1} << 32) | 2);
   ASSERT_EQ(store_->store(log, record_of(log, "entry", 1), Durability::kMemory, 1),

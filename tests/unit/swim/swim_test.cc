@@ -106,6 +106,20 @@ TEST_F(SingleNodeSwimTest, EverybodyIsDownUntilTheyAnswer) {
   EXPECT_THAT(effects_.changes, SizeIs(1));
 }
 
+TEST_F(SingleNodeSwimTest, BusyMemberMayLeaveProbesUnansweredForALimitedTime) {
+  all_up();
+  const auto stay_busy = [this](uint64_t ms) {
+    for (uint64_t passed = 0; passed < ms; passed += 100) {
+      swim_.note_busy(1, now_us_);
+      run_ms(100, {2, 3});
+    }
+  };
+  stay_busy(8'000);
+  EXPECT_THAT(effects_.changes, IsEmpty());
+  stay_busy(6'000);
+  EXPECT_FALSE(swim_.is_up(1));
+}
+
 TEST_F(SingleNodeSwimTest, APingIsAnsweredByItsSequenceAndReturned) {
   SwimMessage ping = ping_with({});
   ping.sequence = 77;
