@@ -23,12 +23,18 @@ class WriteBatch {
   };
 
   void put(std::string_view key, std::string_view value) { add(Kind::kPut, key, value); }
+  // Like put(), but does not copy `value`, which must stay valid while the batch is in use. An
+  // in-memory engine can then share its buffer; see OpenOptions::keep_value.
+  void put_borrowed(std::string_view key, std::string_view value) {
+    add(Kind::kPut, key, value, /*borrows=*/true);
+  }
   // Adds a delete to the batch. It is not an error if the key does not exist.
   void remove(std::string_view key) { add(Kind::kDelete, key, {}); }
 
   // Removes all operations but keeps the allocated memory for reuse.
   void clear() {
     arena_.clear();
+    borrowed_bytes_ = 0;
     operations_.clear();
     well_formed_ = true;
   }
@@ -36,7 +42,7 @@ class WriteBatch {
   std::size_t size() const { return operations_.size(); }
   bool empty() const { return operations_.empty(); }
   // Returns the total size of all keys and values in the batch.
-  std::size_t payload_bytes() const { return arena_.size(); }
+  std::size_t payload_bytes() const { return arena_.size() + borrowed_bytes_; }
   // Returns false if a key was empty, or a key or value was 4 GiB or larger. Engines reject the
   // entire batch in that case.
   bool well_formed() const { return well_formed_; }
@@ -45,7 +51,8 @@ class WriteBatch {
   Operation operator[](std::size_t index) const {
     const Slot& slot = operations_[index];
     const char* key = arena_.data() + slot.offset;
-    return {slot.kind, {key, slot.key_size}, {key + slot.key_size, slot.value_size}};
+    const char* value = slot.borrowed != nullptr ? slot.borrowed : key + slot.key_size;
+    return {slot.kind, {key, slot.key_size}, {value, slot.value_size}};
   }
 
   class Iterator {
@@ -71,22 +78,29 @@ class WriteBatch {
     std::uint32_t key_size;
     std::uint32_t value_size;
     Kind kind;
+    const char* borrowed;  // The value, or null if it follows the key in the arena.
   };
 
-  void add(Kind kind, std::string_view key, std::string_view value) {
+  void add(Kind kind, std::string_view key, std::string_view value, bool borrows = false) {
     constexpr std::size_t kSizeMax = std::numeric_limits<std::uint32_t>::max();
     if (key.empty() || key.size() > kSizeMax || value.size() > kSizeMax) {
       well_formed_ = false;
       return;
     }
     operations_.push_back({arena_.size(), static_cast<std::uint32_t>(key.size()),
-                           static_cast<std::uint32_t>(value.size()), kind});
+                           static_cast<std::uint32_t>(value.size()), kind,
+                           borrows ? value.data() : nullptr});
     arena_.insert(arena_.end(), key.begin(), key.end());
-    arena_.insert(arena_.end(), value.begin(), value.end());
+    if (borrows) {
+      borrowed_bytes_ += value.size();
+    } else {
+      arena_.insert(arena_.end(), value.begin(), value.end());
+    }
   }
 
   std::vector<char> arena_;
   std::vector<Slot> operations_;
+  std::size_t borrowed_bytes_ = 0;
   bool well_formed_ = true;
 };
 

@@ -178,7 +178,6 @@ using Digest = uint64_t;
 [[nodiscard]] Digest digest_of_many(const CausalContext& context, const Dot& floor,
                                     uint64_t sum_of_dots);
 
-
 /// Shrinks the key's version vector by removing obsolete writers (actors). A writer is obsolete if
 /// it wrote none of the current versions and is not in the sorted list `in_use`. This is safe only
 /// if all replicas have the same state. Returns true if anything was removed.

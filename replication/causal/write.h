@@ -68,9 +68,6 @@ struct ElementsWrite {
   bool is_expiry_confirmed = false;
   /// True if the command read only a subset of the collection but also removes all other elements.
   bool drops_unread = false;
-  /// The elements that the command read outside its initial subset, in any order. They are removed
-  /// unless `left` contains them.
-  std::vector<Dot> read_outside_subset;
 };
 
 /// Returns how many consecutive timestamps the write needs: one for each new element, and one more

@@ -28,6 +28,16 @@ std::string separator_between(std::string_view lower, std::string_view upper) {
   return std::string(upper.substr(0, static_cast<size_t>(common) + 1));
 }
 
+LeafEntry entry_of(std::string_view key, const Sibling& element) {
+  // Reading a value that continues in the key takes a copy, which a few bytes would not justify.
+  constexpr size_t kSuffixBytesMin = 32;
+  const std::string_view value = element.value.bytes();
+  const auto common = static_cast<size_t>(
+      std::mismatch(key.rbegin(), key.rend(), value.rbegin(), value.rend()).first - key.rbegin());
+  const size_t suffix = common < kSuffixBytesMin ? 0 : common;
+  return {key, element.dot, value.substr(0, value.size() - suffix), suffix};
+}
+
 Subtree subtree_of(std::shared_ptr<Page> page) {
   Subtree subtree;
   page->summarize(&subtree);
@@ -112,11 +122,8 @@ SharedPage ElementTree::leaf_at(size_t* rank) const {
 
 Sibling ElementTree::element_in(const Page& leaf, size_t index) const {
   const LeafEntry entry = leaf.entry(index);
-  charge_work(1, entry.value.size());
-  return {.dot = entry.dot,
-          .value = leaf.entries.slice(entry.value),
-          .type = type_,
-          .is_register = true};
+  charge_work(1, entry.value.size() + entry.key_suffix);
+  return {.dot = entry.dot, .value = leaf.value_of(entry), .type = type_, .is_register = true};
 }
 
 size_t ElementTree::lower_bound(std::string_view key) const {
@@ -260,7 +267,7 @@ Page& ElementTree::modify(Subtree& subtree) {
 }
 
 void ElementTree::insert(std::string_view key, const Sibling& element) {
-  const LeafEntry entry{key, element.dot, element.value.bytes()};
+  const LeafEntry entry = entry_of(key, element);
   unsaved_bytes_ += entry.bytes();
   if (size() == 0) {
     root_ = leaf_of(entry);

@@ -26,7 +26,7 @@ Dot take_dot(Dot* previous, VarintReader& reader) {
 }
 
 LeafEntry take_entry(VarintReader& reader) {
-  return {reader.sized(), {reader.fixed(), reader.fixed()}, reader.sized()};
+  return {reader.sized(), {reader.fixed(), reader.fixed()}, reader.sized(), reader.varint()};
 }
 
 Value concatenate(std::initializer_list<std::string_view> parts) {
@@ -81,6 +81,12 @@ LeafEntry Page::entry(size_t index) const {
   return take_entry(reader);
 }
 
+Value Page::value_of(const LeafEntry& entry) const {
+  return entry.key_suffix == 0
+             ? entries.slice(entry.value)
+             : concatenate({entry.value, entry.key.substr(entry.key.size() - entry.key_suffix)});
+}
+
 size_t Page::lower_bound(std::string_view key) const {
   const auto found = std::ranges::partition_point(offsets, [&](uint32_t start) {
     return VarintReader(entries.bytes().substr(start)).sized() < key;
@@ -104,11 +110,13 @@ void Page::insert_entry(size_t index, const LeafEntry& added) {
   put_fixed(&header, added.dot.stamp);
   put_fixed(&header, added.dot.actor);
   put_varint(&header, added.value.size());
+  std::string trailer;
+  put_varint(&trailer, added.key_suffix);
   const size_t start = offset(index);
-  entries = concatenate(
-      {entries.bytes().substr(0, start), header, added.value, entries.bytes().substr(start)});
+  entries = concatenate({entries.bytes().substr(0, start), header, added.value, trailer,
+                         entries.bytes().substr(start)});
   for (uint32_t& later : std::span(offsets).subspan(index)) {
-    later += static_cast<uint32_t>(header.size() + added.value.size());
+    later += static_cast<uint32_t>(header.size() + added.value.size() + trailer.size());
   }
   offsets.insert(offsets.begin() + static_cast<ptrdiff_t>(index), static_cast<uint32_t>(start));
 }
@@ -196,7 +204,9 @@ SharedPage Page::decode(const Value& bytes, const Subtree& subtree) {
     page->offsets.resize(size);
     for (uint32_t& start : page->offsets) {
       start = static_cast<uint32_t>(page->entries.size() - reader.rest().size());
-      take_entry(reader);
+      if (const LeafEntry entry = take_entry(reader); entry.key_suffix > entry.key.size()) {
+        return nullptr;
+      }
     }
   } else {
     page->children.reserve(size);

@@ -53,8 +53,11 @@ struct LeafEntry {
   std::string_view key;
   Dot dot;
   std::string_view value;
+  /// The element's value continues with this many bytes from the end of the key. A long member of a
+  /// sorted set is thereby stored once in each tree.
+  size_t key_suffix = 0;
 
-  /// Returns the size of the encoded entry, assuming two bytes for each length.
+  /// Returns the size of the encoded entry, assuming four bytes for the lengths.
   size_t bytes() const { return key.size() + sizeof dot + value.size() + 4; }
 };
 
@@ -74,6 +77,8 @@ struct Page {
   size_t memory_bytes() const;
 
   LeafEntry entry(size_t index) const;
+  /// Returns the complete, owned value of one of this leaf's entries.
+  Value value_of(const LeafEntry& entry) const;
   size_t offset(size_t index) const {
     return index < offsets.size() ? offsets[index] : entries.size();
   }

@@ -18,21 +18,27 @@ DiskActivity::DiskActivity(const std::string& directory) {
 
 bool DiskActivity::sample(uint64_t now_us) {
   const bool is_device_active = sample_device();
-  if (sample_process()) {
-    process_active_us_ = now_us;
+  const ProcessBytes before = std::exchange(process_bytes_, read_process_bytes());
+  if (process_bytes_.written != before.written) {
+    written_us_ = now_us;
     return true;
   }
-  return is_device_active && now_us < process_active_us_ + kDeviceOnlyUsMax;
+  return (is_device_active || process_bytes_.read != before.read) &&
+         now_us < written_us_ + kWithoutWritesUsMax;
 }
 
-bool DiskActivity::sample_process() {
+DiskActivity::ProcessBytes DiskActivity::read_process_bytes() {
   std::ifstream file("/proc/self/io");
-  uint64_t bytes = 0;
+  ProcessBytes bytes;
   uint64_t value = 0;
   for (std::string name; file >> name >> value;) {
-    bytes += name == "read_bytes:" || name == "write_bytes:" ? value : 0;
+    if (name == "read_bytes:") {
+      bytes.read = value;
+    } else if (name == "write_bytes:") {
+      bytes.written = value;
+    }
   }
-  return std::exchange(process_bytes_, bytes) != bytes;
+  return bytes;
 }
 
 // The kernel's Documentation/block/stat.rst describes the fields.

@@ -18,16 +18,21 @@ class DiskActivity {
   [[nodiscard]] bool sample(uint64_t now_us);
 
  private:
-  /// The device may be working only for other processes, so its activity counts for at most this
-  /// long after this process's own.
-  static constexpr uint64_t kDeviceOnlyUsMax = 10'000'000;
+  /// Reads and other processes may continue while this process's writes hang, so their activity
+  /// counts for at most this long after its last write.
+  static constexpr uint64_t kWithoutWritesUsMax = 10'000'000;
 
-  bool sample_process();
+  struct ProcessBytes {
+    uint64_t read = 0;
+    uint64_t written = 0;
+  };
+
+  static ProcessBytes read_process_bytes();
   bool sample_device();
 
   std::string device_path_;
-  uint64_t process_bytes_ = 0;
-  uint64_t process_active_us_ = 0;
+  ProcessBytes process_bytes_;
+  uint64_t written_us_ = 0;
   uint64_t device_requests_ = 0;
 };
 

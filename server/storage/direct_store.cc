@@ -145,16 +145,33 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
   return StoreStatus::kPending;
 }
 
+/// `pending` stays in `pending_writes_` until it is encoded. The job gets a copy of the page list
+/// without the pin, because it may outlive the store.
+void DirectStore::encode_pages_in_background(PendingWrite* pending) {
+  pages::PageWrites writes = *pending->pages;
+  writes.pin = nullptr;
+  const auto rows = std::make_shared<std::vector<Value>>();
+  run_in_background_([rows, unpinned = std::move(writes)] { *rows = encode_page_rows(unpinned); },
+                     [this, pending, rows] {
+                       pending->rows = std::move(*rows);
+                       pending->is_encoded = true;
+                       wake_();
+                     });
+}
+
 StoreStatus DirectStore::store_paged(const KeyRef& key, std::string_view head,
                                      pages::PageWrites writes, Durability, StoreToken token) {
   record::encode_stored_key(key, &stored_key_);
-  if (writes.is_new_file ? page_bytes(writes) > kPageBatchBytes : has_pending_write(stored_key_)) {
+  const auto is_large = [](const auto& page) { return page.bytes.size() >= kPageBatchBytes; };
+  const bool encodes_later = run_in_background_ && std::ranges::any_of(writes.pages, is_large);
+  if (encodes_later || (writes.is_new_file ? page_bytes(writes) > kPageBatchBytes
+                                           : has_pending_write(stored_key_))) {
     const auto pending = std::make_shared<PendingWrite>(
         PendingWrite{State(), token, ++last_write_, Value::copied(head)});
-    pending->is_encoded = true;
+    pending->is_encoded = !encodes_later;
     pending->pages = std::move(writes);
     pending_writes_.emplace_back(stored_key_, pending);
-    wake_();
+    encodes_later ? encode_pages_in_background(pending.get()) : wake_();
     return StoreStatus::kPending;
   }
   batch_.clear();
@@ -230,8 +247,9 @@ bool DirectStore::write_pending(const std::string& stored_key, PendingWrite& pen
     return true;
   }
   batch_.clear();
-  pending.next_page = add_pages(stored_key, *pending.pages, &batch_, pending.next_page,
-                                pending.pages->is_new_file ? kPageBatchBytes : SIZE_MAX);
+  pending.next_page =
+      add_pages(stored_key, *pending.pages, &batch_, pending.next_page,
+                pending.pages->is_new_file ? kPageBatchBytes : SIZE_MAX, pending.rows);
   const bool is_last = pending.next_page == pending.pages->pages.size();
   if (is_last && !pending.is_replaced) {
     batch_.put(stored_key, pending.record.bytes());

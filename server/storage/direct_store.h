@@ -73,6 +73,7 @@ class DirectStore final : public StateStore {
     bool is_encoded = false;
     bool is_replaced = false;  // True if a later write has superseded this one.
     std::optional<pages::PageWrites> pages = {};
+    std::vector<Value> rows = {};  // The encoded pages, if a background thread encoded them.
     size_t next_page = 0;
     bool has_failed = false;  // True if the pages, or a write that they build on, were rejected.
     std::vector<pages::FileId> released = {};  // Files to collect after this write.
@@ -93,6 +94,7 @@ class DirectStore final : public StateStore {
   [[nodiscard]] LoadStatus read(const KeyRef& key, std::string_view record, State* state);
   bool has_pending_write(std::string_view stored_key) const;
   void supersede_pending_writes(bool is_stored);
+  void encode_pages_in_background(PendingWrite* pending);
   [[nodiscard]] bool apply_batch();
   [[nodiscard]] bool frees_space(const plugins::Status& status);
   [[nodiscard]] bool write_pending(const std::string& stored_key, PendingWrite& pending);

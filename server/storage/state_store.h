@@ -117,6 +117,7 @@ class StateStore {
   uint64_t failed_writes() const { return failed_writes_; }
   /// Returns the cache of this store's pages. Its capacity is 0 until the owner sets it.
   pages::PageCache& page_cache() { return *page_cache_; }
+  const EnginePageReader& page_reader() const { return page_reader_; }
   PageCollector& collector() { return collector_; }
 
   QueueMeter& queue() { return queue_; }

@@ -8,6 +8,7 @@ from endure.large_requests import LargeRequests
 from harness.clients import connect, metric
 from harness.cluster import Cluster
 from harness.memory import peak_resident_bytes
+from harness.wait import wait_until
 
 MB = 1 << 20
 VALUE = bytes(range(256)) * 4096
@@ -27,8 +28,33 @@ class LargeRequestsTest(unittest.TestCase):
             with self.subTest(part.__name__):
                 part()
 
+    def test_a_limited_count_continues_past_its_first_page(self):
+        self.client.sadd("low", *range(1000))
+        self.client.sadd("high", *range(990, 2000))
+        self.assertEqual([self.client.sintercard(2, ["low", "high"], limit) for limit in (1, 9, 11)], [1, 9, 10])
+
+    def test_replies_from_the_background_keep_their_order(self):
+        elements = [b"%d" % number * 100 for number in range(2000)] + [VALUE, b"last"]
+        self.client.rpush("list", *elements)
+        for transaction in (False, True):
+            pipeline = self.client.pipeline(transaction)
+            pipeline.lrange("list", 0, -1).llen("list").lrange("list", 0, -2).eval(CALL, 0, "LRANGE", "list", 1, -1)
+            self.assertTrue(pipeline.execute() == [elements, len(elements), elements[:-1], elements[1:]])
+
+
+class SmallQuestionsTest(unittest.TestCase):
+    """The read counter includes repairs and replication, so this test needs an otherwise idle cluster."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(
+            Cluster(3, {"ring-partitions": 16, "request-timeout-ms": 10000, "anti-entropy-interval-ms": 0}))
+        self.client = connect(self.cluster.nodes[0], decode_responses=False, socket_timeout=120)
+
     def test_small_questions_do_not_read_a_large_set(self):
         self.client.sadd("big", *range(20_000))
+        replicas = [connect(node, decode_responses=False, socket_timeout=120) for node in self.cluster.nodes]
+        wait_until(lambda: len({one.execute_command("DGET", "big", "LOCAL")[0] for one in replicas}) == 1, 60,
+                   "all replicas have applied the write")
         for small in ("{big}small", "small"):
             self.client.sadd(small, 7, "x")
             for command, expected in {f"SINTER big {small}": [b"7"], f"SDIFF {small} big": [b"x"],
@@ -46,19 +72,6 @@ class LargeRequestsTest(unittest.TestCase):
         before = metric(self.cluster.nodes, "data_read_bytes")
         yield
         self.assertLess(metric(self.cluster.nodes, "data_read_bytes") - before, 64 << 10)
-
-    def test_a_limited_count_continues_past_its_first_page(self):
-        self.client.sadd("low", *range(1000))
-        self.client.sadd("high", *range(990, 2000))
-        self.assertEqual([self.client.sintercard(2, ["low", "high"], limit) for limit in (1, 9, 11)], [1, 9, 10])
-
-    def test_replies_from_the_background_keep_their_order(self):
-        elements = [b"%d" % number * 100 for number in range(2000)] + [VALUE, b"last"]
-        self.client.rpush("list", *elements)
-        for transaction in (False, True):
-            pipeline = self.client.pipeline(transaction)
-            pipeline.lrange("list", 0, -1).llen("list").lrange("list", 0, -2).eval(CALL, 0, "LRANGE", "list", 1, -1)
-            self.assertTrue(pipeline.execute() == [elements, len(elements), elements[:-1], elements[1:]])
 
 
 class RequestMemoryTest(unittest.TestCase):

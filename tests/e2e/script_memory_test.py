@@ -53,7 +53,7 @@ class ScriptMemory(unittest.TestCase):
     def test_a_script_over_the_limit_applies_nothing(self):
         for script in OVER_THE_LIMIT:
             with self.subTest(script):
-                with self.assertRaisesRegex(redis.ResponseError, r"\d+ MB"):
+                with self.assertRaisesRegex(redis.ResponseError, r"\d+ MB|request-memory-limit"):
                     self.client.eval(PROLOGUE + script, 1, "key")
                 self.assertEqual(self.client.eval("return redis.call('DEL', KEYS[1])", 1, "key"), 0)
                 # The Lua heap and the reply have 256 MB each, and a buffer is copied when it grows.
@@ -65,3 +65,8 @@ class ScriptMemory(unittest.TestCase):
         with self.assertRaisesRegex(redis.ResponseError, "not enough memory"):
             self.client.fcall("big", 1, "key")
         self.assertIsNone(self.client.get("key"))
+
+    def test_the_names_of_keys_that_are_only_read_count_too(self):
+        self.client.config_set("request-memory-limit", "4mb")
+        with self.assertRaisesRegex(redis.ResponseError, "request-memory-limit"):
+            self.client.eval("for i = 1, 600 do redis.call('GET', KEYS[1] .. ('x'):rep(10000) .. i) end", 1, "{key}")

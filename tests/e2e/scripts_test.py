@@ -532,7 +532,10 @@ class ScriptsTest(unittest.TestCase):
             "local sum = redis.call('GET', KEYS[1]) or 0; redis.call('DBSIZE'); redis.call('SCAN', 0) "
             "redis.call('SET', KEYS[1], sum + 1); return sum + 1", 1, "{whole}") for _ in range(10)))
         self.assertEqual(sorted(seen), list(range(1, 61)))
-        with self.assertRaisesRegex(redis.ResponseError, "writes too much"):
+        for client in self.clients:
+            client.config_set("request-memory-limit", "8mb")
+            self.addCleanup(client.config_set, "request-memory-limit", 0)
+        with self.assertRaisesRegex(redis.ResponseError, "request-memory-limit"):
             self.clients[0].eval("while true do redis.call('INCR', KEYS[1]) end", 1, "{whole}")
         self.assertEqual(self.clients[0].get("{whole}"), b"60")
 

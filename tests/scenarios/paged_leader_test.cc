@@ -147,13 +147,14 @@ TEST_F(ColdKeys, AReadErrorAtAParticipantAbortsTheTransaction) {
   expect_replicas_with(kFields + 1);
 }
 
-TEST_F(ColdKeys, WaitComparesReplicasWithoutReadingAllElements) {
-  const uint64_t before = world_.peer(2).page_cache().metrics().used_elements;
+TEST_F(ColdKeys, WaitDoesNotSendTheCollection) {
+  world_.observe = [](NodeId, const Message& message) {
+    EXPECT_FALSE(std::holds_alternative<Replicate>(message));
+  };
   Operation wait = get();
   wait.kind = OpKind::kWaitForReplicas;
   wait.set_replicas_wanted(2);
   EXPECT_EQ(run(2, wait).integer, 2);
-  EXPECT_LT(world_.peer(2).page_cache().metrics().used_elements - before, uint64_t{kFields});
 }
 
 TEST_F(ColdKeys, SetAndDeleteReadNoPages) {

@@ -52,7 +52,7 @@ void KeyChecks::advance(MessageId id, Now now) {
     return finish(id, /*ok=*/true, now);
   }
   // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
-  // still making progress on loading a huge collection.
+  // still making progress on loading a large record.
   const uint64_t start_us = core_.busy.timeout_start_us(partition, check.asked_us);
   if (now.mono_us > core_.large_work.deadline_after(start_us) &&
       count(PeerState::kExchanging) == 0 &&

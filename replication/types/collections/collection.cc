@@ -353,36 +353,4 @@ void sort_by_dot(std::span<Sibling> siblings) {
   std::ranges::sort(siblings, {}, &Sibling::dot);
 }
 
-std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more) {
-  if (more.empty()) {
-    return ascending;
-  }
-  more.insert(more.end(), ascending.begin(), ascending.end());
-  std::ranges::sort(more);
-  more.erase(std::unique(more.begin(), more.end()), more.end());
-  return more;
-}
-
-State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot) {
-  State change;
-  change.floor = after.floor;
-  auto before = read.begin();
-  for (const Sibling& sibling : after.siblings) {
-    for (; before != read.end() && *before < sibling.dot; ++before) {
-      change.context.add_dot(*before);
-    }
-    if (before != read.end() && *before == sibling.dot) {
-      ++before;
-      continue;
-    }
-    change.context.add_dot(sibling.dot);
-    change.siblings.push_back(sibling);
-  }
-  for (; before != read.end(); ++before) {
-    change.context.add_dot(*before);
-  }
-  change.context.add_dot(dot);
-  return change;
-}
-
 }  // namespace kindred::types

@@ -167,12 +167,4 @@ class Collection {
 
 void sort_by_dot(std::span<Sibling> siblings);
 
-/// Returns the sorted union of two lists of dots.
-[[nodiscard]] std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more);
-
-/// Builds the delta that replicates a write to a large collection. `read` lists the sorted dots
-/// (write ids) of the elements that were loaded for the command. `after` is that subset of the
-/// collection after the command has modified it, and `dot` is the id of the new write.
-[[nodiscard]] State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot);
-
 }  // namespace kindred::types

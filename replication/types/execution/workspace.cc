@@ -3,10 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/collections/overlay.h"
 #include "replication/types/execution/read_answer.h"
 #include "replication/types/outcomes.h"
 
@@ -18,14 +16,6 @@ namespace {
 bool resets_ttl(const Operation& operation, const Sibling* old) {
   return old == nullptr || (operation.modification == Modification::kSet &&
                             !operation.has_flag(op_flag::kKeepExpiry));
-}
-
-/// Returns whether the request is a DPUT or DDEL on a field, an LSET or an LINSERT. These depend on
-/// the real write ids of elements, so they cannot run on an Overlay, which uses temporary ones.
-bool differs_on_overlay(const Operation& action) {
-  const auto write = element_write_of(action);
-  return write && (write->needs_own_dot() || write->what == ElementRequest::What::kSetAt ||
-                   write->what == ElementRequest::What::kInsertAt);
 }
 
 }  // namespace
@@ -57,10 +47,6 @@ Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl
   state_.siblings = std::move(elements);
 }
 
-Workspace::Workspace(Workspace&&) noexcept = default;
-Workspace& Workspace::operator=(Workspace&&) noexcept = default;
-Workspace::~Workspace() = default;
-
 void Workspace::begin_write() {
   if (may_have_ttl_markers_ && coverage_ == ReadCoverage::kQuorum && has_elements(state_)) {
     const uint64_t last_expiry_ms = ExpiryTimes(state_).last_passed_expiry_ms(time_.now_ms);
@@ -88,7 +74,7 @@ void Workspace::update_expiry(uint64_t expiry_ms) {
 Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
   const bool wants_effects = action.has_flag(op_flag::kWantEffects);
   const bool existed = wants_effects && value() != nullptr;
-  Outcome outcome = overlay_ ? compute_on_overlay(action, limits) : compute(action, limits);
+  Outcome outcome = compute(action, limits);
   if (!wants_effects) {
     outcome.effects = 0;
   } else if (existed != (value() != nullptr)) {
@@ -266,13 +252,7 @@ Mutation Workspace::result() {
   }
   if (is_collection_update_) {
     result.effect = Mutation::Effect::kElements;
-    if (overlay_) [[unlikely]] {
-      state_.siblings = overlay_->changed();
-      std::ranges::transform(overlay_->removed(), std::back_inserter(read_outside_subset_),
-                             &Sibling::dot);
-    }
     result.elements.left = std::move(state_.siblings);
-    result.elements.read_outside_subset = std::move(read_outside_subset_);
     result.elements.replaces = replaces_;
     result.elements.last_expiry_ms = last_expiry_ms_;
     result.elements.is_expiry_confirmed = coverage_ == ReadCoverage::kQuorum;
@@ -287,60 +267,6 @@ Mutation Workspace::result() {
     result.expire_at_ms = left->expire_at_ms;
   }
   return result;
-}
-
-Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
-                     ReadCoverage coverage)
-    : Workspace(CollectionSubset(all).state(), nullptr, time, ttl_ms, coverage,
-                CollectionSubset(all).omitted()) {
-  overlay_ = std::make_unique<Overlay>(all);
-  if (omitted_.siblings == 0) {
-    leave_overlay();
-  }
-}
-
-Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLimits& limits) {
-  const Collection& all = overlay_->collection();
-  const bool is_read = action.kind == OpKind::kRead;
-  if (is_read && !action.has_flag(op_flag::kWantState)) {
-    if (auto answer = read_collection(all, action.flags, action.value.bytes(), time_.now_ms)) {
-      return std::move(*answer);
-    }
-  }
-  CollectionSubset part(all);
-  omitted_ = is_read || differs_on_overlay(action) || !part.add(action) ? OmittedElements()
-                                                                        : part.omitted();
-  if (omitted_.siblings == 0) {
-    leave_overlay();
-    return compute(action, limits);
-  }
-  const Siblings before = part.state().siblings;
-  state_.siblings = before;
-  Outcome outcome = compute(action, limits);
-  if (drops_omitted_) {
-    overlay_.reset();
-    return outcome;
-  }
-  outcome.value.own();
-  overlay_->apply(before, state_.siblings);
-  const CollectionSubset markers_only(all);
-  state_.siblings = markers_only.state().siblings;
-  omitted_ = markers_only.omitted();
-  return outcome;
-}
-
-/// Copies the entire collection into `state_` and stops using the overlay.
-void Workspace::leave_overlay() {
-  state_.siblings = overlay_->all();
-  omitted_ = OmittedElements();
-  std::ranges::transform(overlay_->removed(), std::back_inserter(read_outside_subset_),
-                         &Sibling::dot);
-  for (const Sibling& sibling : state_.siblings) {
-    if (!sibling.dot.is_zero()) {
-      read_outside_subset_.push_back(sibling.dot);
-    }
-  }
-  overlay_.reset();
 }
 
 }  // namespace kindred::types

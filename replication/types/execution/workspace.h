@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <vector>
 
@@ -11,9 +10,6 @@
 #include "replication/types/mutation.h"
 
 namespace kindred::types {
-
-class Collection;
-class Overlay;
 
 /// The times against which a read-modify-write checks expiry.
 struct MutationTime {
@@ -43,19 +39,10 @@ class Workspace {
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
             ReadCoverage coverage = ReadCoverage::kQuorum,
             const OmittedElements& omitted = OmittedElements());
-  /// Creates a workspace from a snapshot of a large collection whose expiry time has not passed.
-  /// Each request copies only the elements that it uses, unless it needs the entire collection. The
-  /// mutation from result() must be applied to a state that has the collection's TTL markers but
-  /// none of its elements.
-  Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
-            ReadCoverage coverage = ReadCoverage::kQuorum);
   /// Creates a workspace by moving a collection's elements into it, which avoids a copy. The
   /// collection must not be empty, and its expiry time must not have passed.
   Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
             const OmittedElements& omitted);
-  Workspace(Workspace&&) noexcept;
-  Workspace& operator=(Workspace&&) noexcept;
-  ~Workspace();
 
   /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
   /// and key migrations are not supported.
@@ -83,17 +70,6 @@ class Workspace {
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
   void apply(const Mutation& mutation, bool is_collection);
 
-  // Execution on large collections.
-  Outcome compute_on_overlay(const Operation& action, const MutationLimits& limits);
-  void leave_overlay();
-
-  /// The working copy of a large collection, or null. While it is set, each request copies the
-  /// elements that it needs into `state_`. Between requests, `state_` has only the entries that
-  /// hold the key's TTL.
-  std::unique_ptr<Overlay> overlay_;
-  /// The write ids of the elements that were taken out of `overlay_`. result() passes them on as
-  /// ElementsWrite::read_outside_subset.
-  std::vector<Dot> read_outside_subset_;
   State state_;
   mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
   MutationTime time_;

@@ -16,8 +16,7 @@ namespace kindred::commands {
 class StoreCollection : public Stages {
  protected:
   /// Replaces the key at argument `key_index` and replies with the number of elements. `make_items`
-  /// runs
-  /// as a job of Call::compute() with the size `bytes`. For a sorted set, the items alternate
+  /// runs as a job of Call::compute() with the size `bytes`. For a sorted set, the items alternate
   /// between members and scores. If there are none, the key is deleted.
   void store(Call& call, size_t key_index, uint8_t type, size_t bytes,
              std::function<Value()> make_items);

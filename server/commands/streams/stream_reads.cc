@@ -164,8 +164,8 @@ class ReadStreams final : public Stages {
   }
 
   /// Ends the command if its results exceed the memory limit. A blocking XREADGROUP cannot be
-  /// rolled
-  /// back, so it returns what it has delivered and leaves the other streams for the next call.
+  /// rolled back, so it returns what it has delivered and leaves the other streams for the next
+  /// call.
   bool stop_if_too_large(Call& call) {
     if (is_group_read() && !call.session().internal().is_in_procedure &&
         memory_.exceeds(call.memory_limit())) {

@@ -109,7 +109,7 @@ void KeyAccess::count_key(const KeyRef& key) {
                                          key.hash + key.database)) {
     result_.is_confined = false;
     computed_prefix_.add(key.database, key.key);
-    written_bytes_ += key.key.size();  // The lock keeps the name even if the key is only read.
+    memory_.add(key.key.size());  // The lock keeps the name even if the key is only read.
     hashes_.push_back(key.hash + key.database);
   }
 }
@@ -130,13 +130,13 @@ void KeyAccess::count_padding(const Operation& write) {
 
 /// Returns false if execution must stop for lack of memory. A lone
 /// command is exempt, because it writes only its arguments or a result that it has counted itself.
-bool KeyAccess::has_memory_for(const Operation& write) {
+bool KeyAccess::has_memory_for(const Operation& operation) {
   if (!request_.is_transaction && !request_.commands.front().script) {
     return true;
   }
-  count_padding(write);
+  count_padding(operation);
   RequestMemory after = memory_;
-  after.add_value(write.value.size());
+  after.add_value(is_write(operation.kind) ? operation.value.size() : 0);
   if (after.exceeds(hub_.settings().request_memory_bytes_max)) {
     refuse_as_too_large();
     return false;
@@ -160,7 +160,7 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
       is_write(operation.kind)) {
     routed.flags |= op_flag::kWantEffects;
   }
-  if ((is_write(operation.kind) && !has_memory_for(operation)) || !keys_->precompute(routed)) {
+  if (!has_memory_for(operation) || !keys_->precompute(routed)) {
     return std::nullopt;
   }
   std::optional<Outcome> outcome = keys_->run(routed);

@@ -77,7 +77,7 @@ class KeyAccess {
   std::optional<KeyRef> open_full_key(const KeyRef& key);
   void count_key(const KeyRef& key);
   void count_padding(const Operation& write);
-  [[nodiscard]] bool has_memory_for(const Operation& write);
+  [[nodiscard]] bool has_memory_for(const Operation& operation);
   void note_outcome(const commands::CommandSpec& spec, const Operation& operation,
                     const Outcome& outcome);
 

@@ -5,9 +5,25 @@
 namespace kindred::storage {
 namespace {
 
-pages::PageStatus copy_page(std::string_view key, std::string_view row, Value* bytes) {
-  *bytes = Value::copied(record::decode_page_row(key, row));
+pages::PageStatus verify_page(std::string_view key, const Value& row, Value* bytes) {
+  *bytes = row.slice(record::decode_page_row(key, row.bytes()));
   return bytes->size() != 0 ? pages::PageStatus::kOk : pages::PageStatus::kCorrupt;
+}
+
+/// Reads a row of a non-blocking engine, sharing its buffer if it is large. This takes a scan,
+/// because get() always copies, and another thread's write could invalidate try_get()'s view.
+plugins::Status share_row(plugins::Engine& engine, const std::string& key, Value* row) {
+  return engine.scan(key, key + '\0', [row](std::string_view, std::string_view value) {
+    *row = Value::copied(value);
+    return false;
+  });
+}
+
+plugins::Status get_row(plugins::Engine& engine, const std::string& key, Value* row) {
+  std::string value;
+  plugins::Status status = engine.get(key, &value);
+  *row = Value::taken(std::move(value));
+  return status;
 }
 
 }  // namespace
@@ -15,23 +31,38 @@ pages::PageStatus copy_page(std::string_view key, std::string_view row, Value* b
 pages::PageStatus EnginePageReader::read_page(pages::FileId file, pages::PageNumber number,
                                               bool may_wait, Value* bytes) {
   const std::string key = record::page_key(file, number);
-  // A non-blocking engine is always read with get(), because a write on another thread could
-  // invalidate the view that its try_get() returns.
   if (!may_wait && !is_nonblocking_) {
     plugins::PinnedValue pinned;
     const bool is_found = engine_.try_get(key, &pinned) == plugins::TryGet::kFound;
     return is_found && pinned.view().size() < kBackgroundBytesMin
-               ? copy_page(key, pinned.view(), bytes)
+               ? verify_page(key, Value::copied(pinned.view()), bytes)
                : pages::PageStatus::kWouldBlock;
   }
-  std::string row;
-  const plugins::Status status = engine_.get(key, &row);
+  Value row;
+  const plugins::Status status =
+      is_nonblocking_ ? share_row(engine_, key, &row) : get_row(engine_, key, &row);
   if (status.ok()) {
-    return copy_page(key, row, bytes);
+    return may_wait || row.size() < kBackgroundBytesMin ? verify_page(key, row, bytes)
+                                                        : pages::PageStatus::kWouldBlock;
   }
   return status.not_found() || status.code == plugins::StatusCode::kCorruption
              ? pages::PageStatus::kCorrupt
              : pages::PageStatus::kFailed;
+}
+
+plugins::Status EnginePageReader::timed_get(std::string_view key, std::string* row) {
+  std::unique_lock lock(mutex_);
+  const auto start = read_starts_.insert(read_starts_.end(), Clock::now());
+  lock.unlock();
+  plugins::Status status = engine_.get(key, row);
+  lock.lock();
+  read_starts_.erase(start);
+  return status;
+}
+
+bool EnginePageReader::has_waited(std::chrono::milliseconds time) const {
+  const std::lock_guard lock(mutex_);
+  return !read_starts_.empty() && Clock::now() - read_starts_.front() >= time;
 }
 
 }  // namespace kindred::storage

@@ -15,8 +15,22 @@ size_t page_bytes(const pages::PageWrites& writes) {
   return bytes;
 }
 
+std::vector<Value> encode_page_rows(const pages::PageWrites& writes) {
+  std::vector<Value> rows;
+  rows.reserve(writes.pages.size());
+  for (const pages::PageWrites::Write& page : writes.pages) {
+    std::string row;
+    if (page.bytes.size() != 0) {
+      record::encode_page_row(record::page_key(writes.file, page.number), page.bytes.bytes(), &row);
+    }
+    rows.push_back(Value::taken(std::move(row)));
+  }
+  return rows;
+}
+
 size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
-                 plugins::WriteBatch* batch, size_t first, size_t bytes_max) {
+                 plugins::WriteBatch* batch, size_t first, size_t bytes_max,
+                 std::span<const Value> rows) {
   std::string row;
   const auto put = [&](const std::string& key, std::string_view content) {
     record::encode_page_row(key, content, &row);
@@ -30,7 +44,13 @@ size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
        ++next) {
     const pages::PageWrites::Write& page = writes.pages[next];
     const std::string key = record::page_key(writes.file, page.number);
-    page.bytes.size() != 0 ? put(key, page.bytes.bytes()) : batch->remove(key);
+    if (page.bytes.size() == 0) {
+      batch->remove(key);
+    } else if (rows.empty()) {
+      put(key, page.bytes.bytes());
+    } else {
+      batch->put_borrowed(key, rows[next].bytes());
+    }
   }
   return next;
 }

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <span>
 #include <string_view>
+#include <vector>
 
 #include "plugins/api/engine.h"
 #include "replication/pages/page_storage.h"
@@ -17,11 +19,15 @@ inline constexpr size_t kPageBatchBytes = size_t{1} << 20;
 /// Returns the approximate size of the rows that a save writes.
 [[nodiscard]] size_t page_bytes(const pages::PageWrites& writes);
 
+/// Returns the engine value of each page, or an empty value if the page is erased.
+[[nodiscard]] std::vector<Value> encode_page_rows(const pages::PageWrites& writes);
+
 /// Adds pages to `batch`, starting at the index `first`, until it has `bytes_max` bytes. Returns
 /// the index of the next page. The first page of a new file comes with the row that names its
-/// owner.
+/// owner. `rows` is empty or the result of encode_page_rows(), which the batch then borrows.
 size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
-                 plugins::WriteBatch* batch, size_t first = 0, size_t bytes_max = SIZE_MAX);
+                 plugins::WriteBatch* batch, size_t first = 0, size_t bytes_max = SIZE_MAX,
+                 std::span<const Value> rows = {});
 
 /// Writes the pages and the head record, such that a crash leaves the key with either its old or
 /// its new contents. This call blocks.

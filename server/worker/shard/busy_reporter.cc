@@ -43,7 +43,8 @@ void BusyReporter::poll() {
 }
 
 bool BusyReporter::sample_storage(uint64_t now_us) {
-  const bool had_backlog = reads_.has_backlog() || writes_.has_backlog();
+  const bool were_writes_late = writes_.has_backlog();
+  const bool had_backlog = reads_.has_backlog() || were_writes_late;
   const bool is_disk_working = had_backlog && disk_.sample(now_us);
   const core::QueueCounts writes = store_.queue().counts();
   const bool is_writing = writes_.sample(writes, is_disk_working);
@@ -54,7 +55,7 @@ bool BusyReporter::sample_storage(uint64_t now_us) {
   if (std::exchange(finished_writes_, writes.finished) != writes.finished || is_writing) {
     state_.shared.sessions.storage_progress_ms.store(now_us / 1000, std::memory_order_relaxed);
   }
-  return is_writing || is_reading;
+  return were_writes_late ? is_writing : is_reading;  // Reads must not hide writes that hang.
 }
 
 }  // namespace kindred::worker

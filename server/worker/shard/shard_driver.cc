@@ -271,6 +271,15 @@ void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view t
   outlet_.storage_changed(storage_fault, text);
 }
 
+// The shard reports background work for as long as it runs. If the disk hangs, that would keep
+// requests from timing out and leaders from handing over their partitions.
+void ShardDriver::note_progress(uint64_t key_hash) {
+  const std::chrono::milliseconds timeout(worker_.config->request_timeout_ms);
+  if (!store_.page_reader().has_waited(timeout)) {
+    worker_.node.peers.note_key_progress(key_hash);
+  }
+}
+
 std::optional<uint64_t> ShardDriver::count_live_keys(DatabaseId database,
                                                      const std::vector<uint16_t>& partitions) {
   uint64_t keys = 0;

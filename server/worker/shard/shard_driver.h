@@ -129,7 +129,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   uint64_t progress_us(MessageId id) const override {
     return worker_.shared.transfers.progress_us(id);
   }
-  void note_progress(uint64_t key_hash) override { worker_.node.peers.note_key_progress(key_hash); }
+  void note_progress(uint64_t key_hash) override;
   [[nodiscard]] bool has_space_for(size_t bytes) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool has_background_threads() const override { return true; }

@@ -94,7 +94,7 @@ TEST(Read, RepairsOnlyStaleReplicas) {
 }
 
 /// Submits a read that finds `theirs` at another node.
-ClientToken read_outside_subset(Node& node, const State& theirs) {
+ClientToken read_beside_peer(Node& node, const State& theirs) {
   const ClientToken token = node.submit(Node::read());
   node.answer(node.ports.take<Fetch>()[0], theirs);
   node.answer(node.ports.take<Fetch>()[0], theirs);
@@ -107,7 +107,7 @@ TEST(Read, RepairsAMissedDelete) {
   State deleted = old;
   apply_register(deleted, {stamp_ms_from(node.now, -1), 9}, nullptr);
   node.ports.hold("k", deleted);
-  const ClientToken token = read_outside_subset(node, old);
+  const ClientToken token = read_beside_peer(node, old);
   EXPECT_TRUE(node.outcome(token).state.siblings.empty());
   const std::vector<Sent> repairs = node.ports.take<Replicate>();
   ASSERT_EQ(repairs.size(), 1U);
@@ -127,7 +127,7 @@ TEST(Read, RepairsPastAndFutureExpiryTimes) {
         static_cast<uint64_t>(static_cast<int64_t>(node.now.cluster_ms) + expires_ms);
     apply_register(expiring, version.dot, &version);
     node.ports.hold("k", old);
-    read_outside_subset(node, expiring);
+    read_beside_peer(node, expiring);
     EXPECT_TRUE(node.ports.take<Replicate>().empty());
     EXPECT_EQ(node.ports.held("k"), expiring) << "with its time, dead or not";
     EXPECT_EQ(node.shard().metrics().read_repairs, 1U);
@@ -138,7 +138,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
   Node node;
   node.ports.hold("k", some_state(node));
   for (int i = 0; i < 50; ++i) {
-    read_outside_subset(node, State{});
+    read_beside_peer(node, State{});
   }
   const std::vector<Sent> repairs = node.ports.take<Replicate>();
   ASSERT_FALSE(repairs.empty());
@@ -149,7 +149,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
   EXPECT_EQ(node.shard().metrics().read_repairs, repairs.size());
   EXPECT_EQ(node.shard().metrics().read_repairs_skipped, 50 - repairs.size());
   node.pass_ms(250);  // The repair may have been lost, so it can now be repeated.
-  read_outside_subset(node, State{});
+  read_beside_peer(node, State{});
   EXPECT_EQ(node.ports.take<Replicate>().size(), 1U);
 }
 
@@ -161,7 +161,7 @@ TEST(Read, RepairsOnlyAsMuchAsTheBudgetAllows) {
   size_t repaired = 0;
   for (int i = 0; i < 1000; ++i) {
     node.ports.hold("k", register_state({stamp_ms_from(node.now, i), 9}, "v"));
-    answered += node.replied(read_outside_subset(node, State{})) ? 1 : 0;
+    answered += node.replied(read_beside_peer(node, State{})) ? 1 : 0;
     repaired += node.ports.take<Replicate>().size();
     node.pass_ms(5);
   }

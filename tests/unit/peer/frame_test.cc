@@ -50,7 +50,7 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
 
 TEST(FrameTest, GoldenBytes) {
   EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e4452454450f982d08cfe75ac370502000007000000efcdab00000000001a3501d11cbfbde9"
+            "4b494e445245445062c85d78f3b467e60602000007000000efcdab00000000002e670e3628387992"
             "03000000000000007061796c6f6164");
 }
 

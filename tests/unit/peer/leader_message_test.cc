@@ -84,7 +84,7 @@ TEST_F(LeaderMessageTest, GoldenHash) {
   for (const LeaderMessageBody& body : samples()) {
     all += bytes_of(wrap(body));
   }
-  EXPECT_EQ(record::hash64(all), 8214258560477429448U);
+  EXPECT_EQ(record::hash64(all), 7135537378166351549U);
 }
 
 TEST_F(LeaderMessageTest, DecodedBodiesOwnTheirBytes) {

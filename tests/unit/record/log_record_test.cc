@@ -23,7 +23,7 @@ State log_state(SharedEntry entry) {
 TEST(LogRecord, GoldenHash) {
   std::string bytes;
   record::encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
-  EXPECT_EQ(record::hash64(bytes), 16989816599877491521U);
+  EXPECT_EQ(record::hash64(bytes), 3764785600425903025U);
 }
 
 // The fields that formats 3 and 4 share, and those that format 4 added.

@@ -190,7 +190,7 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
     args.push_back("key:" + std::to_string(i));
   }
   receive(session_, request(args));
-  EXPECT_EQ(asked(), kPartsMax);
+  EXPECT_EQ(asked(), 128U) << "the values in flight are bounded";
   EXPECT_FALSE(session_.wants_read()) << "the arguments lie in the receive buffer";
   for (size_t answered = 0; answered < keys; ++answered) {
     ASSERT_LT(answered, asked());

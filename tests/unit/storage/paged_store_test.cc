@@ -124,6 +124,21 @@ TEST_P(PagedStoreTest, AChangeWaitsForTheBatchesOfANewFile) {
   EXPECT_GE(slow_.applied().size(), 4U);
 }
 
+TEST(PageBatchesTest, RowsThatWereEncodedEarlierAreBorrowed) {
+  const pages::PageWrites writes{1, false, {{1, Value::copied("page")}, {2, Value()}}, nullptr};
+  const std::vector<Value> rows = encode_page_rows(writes);
+  plugins::WriteBatch copied;
+  plugins::WriteBatch borrowed;
+  add_pages("key", writes, &copied);
+  add_pages("key", writes, &borrowed, 0, SIZE_MAX, rows);
+  ASSERT_EQ(borrowed.size(), 2U);
+  EXPECT_TRUE(rows[0].contains(borrowed[0].value));
+  EXPECT_EQ(borrowed[0].value, copied[0].value);
+  EXPECT_EQ(borrowed[1].key, copied[1].key);
+  EXPECT_EQ(borrowed[1].kind, plugins::WriteBatch::Kind::kDelete);
+  EXPECT_EQ(borrowed.payload_bytes(), copied.payload_bytes());
+}
+
 TEST_P(PagedStoreTest, ALargeChangeIsOneBatch) {
   save(1, true, 1, 'a');
   save(1, false, kManyPages, 'b');
@@ -207,6 +222,26 @@ TEST_P(PagedStoreTest, ASearchFinishesAnInterruptedErasure) {
   EXPECT_TRUE(collect());
   EXPECT_EQ(rows(), 5U);
   EXPECT_EQ(page(2, 3), 'b');
+}
+
+TEST(EnginePageReader, AHungReadIsNoticedWhileOtherReadsFinish) {
+  SlowEngine engine;
+  EnginePageReader reader(engine);
+  const auto read = [&] {
+    Value bytes;
+    EXPECT_EQ(reader.read_page(1, 1, /*may_wait=*/true, &bytes), pages::PageStatus::kCorrupt);
+  };
+  int reads = 0;
+  engine.after_get = [&] {
+    if (++reads == 1) {
+      read();
+      EXPECT_TRUE(reader.has_waited(std::chrono::milliseconds(0)));
+      EXPECT_FALSE(reader.has_waited(std::chrono::hours(1)));
+    }
+  };
+  read();
+  EXPECT_EQ(reads, 2);
+  EXPECT_FALSE(reader.has_waited(std::chrono::milliseconds(0)));
 }
 
 TEST_P(PagedStoreTest, AQuarantineFreesThePages) {

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <deque>
 #include <random>
 #include <set>
 
@@ -21,6 +20,23 @@ namespace kindred::elements_test {
 using namespace types;
 
 namespace {
+
+/// Builds the delta of a write that changed the elements with the dots `read` into `after`.
+State change_of(const std::vector<Dot>& read, State after, const Dot& dot) {
+  after.context.clear();
+  after.context.add_dot(dot);
+  for (const Dot& old : read) {
+    if (after.find(old) == nullptr) {
+      after.context.add_dot(old);
+    }
+  }
+  erase_siblings(after,
+                 [&](const Sibling& one) { return std::ranges::binary_search(read, one.dot); });
+  for (const Sibling& added : after.siblings) {
+    after.context.add_dot(added.dot);
+  }
+  return after;
+}
 
 /// The same key as a state and as a collection, written by the same requests.
 class Twins {
@@ -57,36 +73,6 @@ class Twins {
     return true;
   }
 
-  /// Runs a batch on an overlay of the collection and on the full state.
-  void write_batch(const std::vector<Operation>& batch) {
-    const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
-    Workspace overlay(collection_, kNowMs, 0);
-    Workspace full(state_, nullptr, kNowMs, 0);
-    for (const Operation& operation : batch) {
-      const Outcome actual = overlay.run(operation, MutationLimits{});
-      const Outcome expected = full.run(operation, MutationLimits{});
-      EXPECT_EQ(std::tie(actual.code, actual.integer, actual.applied, actual.value),
-                std::tie(expected.code, expected.integer, expected.applied, expected.value));
-    }
-    Mutation result = overlay.result();
-    if (result.effect == Mutation::Effect::kNothing) {
-      return;
-    }
-    State part = CollectionSubset(collection_).state();
-    std::vector<Dot> read = result.elements.read_outside_subset;
-    std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
-    // LSET and LINSERT depend on real dots, so they cannot run on an overlay.
-    const bool leaves_overlay = std::ranges::any_of(batch, [](const Operation& operation) {
-      const auto head = element_write_of(operation);
-      return head && (head->what == What::kSetAt || head->what == What::kInsertAt);
-    });
-    read_dots += leaves_overlay ? 0 : read.size();
-    apply_elements(part, dot, std::move(result.elements));
-    collection_.join(change_of(all_dots({}, read), part, dot));
-    collection_.raise(dot.actor, dot.stamp);
-    apply_elements(state_, dot, full.result().elements);
-  }
-
   [[nodiscard]] bool read(const std::string& query) {
     const auto answer = read_collection(collection_, op_flag::kWantAnswer, query, kNowMs);
     if (!answer) {
@@ -111,8 +97,6 @@ class Twins {
   }
   const Collection& collection() const { return collection_; }
   const State& state() const { return state_; }
-
-  size_t read_dots = 0;  // The number of dots read by all batches.
 
  private:
   static Outcome run(const Operation& operation, const OmittedElements& omitted, const Dot& dot,
@@ -151,38 +135,6 @@ TEST_P(CollectionTypeTest, CollectionMatchesTheFullState) {
     }
     twins.compare();
     EXPECT_GT(done, 700U);  // Few of the 800 requests need the full state.
-  }
-}
-
-TEST_P(CollectionTypeTest, BatchOnAnOverlayMatchesTheFullState) {
-  constexpr size_t kElements = 400;
-  constexpr size_t kBatches = 60;
-  for (uint64_t seed = 1; seed <= 4; ++seed) {
-    Twins twins(with_elements(GetParam(), kElements));
-    RandomRequests requests(GetParam(), seed);
-    for (uint64_t i = 0; i < kBatches && !HasFailure(); ++i) {
-      std::deque<std::string> bytes;
-      std::vector<Operation> batch;
-      const auto add = [&](std::string request) {
-        batch.push_back(action_of(bytes.emplace_back(std::move(request))));
-      };
-      for (uint64_t k = 0; k <= i % 5; ++k) {
-        add(requests.action(twins.collection()));
-        add(requests.read());
-        if ((i + k) % 7 == 0) {
-          Operation& expire = batch.emplace_back();
-          expire.kind = OpKind::kModify;
-          expire.modification = i % 3 == 0 ? Modification::kPersist : Modification::kExpire;
-          expire.expire_at_ms = kNowMs + 100'000 + i;
-        }
-      }
-      if (i % 11 == 0 && GetParam() == kTypeList) {
-        add(bytes_of(kTypeList, What::kSetAt, {"set"}, -1));
-      }
-      twins.write_batch(batch);
-      EXPECT_TRUE(twins.collection().full_state() == twins.state()) << seed << " " << i;
-    }
-    EXPECT_LT(twins.read_dots, kBatches * kElements / 2);
   }
 }
 

@@ -180,6 +180,16 @@ TEST_F(StoredCollectionTest, ALostPageWriteIsDetected) {
             PageStatus::kCorrupt);
 }
 
+TEST_F(StoredCollectionTest, ALongSortedSetMemberIsStoredOnceInEachTree) {
+  Sibling member = new_element(kTypeSortedSet, {std::string(1000, 'm'), std::string(8, 0)});
+  member.dot = {1, 1};
+  Collection all(kTypeSortedSet);
+  all.add(member);
+  all = save(all);
+  EXPECT_LT(flush(), 2100U);
+  EXPECT_TRUE(all.secondary().at(0) == member);
+}
+
 TEST(ElementTree, PushesAtBothEndsFillTheirLeaves) {
   pages::ElementTree tree(kTypeList, {.leaf_bytes = 280, .children = 100});
   for (uint64_t i = 0; i < 500; ++i) {
