@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <tuple>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -427,53 +428,43 @@ struct ElementTree::Frontier {
     --height;
   }
 
-  /// Removes the subtrees that both frontiers have.
-  void drop_common(Frontier& other) {
-    std::ranges::sort(subtrees, {}, &Subtree::sum);
-    std::ranges::sort(other.subtrees, {}, &Subtree::sum);
-    const auto own = std::exchange(subtrees, {});
-    const auto theirs = std::exchange(other.subtrees, {});
-    std::ranges::set_difference(own, theirs, std::back_inserter(subtrees), {}, &Subtree::sum,
-                                &Subtree::sum);
-    std::ranges::set_difference(theirs, own, std::back_inserter(other.subtrees), {}, &Subtree::sum,
-                                &Subtree::sum);
+  std::vector<uint64_t> sorted_sums() const {
+    std::vector<uint64_t> sums(subtrees.size());
+    std::ranges::transform(subtrees, sums.begin(), &Subtree::sum);
+    std::ranges::sort(sums);
+    return sums;
   }
 
-  /// The position of an element in a leaf.
-  struct Place {
-    Dot dot;
-    const Page* leaf = nullptr;
-    size_t index = 0;
-  };
-  /// Lists the elements of a frontier of leaves, sorted by dot.
-  std::vector<Place> places() {
-    std::vector<Place> all;
-    for (const Subtree* subtree : subtrees) {
-      const Page& leaf = *parents.emplace_back(tree.load(*subtree));
-      charge_work(0, leaf.size() * sizeof(Place));
-      for (size_t i = 0; i < leaf.offsets.size(); ++i) {
-        all.push_back({leaf.entry(i).dot, &leaf, i});
-      }
-    }
-    std::ranges::sort(all, {}, &Place::dot);
-    return all;
+  void drop(const std::vector<uint64_t>& sums) {
+    std::erase_if(subtrees, [&sums](const Subtree* one) {
+      return std::ranges::binary_search(sums, one->sum);
+    });
   }
 
-  /// Appends the elements at the places in `own` whose dots are not in `theirs`.
-  void append_missing(const std::vector<Place>& own, const std::vector<Place>& theirs,
-                      std::vector<Sibling>* elements) const {
-    std::vector<Place> missing;
-    std::ranges::set_difference(own, theirs, std::back_inserter(missing), {}, &Place::dot,
-                                &Place::dot);
-    for (const Place& place : missing) {
-      elements->push_back(tree.element_in(*place.leaf, place.index));
+  /// Moves to the first or the next entry of a frontier of leaves. At the end, `leaf` is null.
+  void advance() {
+    if (leaf == nullptr || ++index >= leaf->offsets.size()) {
+      leaf = next_leaf < subtrees.size() ? tree.load(*subtrees[next_leaf++]) : nullptr;
+      index = 0;
     }
+    if (leaf != nullptr) {
+      entry = leaf->entry(index);
+    }
+  }
+
+  bool is_before(const Frontier& other) const {
+    return leaf != nullptr && (other.leaf == nullptr || std::tie(entry.key, other.entry.dot) <
+                                                            std::tie(other.entry.key, entry.dot));
   }
 
   const ElementTree& tree;
   std::vector<const Subtree*> subtrees;
-  std::vector<SharedPage> parents;  // The pages that the subtrees and places point into.
+  std::vector<SharedPage> parents;  // The pages that the subtrees point into.
   size_t height = 0;
+  size_t next_leaf = 0;
+  SharedPage leaf;
+  size_t index = 0;
+  LeafEntry entry;
 };
 
 void ElementTree::compare(const ElementTree& before, const ElementTree& after,
@@ -487,13 +478,27 @@ void ElementTree::compare(const ElementTree& before, const ElementTree& after,
   while (old.height > 0 || fresh.height > 0) {
     (old.height > fresh.height ? old : fresh).descend();
     if (old.height == fresh.height) {
-      old.drop_common(fresh);
+      const std::vector<uint64_t> old_sums = old.sorted_sums();
+      old.drop(fresh.sorted_sums());
+      fresh.drop(old_sums);
     }
   }
-  const auto old_places = old.places();
-  const auto fresh_places = fresh.places();
-  old.append_missing(old_places, fresh_places, removed);
-  fresh.append_missing(fresh_places, old_places, added);
+  old.advance();
+  fresh.advance();
+  while (old.leaf != nullptr || fresh.leaf != nullptr) {
+    if (old.leaf != nullptr && fresh.leaf != nullptr && old.entry.dot == fresh.entry.dot) {
+      old.advance();
+      fresh.advance();
+    } else if (old.is_before(fresh)) {
+      removed->push_back(before.element_in(*old.leaf, old.index));
+      old.advance();
+    } else {
+      added->push_back(after.element_in(*fresh.leaf, fresh.index));
+      fresh.advance();
+    }
+  }
+  std::ranges::sort(*removed, {}, &Sibling::dot);
+  std::ranges::sort(*added, {}, &Sibling::dot);
 }
 
 void ElementTree::open(std::shared_ptr<const FileSnapshot> snapshot, Subtree root) {

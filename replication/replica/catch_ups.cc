@@ -112,7 +112,8 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalK
 void CatchUps::begin_walk(Run& run, core::LocalKeyState& held, Now now) {
   run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
-  run.walk.emplace(types::Collection(kTypeHash), core_.config.difference_limits);
+  run.walk.emplace(held.large != nullptr ? *held.large : types::Collection(kTypeHash),
+                   core_.config.difference_limits);
   run.own = held.large;
   advance_walk(run, nullptr, now);
 }
@@ -125,11 +126,8 @@ void CatchUps::advance_walk(Run& run, std::shared_ptr<const types::DifferencePag
     bool is_valid = true;
   };
   const auto step = std::make_shared<Step>(Step{*run.walk});
-  const auto work = [step, received = std::move(page), own = run.own,
-                     limits = core_.config.difference_limits] {
-    // Creating a walk over a stored collection already reads pages.
-    Step next{received == nullptr && own != nullptr ? types::DifferenceWalk(*own, limits)
-                                                    : step->walk};
+  const auto work = [step, received = std::move(page)] {
+    Step next{step->walk};
     next.is_valid = received == nullptr || next.walk.take(*received);
     next.query = next.is_valid && !next.walk.is_done() ? next.walk.query() : std::string();
     *step = std::move(next);

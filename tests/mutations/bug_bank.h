@@ -123,6 +123,7 @@
   X(catch_up_hides_writes, "a catch-up overwrites writes that arrived while it ran")               \
   X(catch_up_joined_late, "a request relies on a catch-up that started before it")                 \
   X(catch_up_outlives_flush, "a catch-up restores data that was flushed while it ran")             \
+  X(deferred_update_outlives_flush, "a background merge restores data that was flushed meanwhile") \
   X(summary_hides_elements, "SCAN treats elements omitted from a summary as removed")              \
   X(removal_by_timestamp, "HDEL and SREM remove versions that they did not see")                   \
   X(set_spares_elements, "a SET leaves older elements that it did not see")                        \

@@ -273,8 +273,8 @@ TEST_F(CatchUp, PagesComeFromOneSnapshot) {
   leave_behind(1);
   const State then = stored(2);
   const ClientToken token = submit(1, on_members(What::kCount));
-  run_to_page<DifferenceFetch>(1);
-  remove_at(2, 1500);  // This member is in a range where the first page found no difference.
+  run_to_page<DifferenceFetch>(2);
+  remove_at(2, 1500);  // This member is in a range where the previous page found no difference.
   outcome(1, token);
   EXPECT_TRUE(stored(1) == then);
 }
@@ -301,7 +301,7 @@ TEST_F(CatchUp, DoesNotUndoAConcurrentFlush) {
   run(2, on_members(What::kPut, kMembers));
   return_without_log(1);
   submit(1, on_members(What::kCount));
-  run_to_page<DifferenceReply>(0);  // This is the only page.
+  run_to_page<DifferenceReply>(0);
   world_.install(stamp_at_ms(world_.now.cluster_ms + 1));
   world_.pass_ms(100);
   EXPECT_TRUE(stored(1).never_written());
@@ -451,6 +451,16 @@ TEST_F(CatchUp, BootstrapPullsMoreKeysThanItRunsAtOnce) {
   world_.pass_ms(2000);
   EXPECT_TRUE(shard(3).transfers().empty());
   EXPECT_EQ(world_.peer(3).tree().root(), world_.peer(1).tree().root());
+}
+
+TEST_F(CatchUp, BootstrapOfAnEqualCollectionReadsNoPages) {
+  world_.initial_replica_state = core::ReplicaState::kBootstrapping;
+  world_.restart(3);
+  for (NodeId node = 1; node <= 3; ++node) {
+    stall(node);
+  }
+  world_.pass_ms(2000);
+  EXPECT_GE(shard(3).metrics().catch_ups, 1U);
 }
 
 TEST_F(CatchUp, DeleteDoesNotListTheElements) {

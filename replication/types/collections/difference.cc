@@ -23,21 +23,23 @@ bool is_inside(std::string_view key, const KeyInterval& range) {
   return key > range.first && (range.end.empty() || key < range.end);
 }
 
-/// A view of the elements of a collection whose primary keys lie in a given range.
+/// A view of the elements of a collection whose primary keys lie in a given range. For the whole
+/// collection, size(), sum() and is_short() read no pages.
 class Slice {
  public:
   Slice(const Collection& all, const KeyInterval& range)
       : tree_(all.primary()),
         range_(range),
-        begin_(tree_.lower_bound(range.first)),
+        begin_(range.first.empty() ? 0 : tree_.lower_bound(range.first)),
         end_(range.end.empty() ? tree_.size() : tree_.lower_bound(range.end)) {}
 
   size_t size() const { return end_ - begin_; }
+  bool is_whole() const { return range_.first.empty() && range_.end.empty(); }
   uint64_t sum() const { return tree_.sum_before(end_) - tree_.sum_before(begin_); }
   std::string key_at(size_t index) const { return tree_.key_at(begin_ + index); }
-  /// Returns whether the slice is too small to split, or has only a single key.
+  /// Returns whether the slice is too small to split, or is a subrange with only a single key.
   bool is_short(size_t size_max) const {
-    return size() <= size_max || key_at(0) == key_at(size() - 1);
+    return size() <= size_max || (!is_whole() && key_at(0) == key_at(size() - 1));
   }
 
   /// Splits the range into at least two and at most `parts` subranges with similar numbers of
@@ -47,7 +49,9 @@ class Slice {
     parts = std::min(parts, size());
     std::string first = range_.first;
     for (size_t part = 1; part < parts; ++part) {
-      if (std::string end = key_at(std::max(second_key, size() * part / parts)); end > first) {
+      const size_t index = std::max(second_key, size() * part / parts);
+      // If all elements have the same key, the range is split just after that key.
+      if (std::string end = index < size() ? key_at(index) : key_at(0) + '\0'; end > first) {
         ranges->push_back({std::exchange(first, end), end});
       }
     }
@@ -220,11 +224,8 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
 
 DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
     : own_(own), limits_(limits), merged_(own) {
-  if (const Slice all(own, {}); all.is_short(limits.listed_max)) {
-    open_.emplace_back();
-  } else {
-    all.split(limits.parts * limits.parts, &open_);
-  }
+  // The first query compares the whole collection, so equal replicas read no pages.
+  open_.emplace_back();
 }
 
 std::string DifferenceWalk::query() const {
@@ -261,10 +262,11 @@ bool DifferenceWalk::take(const DifferencePage& page) {
     } else if (verdict == RangeVerdict::kListedInPart && is_inside(verdicts, range)) {
       left.push_back({std::string(std::exchange(verdicts, {})), range.end});
       remove_deleted(&merged_, Slice(own_, {range.first, left.back().first}), page.listed);
-    } else if (own.is_short(limits_.listed_max)) {
-      return false;  // The peer should have listed this range.
+    } else if (own.is_short(limits_.listed_max) ||
+               (verdict != RangeVerdict::kDiffers && verdict != RangeVerdict::kEmpty)) {
+      return false;  // The peer should have listed this range, or the verdict is invalid.
     } else if (verdict != RangeVerdict::kEmpty || own.size() > limits_.elements_max) {
-      own.split(limits_.parts, &left);
+      own.split(own.is_whole() ? limits_.parts * limits_.parts : limits_.parts, &left);
     } else if (examined < limits_.elements_max) {
       examined += own.size();
       remove_deleted(&merged_, own, page.listed);

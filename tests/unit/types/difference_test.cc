@@ -95,6 +95,19 @@ TEST(Difference, CostIsProportionalToTheDifference) {
   EXPECT_LT(walked.bytes, 16'000U);
 }
 
+TEST(Difference, MergesManyVersionsOfASingleElement) {
+  State own;
+  for (ActorId actor = 1; actor <= 20; ++actor) {
+    own.siblings.push_back(new_element(kTypeSet, {"member", {}}));
+    own.siblings.back().dot = {1, actor};
+    own.context.raise(actor, 1);
+  }
+  std::mt19937_64 random(1);
+  State other = own;
+  drift(&other, 21, 10, 3, random);
+  EXPECT_TRUE(walk(Collection(own), Collection(other)).merged == other);
+}
+
 TEST(Difference, MalformedInputIsRejected) {
   std::mt19937_64 random(1);
   State state;
