@@ -59,6 +59,9 @@ void Gather::submit_next(Call& call) {
 
 void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   ++completed_;
+  for (size_t repeat = 1; repeat < repeats_.times(batch_begin_ + part); ++repeat) {
+    call.note_lookup(outcome);
+  }
   if (keeps_values()) {
     count_memory(batch_begin_ + part, outcome);
     is_over_limit_ |= memory_.exceeds(call.memory_limit());

@@ -19,12 +19,6 @@ plugins::Status share_row(plugins::Engine& engine, const std::string& key, Value
   });
 }
 
-plugins::Status get_row(plugins::Engine& engine, const std::string& key, Value* row) {
-  std::string value;
-  plugins::Status status = engine.get(key, &value);
-  *row = Value::taken(std::move(value));
-  return status;
-}
 
 }  // namespace
 
@@ -40,7 +34,7 @@ pages::PageStatus EnginePageReader::read_page(pages::FileId file, pages::PageNum
   }
   Value row;
   const plugins::Status status =
-      is_nonblocking_ ? share_row(engine_, key, &row) : get_row(engine_, key, &row);
+      is_nonblocking_ ? share_row(engine_, key, &row) : timed_get(key, &row);
   if (status.ok()) {
     return may_wait || row.size() < kBackgroundBytesMin ? verify_page(key, row, bytes)
                                                         : pages::PageStatus::kWouldBlock;
@@ -50,11 +44,13 @@ pages::PageStatus EnginePageReader::read_page(pages::FileId file, pages::PageNum
              : pages::PageStatus::kFailed;
 }
 
-plugins::Status EnginePageReader::timed_get(std::string_view key, std::string* row) {
+plugins::Status EnginePageReader::timed_get(std::string_view key, Value* row) {
   std::unique_lock lock(mutex_);
   const auto start = read_starts_.insert(read_starts_.end(), Clock::now());
   lock.unlock();
-  plugins::Status status = engine_.get(key, row);
+  std::string value;
+  plugins::Status status = engine_.get(key, &value);
+  *row = Value::taken(std::move(value));
   lock.lock();
   read_starts_.erase(start);
   return status;

@@ -25,7 +25,7 @@ class EnginePageReader final : public pages::PageReader {
  private:
   using Clock = std::chrono::steady_clock;
 
-  plugins::Status timed_get(std::string_view key, std::string* row);
+  plugins::Status timed_get(std::string_view key, Value* row);
 
   plugins::Engine& engine_;
   const bool is_nonblocking_;

@@ -200,7 +200,7 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 1 and this node uses version 5"));
+      "the peer uses protocol version 1 and this node uses version 6"));
   EXPECT_TRUE(b_.frames.empty());
 }
 
@@ -214,8 +214,10 @@ TEST_F(PeerLinksTest, OverflowDropsFramesButKeepsTheLink) {
     a_.send(b_, data, kCluster, FrameKind::kData);
   }
   a_.send(b_, "a probe", kCluster, FrameKind::kMembership);
-  run_until([&] { return b_.frames.back().second == "a probe"; });
+  run_until([&] { return b_.frames.size() >= taken + 1; });
   EXPECT_EQ(b_.frames.size(), taken + 1) << "all but one, with the first and the probe";
+  EXPECT_TRUE(std::ranges::any_of(b_.frames, [](const auto& frame) { return frame.second == "a probe"; }));
+  EXPECT_NE(b_.frames.back().second, "a probe") << "The probe overtakes queued data.";
   EXPECT_EQ(a_.downs, 0);
 }
 
