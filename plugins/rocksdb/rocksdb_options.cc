@@ -96,6 +96,11 @@ Status make_options(const std::vector<std::pair<std::string, std::string>>& sett
     // Small memtables produce more files during each compaction, which must not stall writes.
     options->level0_slowdown_writes_trigger = 48;
     options->level0_stop_writes_trigger = 96;
+    // Each compaction of level 0 rewrites the next level, which must therefore shrink with the
+    // memtables. RocksDB's default of 256 MB suits memtables of 64 MB.
+    options->max_bytes_for_level_base = std::max(8 * write_buffer_bytes, 32 * kMiB);
+    options->target_file_size_base = options->max_bytes_for_level_base / 4;
+    options->target_file_size_multiplier = 2;
   }
   // Disable preallocation, which would make even a tiny log occupy a full write buffer's size on
   // disk.

@@ -288,6 +288,9 @@ class Quorums(unittest.TestCase):
             with self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS"):
                 client.eval(script, 1, "entries", "ledger:1")
             self.assertEqual(client.eval(script, 1, "entries", "draft:1"), 1)
+            # The log now has an entry that only two replicas hold, which must not change the error.
+            with self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS"):
+                client.eval(script, 1, "entries", "ledger:1")
             self.assertEqual(client.mget("entries", "ledger:1"), ["2", "1"])
 
 

@@ -39,6 +39,10 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
   }
   if (progress == Progress::kEnded ||
       (progress == Progress::kFailed && gives_up(attempt_->outcome().code, now))) {
+    if (attempt_->outcome().code == OutcomeCode::kNoReplicas) {
+      // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
+      request_.replicas = request_.synced = 0;
+    }
     return std::move(attempt_->outcome());
   }
   attempt_.reset();
