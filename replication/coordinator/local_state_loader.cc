@@ -32,13 +32,27 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
         });
   }
   const KeyRef key = op.key.ref();
-  loads_.wait({&key, 1},
-              [this, id, then = std::move(then)](LoadStatus status, core::KeyLoads::Keys,
-                                                 std::span<core::LocalKeyState> held, Now later) {
-                if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
-                  then(*loaded, status, held.front(), later);
-                }
-              });
+  loads_.wait({&key, 1}, [this, id, then = std::move(then)](LoadStatus status, core::KeyLoads::Keys,
+                                                            std::span<core::LocalKeyState> held,
+                                                            Now later) {
+    CoordinatedOp* loaded = requests_.find(id);
+    if (loaded == nullptr) {
+      return;
+    }
+    // A store that failed during the load may have undone a committed entry. A read must wait for
+    // it again.
+    const auto entries = core_.logs->pending(loaded->key.ref()).ignoring_prepared_if(true);
+    if (!entries || loaded->kind != OpKind::kRead || !core_.storage.accepts_writes() ||
+        !core_.logs->merge_stranded(loaded->key.ref(), nullptr)) {
+      return then(*loaded, status, held.front(), later);
+    }
+    core_.logs->wait(entries, [this, id, then](bool is_decided, Now now) {
+      if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+        core::LocalKeyState none;
+        is_decided ? load(*waiting, now, then) : then(*waiting, LoadStatus::kFailed, none, now);
+      }
+    });
+  });
 }
 
 /// Prepares loaded hints for use by the request. If there are none, the empty state cannot bring

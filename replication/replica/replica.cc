@@ -341,6 +341,13 @@ void Replica::on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held
     if (agreed != Agreement::kSame) {
       fail_fetch(task.from, task.fetch.id, fetch_status(agreed));
     } else if (status == LoadStatus::kLoaded) {
+      // A store that failed during the load may have undone a committed entry. Wait for it again.
+      if (core::TableId::kind_of(task.fetch.id) == core::IdKind::kCoordinated &&
+          !task.fetch.is_undecided && core_.storage.accepts_writes() &&
+          core_.logs->pending(task.fetch.key).through != 0 &&
+          core_.logs->merge_stranded(task.fetch.key, nullptr)) {
+        return on_fetch(task.from, task.fetch, now);
+      }
       answer_fetch(task.from, task.fetch, held);
     } else {
       fail_fetch(task.from, task.fetch.id, FetchStatus::kFailed);

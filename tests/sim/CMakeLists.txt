@@ -42,6 +42,12 @@ function(kindred_serial_seed name seed)
   set_tests_properties(sim_${name}_test PROPERTIES TIMEOUT 120)
 endfunction()
 add_test(NAME sim_read_after_discarded_entry_test COMMAND kindred-sim --seeds 1 --first-seed 8281 --clients bank)
+add_test(NAME sim_migration_below_write_quorum_test
+  COMMAND kindred-sim --seeds 1 --first-seed 10728 --seconds 10 --clients bank)
+add_test(NAME sim_stored_write_awaits_election_test
+  COMMAND kindred-sim --seeds 1 --first-seed 10760 --seconds 10)
+add_test(NAME sim_store_fails_during_read_test
+  COMMAND kindred-sim --seeds 1 --first-seed 11224 --seconds 10)
 add_test(NAME sim_rumour_about_moved_member_test
   COMMAND kindred-sim --seeds 1 --first-seed 1060 --ring-changes --address-changes)
 kindred_serial_seed(failed_log_write 1174)

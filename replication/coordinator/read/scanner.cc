@@ -84,9 +84,14 @@ bool Scanner::go_to_next_layer(Scan& scan) const {
 void Scanner::begin(Scan& scan, Now now) {
   const auto replicas =
       static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(scan.partition));
-  const core::ResolvedQuorum quorum =
-      core::resolve_quorum(QuorumSpec{}, core_.topology.quorum_of_any(), replicas,
-                           core_.topology.replica_count_of(scan.partition));
+  auto defaults = core_.topology.quorum_of_any();
+  if (core_.topology.cluster().key_migration.is_under_way()) {
+    // A transaction commits on a majority even if it misses a higher W. The migration must find all
+    // of its keys, because it discards those that it has not copied.
+    defaults.write = std::min(defaults.write, static_cast<uint8_t>(replicas / 2 + 1));
+  }
+  const core::ResolvedQuorum quorum = core::resolve_quorum(
+      QuorumSpec{}, defaults, replicas, core_.topology.replica_count_of(scan.partition));
   scan.epoch = core_.topology.epoch(scan.partition);
   // Read enough replicas to overlap every write quorum, so that no acknowledged key is missed.
   scan.needed = quorum.overlapping_read;

@@ -43,7 +43,10 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
                     (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
     return Next::kComplete;
   }
-  if (op.fallback_for != 0 || !leader_.is_available(op, now)) {
+  // Without sloppy quorums, giving up fails the write. If a majority has stored it, an election can
+  // succeed, so wait for that until the write's own deadline.
+  const bool awaits_election = is_strict && !core_.config.quorum.is_sloppy;
+  if (op.fallback_for != 0 || (!awaits_election && !leader_.is_available(op, now))) {
     return give_up(op);
   }
   if (is_overtaken || order.phase == Phase::kOvertaken) {
@@ -101,6 +104,7 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
     set.integer = static_cast<int64_t>(write.highest.stamp);
   }
   atomic::Forwarder::Submission submission = submission_of(core_, op, set);
+  submission.may_fall_back = submission.may_fall_back && core_.config.quorum.is_sloppy;
   submission.message.purpose =
       repeats ? ExecuteRequest::Purpose::kRepeatSet : ExecuteRequest::Purpose::kConfirmWrite;
   submission.message.dot = write.dot;

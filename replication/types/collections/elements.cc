@@ -47,6 +47,16 @@ class Names {
   std::vector<std::pair<std::string_view, size_t>> indexes_;
 };
 
+/// FNV-1a with a final mixing step.
+uint64_t hash_of_name(std::string_view name) {
+  uint64_t hash = 0xcbf29ce484222325ULL;
+  for (const char byte : name) {
+    hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3ULL;
+  }
+  hash = (hash ^ (hash >> 32)) * 0xd6e8feb86659fd93ULL;
+  return hash ^ (hash >> 32);
+}
+
 /// A counting hash filter that cheaply identifies names that occur only once.
 class NameFilter {
  public:
@@ -62,21 +72,22 @@ class NameFilter {
  private:
   static constexpr size_t kBucketsPerName = 8;
 
-  size_t bucket_of(std::string_view name) const { return scan_hash(name) % seen_.size(); }
+  size_t bucket_of(std::string_view name) const { return hash_of_name(name) % seen_.size(); }
 
   std::vector<uint8_t> seen_;
 };
 
 }  // namespace
 
-/// FNV-1a with a final mixing step.
+/// The upper 36 bits hash all but the name's last two bytes, which form the lower 16. Consecutive
+/// ids are therefore neighbours in a large collection, and a batch of them changes few pages.
 uint64_t scan_hash(std::string_view name) {
-  uint64_t hash = 0xcbf29ce484222325ULL;
-  for (const char byte : name) {
-    hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3ULL;
+  const size_t hashed = name.size() - std::min<size_t>(name.size(), 2);
+  uint64_t ending = 0;
+  for (const char byte : name.substr(hashed)) {
+    ending = ending << 8 | static_cast<uint8_t>(byte);
   }
-  hash = (hash ^ (hash >> 32)) * 0xd6e8feb86659fd93ULL;
-  return (hash ^ (hash >> 32)) >> 12;
+  return hash_of_name(name.substr(0, hashed)) >> 28 << 16 | ending;
 }
 
 Element element_of(const Sibling& sibling) {

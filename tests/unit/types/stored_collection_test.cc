@@ -148,6 +148,15 @@ TEST_F(StoredCollectionTest, ADeltaReadsAndWritesOnePath) {
   EXPECT_LT(flush(), 5000U);
 }
 
+TEST_F(StoredCollectionTest, ConsecutiveIdsChangeFewPages) {
+  Collection all = stored_hash(50'000);
+  for (uint64_t id = 50'000; id < 51'000; ++id) {
+    all.add(field(id));
+  }
+  save(all);
+  EXPECT_LT(pending_.back().pages.size(), 120U);
+}
+
 TEST_F(StoredCollectionTest, AReadMayRaceWithTheSaveThatOverwritesItsPage) {
   const Collection old = stored_hash(10);
   during_read_ = [&] {
