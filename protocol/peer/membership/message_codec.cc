@@ -148,8 +148,19 @@ void visit_fields(auto& io, MaybeConst<membership::JoinRequest> auto& request) {
   io(request.request_id, request.cluster, request.member, request.now);
 }
 
+/// Other strings are limited to kNameBytesMax, but an error text may list many names.
+static void visit_error(FieldWriter& io, const std::string& text) {
+  io.bytes().sized(text);
+}
+
+static void visit_error(FieldReader& io, std::string& text) {
+  text.assign(io.bytes().sized());
+}
+
 void visit_fields(auto& io, MaybeConst<membership::JoinReply> auto& reply) {
-  io(reply.request_id, reply.error, reply.epoch);
+  io(reply.request_id);
+  visit_error(io, reply.error);
+  io(reply.epoch);
 }
 
 namespace {

@@ -711,6 +711,11 @@ void Swim::hear_of_self(const Rumour& rumour) {
 }
 
 void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
+  if (peer.gossip.state == SwimState::kDead && !peer.is_up && peer.unanswered_since_us != 0) {
+    // The member owes us a reply, so only a reply may mark it up. If a rumour did, a member that
+    // only others can reach would be marked down again when our probe times out.
+    peer.link = LinkState::kDown;
+  }
   peer.gossip = rumour;
   rumours_.add(rumour);
   peer.suspicion_ends_us = 0;
