@@ -175,13 +175,22 @@ std::unique_ptr<TcpConnection> TcpConnection::dial(Loop& loop, const std::string
     return nullptr;
   }
   auto* handle = new Handle;
-  uv_tcp_init(loop.raw(), &handle->raw);
+  if (const int failed = uv_tcp_init_ex(loop.raw(), &handle->raw, to.ss_family); failed != 0) {
+    delete handle;
+    *error = uv_strerror(failed);
+    return nullptr;
+  }
   handle->raw.data = handle;
   handle->connect.data = handle;
   std::unique_ptr<TcpConnection> connection(new TcpConnection(handle));
   int result = 0;
   // If the address families differ, let the system choose the source address.
   if (from.ss_family == to.ss_family) {
+    // Let connect() choose the port, so that connections to different peers can share one. bind()
+    // would reserve a port for each, and its search stalls when a host has thousands of links.
+    const int enabled = 1;
+    ::setsockopt(handle->descriptor(), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &enabled,
+                 sizeof enabled);
     result = uv_tcp_bind(&handle->raw, reinterpret_cast<const sockaddr*>(&from), 0);
   }
   if (result == 0) {

@@ -52,8 +52,6 @@ add_test(NAME sim_long_join_error_test
   COMMAND kindred-sim --seeds 1 --first-seed 11576 --seconds 10)
 add_test(NAME sim_rumour_about_unreachable_member_test
   COMMAND kindred-sim --seeds 1 --first-seed 11884 --seconds 10)
-add_test(NAME sim_long_join_error_test
-  COMMAND kindred-sim --seeds 1 --first-seed 11576 --seconds 10)
 add_test(NAME sim_rumour_about_moved_member_test
   COMMAND kindred-sim --seeds 1 --first-seed 1060 --ring-changes --address-changes)
 kindred_serial_seed(failed_log_write 1174)

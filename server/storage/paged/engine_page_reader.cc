@@ -19,7 +19,6 @@ plugins::Status share_row(plugins::Engine& engine, const std::string& key, Value
   });
 }
 
-
 }  // namespace
 
 pages::PageStatus EnginePageReader::read_page(pages::FileId file, pages::PageNumber number,

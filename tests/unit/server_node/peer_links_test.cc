@@ -216,7 +216,8 @@ TEST_F(PeerLinksTest, OverflowDropsFramesButKeepsTheLink) {
   a_.send(b_, "a probe", kCluster, FrameKind::kMembership);
   run_until([&] { return b_.frames.size() >= taken + 1; });
   EXPECT_EQ(b_.frames.size(), taken + 1) << "all but one, with the first and the probe";
-  EXPECT_TRUE(std::ranges::any_of(b_.frames, [](const auto& frame) { return frame.second == "a probe"; }));
+  EXPECT_TRUE(
+      std::ranges::any_of(b_.frames, [](const auto& frame) { return frame.second == "a probe"; }));
   EXPECT_NE(b_.frames.back().second, "a probe") << "The probe overtakes queued data.";
   EXPECT_EQ(a_.downs, 0);
 }
