@@ -401,7 +401,22 @@ void Oracle::begin_read(ReadCheck& check, uint32_t key, uint64_t now_us) const {
 /// What a plain GET would show of `state` must not be older than a register write that was
 /// acknowledged before the read began.
 void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now_us) {
-  check_values(check.key, state, "a read");
+  // A read at the leader can see a committed version that a later write of the same batch replaces.
+  // Only that later version is logged, so it stands in for the one that was read, as in
+  // bind_reply().
+  uint32_t top = state.siblings.empty() ? kNone : number_of(check.key, state.siblings.back().dot);
+  const std::vector<DotRecord>& dots = keys_[check.key].dots;
+  const auto later =
+      top != kNone || state.siblings.size() != 1
+          ? dots.end()
+          : std::ranges::find_if(dots, [&read = state.siblings.back().dot](const DotRecord& other) {
+              return other.is_logged && other.dot.actor == read.actor && other.dot > read;
+            });
+  if (later != dots.end()) {
+    top = static_cast<uint32_t>(later - dots.begin());
+  } else {
+    check_values(check.key, state, "a read");
+  }
   const KeyClass key_class = plan_.keys[check.key];
   if (key_class == KeyClass::kShortLived) {
     check_not_expired(state, now_us);
@@ -431,7 +446,9 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
     }
     return;
   }
-  const uint32_t top = number_of(check.key, state.siblings.back().dot);
+  if (top == kNone) {
+    return;  // check_values() has reported the unknown version.
+  }
   const DotRecord& dot = history.dots[top];
   if (dot.write == kNone || writes_[dot.write].acked_us >= newest.invoked_us ||
       !writes_[dot.write].is_strict) {
