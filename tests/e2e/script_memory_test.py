@@ -50,6 +50,11 @@ class ScriptMemory(unittest.TestCase):
             "t[i] = cjson.new() t[i].encode_keep_buffer(true) t[i].encode(s) end return #t", 0), 3000)
         self.assertLess(self.growth_mb(), 256)
 
+    def test_a_reply_outlives_the_time_slice_in_which_it_arrives(self):
+        self.client.rpush("long", *range(100_000))
+        script = "local n = 0 for i = 1, 10 do n = n + #redis.call('LRANGE', KEYS[1], 0, -1) end return n"
+        self.assertEqual(self.client.eval(script, 1, "long"), 1_000_000)
+
     def test_a_script_over_the_limit_applies_nothing(self):
         for script in OVER_THE_LIMIT:
             with self.subTest(script):

@@ -153,7 +153,10 @@ ScriptRunner::Pause ScriptRunner::resume() {
   engine_.ceiling_bytes_ = SIZE_MAX;
   engine_.running_ = nullptr;
   release_if_large(engine_.scratch_);
-  release_if_large(answer_);
+  // A time slice can end while push_answer() is still reading the answer.
+  if (reason_ != Pause::kTimeSliceOver) {
+    release_if_large(answer_);
+  }
   return reason_;
 }
 
