@@ -26,7 +26,7 @@ struct ShardMetrics {
   uint64_t in_doubt_transactions = 0;
   uint64_t catch_ups = 0;  // Completed synchronisations of a large collection with another replica.
   uint64_t catch_up_bytes = 0;  // Bytes sent and received to synchronise large collections.
-  // The contents of the keys that were loaded or stored as one record. See also pages::PageMetrics.
+  // These count the data that was loaded or stored in whole records. PageMetrics counts pages.
   uint64_t loaded_elements = 0;
   uint64_t loaded_bytes = 0;
   uint64_t stored_elements = 0;

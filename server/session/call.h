@@ -106,7 +106,7 @@ class Call {
   /// a background thread and may outlive the command, so it must own its data. After many small
   /// jobs, the command yields to other clients. No operation of the command may be in flight.
   void compute(size_t bytes, std::function<void()> job, std::function<void(Call&)> next);
-  /// Like compute(), for a small amount of work that the command has already done.
+  /// Counts `bytes` of finished work and calls `next`, after yielding if the total has grown large.
   void pace(size_t bytes, std::function<void(Call&)> next);
 
   /// Returns what the enclosing script or transaction has used so far. The command adds its own
