@@ -80,6 +80,7 @@ nav:
       - Partition leaders: design/leader.md
       - Transactions: design/transactions.md
       - Two-phase commit: design/two-phase-commit.md
+      - Atomic commands across sites: design/site-consistency.md
       - Script execution: design/scripts.md
       - Collection types: design/types.md
       - Large collections: design/large-collections.md
@@ -95,8 +96,10 @@ nav:
       - Partition assignment: design/claim.md
       - Ring changes: design/ring-changes.md
       - Failure detection: design/gossip.md
+      - Distance: design/distance.md
       - Changing addresses: design/addresses.md
       - Hinted handoff: design/hints.md
+      - Repair between sites: design/site-repair.md
       - Health and draining: design/health.md
       - Hot and large keys: design/hot-keys.md
       - The cluster report: design/report.md
@@ -112,6 +115,8 @@ nav:
       - Storage engines: design/engines.md
       - Disk failures: design/disks.md
       - Restoring backups: design/restore.md
+      - WAN traffic: design/wan-traffic.md
+      - Upgrades: design/upgrades.md
       - Disk and wire formats: design/formats.md
       - RDB support: design/rdb.md
       - Performance: design/performance.md

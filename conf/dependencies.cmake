@@ -14,6 +14,7 @@ pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-bitop lua5.1-cjson)
+pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 find_library(KINDRED_ROCKSDB rocksdb REQUIRED)  # Its pkg-config file would select C++17.
 
 # The server embeds these files for the web console.

@@ -134,6 +134,38 @@ groups:
             Some replicas are out of date. `RING HINTS` on this node names them. Restart or replace those
             nodes.
 
+      - alert: KindredDatacenterUnreachable
+        expr: max by (job, peer_datacenter) (kindred_datacenter_nodes_up == 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Some nodes cannot reach data centre {{ $labels.peer_datacenter }}."
+          description: >-
+            Requests with local quorums continue, but atomic commands need a majority of all replicas. Check
+            the WAN, and run `kindred-ctl status` on both sides. Only if the data centre is lost for good, run
+            `RING REMOVE DATACENTER {{ $labels.peer_datacenter }} FORCE`.
+
+      - alert: KindredDatacenterLagging
+        expr: max by (job, peer_datacenter) (kindred_datacenter_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Data centre {{ $labels.peer_datacenter }} is {{ $value | humanizeDuration }} behind."
+          description: >-
+            Its clients read old values, and recent writes may exist in only one data centre. If it is
+            reachable and the backlog in `kindred-ctl status` does not fall, check the WAN's bandwidth, the
+            disks there, `hint-rate` and `background-rate`.
+
+      - alert: KindredDatacenterBacklogLarge
+        expr: sum by (job, peer_datacenter) (kindred_datacenter_backlog_writes) > 1000000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} writes wait for data centre {{ $labels.peer_datacenter }}."
+          description: >-
+            Hints use at most half of `hint-store-max`, and anti-entropy delivers the other writes. Restore
+            the WAN or add bandwidth, and do not move clients there until the backlog is gone.
+
       - alert: KindredTransactionsInDoubt
         expr: kindred_in_doubt_transactions > 0
         for: 2m

@@ -41,13 +41,25 @@ inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
                                                 MessageKind::kAwait,
                                                 MessageKind::kWake,
                                                 MessageKind::kDifferenceFetch,
-                                                MessageKind::kDifferenceReply};
+                                                MessageKind::kDifferenceReply,
+                                                MessageKind::kRelayReceipt};
 static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
 
 struct ListShape {
   size_t count_max = 0;
   size_t element_bytes_min = 1;  // The encoded size of an element whose strings are empty.
 };
+
+void data_fields(auto& io, MaybeConst<RelayRoute> auto& route) {
+  io.fixed(route.ticket, route.origin);
+  io.list(route.targets, {.count_max = kRelayTargetsMax, .element_bytes_min = sizeof(NodeId)},
+          [&](auto& target) { io.fixed(target); });
+  io.check((route.origin == 0) != route.targets.empty());
+}
+
+void data_fields(auto& io, MaybeConst<RelayReceipt> auto& message) {
+  io.fixed(message.id, message.relay);
+}
 
 void data_fields(auto& io, MaybeConst<Replicate> auto& message) {
   io.fixed(message.id);
@@ -57,10 +69,20 @@ void data_fields(auto& io, MaybeConst<Replicate> auto& message) {
   // A hint is a write to be held for an unreachable replica, whose node id follows the flags.
   NodeId hint_for = message.key.hint_for;
   bool is_hint = hint_for != 0;
-  io.flags(message.is_repair, is_hint);
+  bool is_delta = message.delta.is_set();
+  bool is_relayed = message.route != nullptr;
+  io.flags(message.is_repair, is_hint, is_delta, is_relayed);
+  if (is_relayed) {
+    io.field(message.route);
+  }
   if (is_hint) {
     io.fixed(hint_for);
     io.check(hint_for != 0);
+  }
+  if (is_delta) {
+    io.fixed(message.delta.through.stamp, message.delta.through.actor, message.delta.after);
+    io.sized(message.delta.locators);
+    io.check(message.delta.through.actor != 0 && message.delta.after < message.delta.through.stamp);
   }
   io.key(message.key, hint_for);
   io.payload(message.record);
@@ -78,7 +100,8 @@ void data_fields(auto& io, MaybeConst<ReplicateAck> auto& message) {
 void data_fields(auto& io, MaybeConst<Fetch> auto& message) {
   io.fixed(message.id);
   io.varint(message.epoch);
-  io.flags(message.full_state, message.from_hints, message.unless_large, message.is_leaderless);
+  io.flags(message.full_state, message.from_hints, message.unless_large, message.is_leaderless,
+           message.is_local);
   io.rest(message.key);
 }
 
@@ -97,7 +120,7 @@ void data_fields(auto& io, MaybeConst<FetchReply> auto& message) {
 void data_fields(auto& io, MaybeConst<Forward> auto& message) {
   io.fixed(message.id);
   io.varint(message.epoch);
-  io.flags(message.as_fallback);
+  io.flags(message.as_fallback, message.is_local);
   io.field(message.operation);
 }
 
@@ -115,7 +138,7 @@ void data_fields(auto& io, MaybeConst<FetchRange> auto& message) {
   io.partition(message.partition);
   io.fixed(message.from_slot, message.from_hash, message.last_slot, message.last_hash);
   io.fixed(message.entries_max, message.bytes_max);
-  io.flags(message.values_wanted);
+  io.flags(message.values_wanted, message.is_local);
   io.rest(message.after_key);
   io.check(message.from_slot < kSlotCount && message.last_slot < kSlotCount);
 }
@@ -140,6 +163,7 @@ void data_fields(auto& io, MaybeConst<TreeFetch> auto& message) {
   io.partition(message.partition);
   io.fixed(message.flush_stamp, message.level);
   io.tree_nodes(message.nodes);
+  io.flags(message.is_probe);
   io.check(message.level <= entropy::MerkleTree::kLevelMax &&
            (message.nodes.empty() || message.nodes.back() < uint64_t{1} << message.level));
 }
@@ -206,6 +230,11 @@ void data_fields(auto& io, MaybeConst<LeaderMessage> auto& message) {
   io.varint(message.epoch);
   io.field(message.rounds);
   io.partition(message.partition);
+  bool is_relayed = message.route != nullptr;
+  io.flags(is_relayed);
+  if (is_relayed) {
+    io.field(message.route);
+  }
   io.leader_body(message.body, message.partition);
 }
 

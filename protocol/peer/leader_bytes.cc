@@ -58,6 +58,7 @@ class BodyWriter {
   void operator()(const auto&... values) { (write(values), ...); }
   void wide(auto... numbers) { (output_.wide(numbers), ...); }
   void shared(const Value& value) { write(value); }
+  void any_key(const KeyHolder& key) { write(key); }
   void choice(auto value, auto /*last*/) { output_.varint(static_cast<uint8_t>(value)); }
   void check(const auto& /*is_valid*/) {}
 
@@ -68,6 +69,16 @@ class BodyWriter {
   void write(const OwnedOperation& operation) { output_.add(operation); }
   void write(const Outcome& outcome) { output_.add(outcome); }
   void write(const SharedEntry& entry) { write(*entry); }
+  void write(const CausalContext& context) {
+    write(context.vector().size());
+    for (const CausalContext::Entry& entry : context.vector()) {
+      wide(entry.actor, entry.stamp);
+    }
+    write(context.dots().size());
+    for (const Dot& dot : context.dots()) {
+      wide(dot.stamp, dot.actor);
+    }
+  }
   template <typename T>
   void write(const std::shared_ptr<const T>& optional) {
     write(optional != nullptr);
@@ -109,6 +120,7 @@ class BodyReader {
   void operator()(auto&... values) { (read(values), ...); }
   void wide(auto&... numbers) { ((numbers = bytes_.u64()), ...); }
   void shared(Value& value) { value = Value::kept(bytes_.sized()); }
+  void any_key(KeyHolder& key) { key.assign(record::make_key(bytes_.sized(), partitions_)); }
   template <typename Enum>
   void choice(Enum& value, Enum last) {
     value = read_enum(bytes_, Enum{}, last);
@@ -140,6 +152,14 @@ class BodyReader {
     const KeyRef key = record::make_key(bytes_.sized(), partitions_);
     expect(is_in_partition(key));
     holder.assign(key);
+  }
+  void read(CausalContext& context) {
+    for (size_t left = bytes_.count(sizeof(Dot)); left > 0; --left) {
+      expect(context.append_entry({bytes_.u64(), bytes_.u64()}));
+    }
+    for (size_t left = bytes_.count(sizeof(Dot)); left > 0; --left) {
+      expect(context.append_dot({bytes_.u64(), bytes_.u64()}));
+    }
   }
   void read(SharedEntry& result) {
     auto entry = std::make_shared<LogEntry>();

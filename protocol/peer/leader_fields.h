@@ -7,7 +7,7 @@
 
 // The fields of each LeaderMessageBody in the order of their encoding. Besides the calls that
 // log_fields.h describes, io.choice(value, last) visits an enumeration that ranges from 0 to
-// `last`.
+// `last`, and io.any_key(key) visits a key that need not be in the message's partition.
 namespace kindred::log_fields {
 
 /// Returns true if `entries` are consecutive log entries and the first directly follows the entry
@@ -76,7 +76,7 @@ void fields(Io& io, Of<Io, TransactionStep>& step) {
 
 template <typename Io>
 void fields(Io& io, Of<Io, LockedKey>& key) {
-  io(key.is_copied, key.fingerprint, key.expired_ms);
+  io(key.is_copied, key.fingerprint, key.expired_ms, key.context);
   io.shared(key.record);
 }
 
@@ -88,11 +88,41 @@ void fields(Io& io, Of<Io, StepReply>& reply) {
 }
 
 template <typename Io>
+void fields(Io& io, Of<Io, KeyVersion>& version) {
+  io.any_key(version.key);
+  io(version.context);
+  io.wide(version.holder);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, ChangeSummary>& summary) {
+  io(summary.node, summary.actor, summary.count, summary.ages);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, SiteView>& view) {
+  io(view.client.node, view.client.down, view.keys, view.changes);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, VersionQuery>& query) {
+  io.choice(query.kind, VersionQuery::Kind::kAwait);
+  io.wide(query.id);
+  io(query.home, query.keys);
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, VersionReply>& reply) {
+  io.wide(reply.id);
+  io(reply.is_serving, reply.term, reply.contexts, reply.changes);
+}
+
+template <typename Io>
 void fields(Io& io, Of<Io, ExecuteRequest>& request) {
   io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
   io.wide(request.requester, request.leader, request.after, request.finished_below);
   io(request.term, request.id, request.attempt, request.is_in_doubt);
-  io(request.replicas, request.synced, request.dot, request.step);
+  io(request.replicas, request.synced, request.dot, request.step, request.site);
   /// The operation must be the last field, because its value extends to the end of the message.
   io(request.operation);
   io.check([&] {
@@ -105,7 +135,7 @@ template <typename Io>
 void fields(Io& io, Of<Io, ExecuteReply>& reply) {
   io.choice(reply.status, ExecuteReply::Status::kUnknown);
   io.wide(reply.requester);
-  io(reply.id, reply.attempt, reply.step, reply.outcome);
+  io(reply.id, reply.attempt, reply.step, reply.versions, reply.outcome);
   io.check(
       [&] { return (reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr); });
 }

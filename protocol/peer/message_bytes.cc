@@ -37,6 +37,7 @@ struct MessageSizer {
     bytes += record::kVarintBytesMax * (nodes.size() + 1);
   }
   void field(const Rounds& /*rounds*/) {}
+  void field(const RelayRoute* route) { data_fields(*this, *route); }
   void field(const Dot& /*dot*/) {}
   void field(const Operation* operation) {
     KINDRED_ASSERT(operation != nullptr, "A forwarded request has an operation.");
@@ -94,6 +95,7 @@ struct MessageEncoder {
                    "The clean round is never behind the committed round.");
     varint(rounds.committed, rounds.clean - rounds.committed);
   }
+  void field(const RelayRoute* route) { data_fields(*this, *route); }
   void field(const Dot& dot) { to = record::store_dot(to, dot); }
   void field(const Operation* operation) { to = store_operation(to, *operation); }
   void field(const Outcome* outcome) { to = store_outcome(to, *outcome); }

@@ -29,6 +29,7 @@ enum class MessageKind : uint8_t {
   kWake = 26,
   kDifferenceFetch = 32,
   kDifferenceReply = 33,
+  kRelayReceipt = 40,
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;
@@ -41,6 +42,7 @@ inline constexpr size_t kTreeNodesMax = 4096;
 inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
+inline constexpr size_t kRelayTargetsMax = 256;
 
 /// The bits of the flag bytes in an encoded Outcome (the result of a request) and in each
 /// ReplicaReport that it contains.

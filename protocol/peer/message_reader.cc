@@ -73,6 +73,10 @@ struct MessageDecoder {
     rounds.clean = rounds.committed + reader.varint();
     check(rounds.clean >= rounds.committed);
   }
+  void field(const RelayRoute*& route) {
+    route = &storage.route;
+    data_fields(*this, storage.route);
+  }
   void field(Dot& dot) { dot = record::load_dot(reader); }
   void field(const Operation*& operation) {
     operation = &storage.operation;

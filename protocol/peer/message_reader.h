@@ -17,6 +17,7 @@ struct MessageStorage {
   Operation operation;
   Outcome outcome;
   LeaderMessageBody leader_body;
+  RelayRoute route;
   /// There is one list for each element type, so a message cannot have two lists of the same type.
   std::tuple<std::vector<RangeEntry>, std::vector<StateDigest>, std::vector<ReapItem>,
              std::vector<uint32_t>, std::vector<uint64_t>>

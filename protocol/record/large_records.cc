@@ -31,7 +31,7 @@ bool is_record_of(const CheckedRecord& checked, const State& state) {
          held.round == state.round && held.floor == state.floor && held.context == state.context &&
          std::ranges::equal(held.siblings, state.siblings, [&](const Sibling& a, const Sibling& b) {
            return a.dot == b.dot && a.type == b.type && a.is_register == b.is_register &&
-                  a.expire_at_ms == b.expire_at_ms &&
+                  a.expire_at_ms == b.expire_at_ms && a.ttl_stamp == b.ttl_stamp &&
                   has_same_value(checked, a.value.bytes(), b.value.bytes());
          });
 }

@@ -13,8 +13,9 @@ namespace kindred::record {
 namespace {
 
 constexpr std::string_view kNodeFileMagic = "KINDREDC";
-constexpr uint16_t kNodeFileVersion = 5;
-// This older version is still written if no newer field is needed.
+constexpr uint16_t kNodeFileVersion = 6;
+// These older versions are still written if no newer field is needed.
+constexpr uint16_t kVersionWithoutSites = 5;
 constexpr uint16_t kVersionWithoutDatabases = 4;
 // Format versions 1 to 3 can still be read but are never written.
 constexpr uint16_t kVersionWithoutLayers = 3;
@@ -126,8 +127,8 @@ void write_users(ByteWriter& writer, const std::vector<membership::CommittedUser
   }
 }
 
-/// Returns true if the configuration uses databases, colocation or key migration, which need the
-/// newest format.
+/// Returns true if the configuration uses databases, colocation or key migration, which need
+/// format 5.
 bool needs_databases(const membership::ClusterConfig& cluster) {
   return !cluster.databases.empty() || cluster.key_migration.is_under_way() ||
          std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
@@ -148,6 +149,55 @@ void write_databases(ByteWriter& writer, const membership::ClusterConfig& cluste
   write_keyspaces(writer, key_migration.other);
 }
 
+/// Calls `visit` for each field that format 6 added, in the order of their encoding. All of them
+/// default to zero or empty.
+void visit_site_fields(auto& cluster, const auto& visit) {
+  visit(cluster.protocol_version);
+  visit(cluster.default_layer.max_replicas);
+  visit(cluster.default_layer.reducing_to);
+  for (uint32_t layer = 0; layer <= cluster.layers.size(); ++layer) {
+    visit(cluster.layer_at(layer).raised_from);
+  }
+  for (auto& member : cluster.members) {
+    visit(member.datacenter);
+  }
+  for (auto& change : cluster.staged) {
+    visit(change.joining.datacenter);
+    visit(change.replicas);
+  }
+  for (auto* keyspaces : {&cluster.keyspaces, &cluster.key_migration.other}) {
+    for (auto& keyspace : *keyspaces) {
+      visit(keyspace.scope);
+      visit(keyspace.leader_datacenter);
+    }
+  }
+}
+
+/// Returns the oldest format that can hold the configuration.
+uint16_t version_for(const membership::ClusterConfig& cluster) {
+  bool has_sites = std::ranges::any_of(cluster.staged, [](const auto& change) {
+    return change.kind > membership::ChangeKind::kReplace;
+  });
+  visit_site_fields(cluster, [&]<typename Field>(const Field& field) {
+    has_sites = has_sites || field != Field{};
+  });
+  if (has_sites) {
+    return kNodeFileVersion;
+  }
+  return needs_databases(cluster) ? kVersionWithoutSites : kVersionWithoutDatabases;
+}
+
+struct SiteFieldWriter {
+  void operator()(uint8_t number) const { writer.u8(number); }
+  void operator()(uint16_t number) const { writer.u16(number); }
+  void operator()(const std::string& text) const { writer.sized(text); }
+  void operator()(const std::optional<QuorumScope>& scope) const {
+    writer.u8(scope ? 1 + static_cast<uint8_t>(*scope) : 0);
+  }
+
+  ByteWriter& writer;
+};
+
 void write_tag_key(ByteWriter& writer, const membership::TagKey& key) {
   writer.u8(key.id);
   writer.raw({reinterpret_cast<const char*>(key.secret.data()), key.secret.size()});
@@ -161,6 +211,22 @@ std::string read_text(ByteReader& reader) {
   }
   return std::string(text);
 }
+
+struct SiteFieldReader {
+  void operator()(uint8_t& number) const { number = reader.u8(); }
+  void operator()(uint16_t& number) const { number = reader.u16(); }
+  void operator()(std::string& text) const { text = read_text(reader); }
+  void operator()(std::optional<QuorumScope>& scope) const {
+    if (const uint8_t code = reader.u8(); code != 0) {
+      scope = static_cast<QuorumScope>(code - 1);
+    }
+    if (scope > QuorumScope::kLocal) {
+      reader.fail();
+    }
+  }
+
+  ByteReader& reader;
+};
 
 membership::Address read_address(ByteReader& reader) {
   membership::Address address;
@@ -254,7 +320,7 @@ std::vector<membership::StagedChange> read_staged(ByteReader& reader) {
   for (membership::StagedChange& change : staged) {
     const uint8_t kind = reader.u8();
     if (kind < static_cast<uint8_t>(membership::ChangeKind::kJoin) ||
-        kind > static_cast<uint8_t>(membership::ChangeKind::kReplace)) {
+        kind > static_cast<uint8_t>(membership::ChangeKind::kMatchReplicas)) {
       reader.fail();
       return {};
     }
@@ -370,7 +436,10 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
   if (version > kVersionWithoutDatabases) {
     read_databases(reader, cluster);
   }
-  if (needs_databases(*cluster) != (version > kVersionWithoutDatabases)) {
+  if (version > kVersionWithoutSites) {
+    visit_site_fields(*cluster, SiteFieldReader{reader});
+  }
+  if (version != version_for(*cluster)) {
     reader.fail();
   }
 }
@@ -400,8 +469,8 @@ void read_fields(ByteReader& reader, uint16_t version, membership::ClusterConfig
 void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) {
   out->assign(kNodeFileMagic);
   ByteWriter writer(out);
-  const bool has_databases = needs_databases(cluster);
-  writer.u16(has_databases ? kNodeFileVersion : kVersionWithoutDatabases);
+  const uint16_t version = version_for(cluster);
+  writer.u16(version);
   writer.u64(cluster.cluster_id);
   writer.u32(cluster.generation);
   writer.u64(cluster.epoch);
@@ -426,8 +495,11 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_keyspaces(writer, cluster.keyspaces);
   write_users(writer, cluster.users);
   write_layers(writer, cluster.layers);
-  if (has_databases) {
+  if (version > kVersionWithoutDatabases) {
     write_databases(writer, cluster);
+  }
+  if (version > kVersionWithoutSites) {
+    visit_site_fields(cluster, SiteFieldWriter{writer});
   }
   writer.u64(hash64(*out));
 }

@@ -38,9 +38,11 @@ enum class FloorEncoding : uint8_t { kNone = 0, kLastSibling, kReference, kExpli
 // `Reference::index` in its upper four bits.
 constexpr unsigned kIsRegister = 1U << 0;
 constexpr unsigned kHasExpiry = 1U << 1;
-constexpr unsigned kHasType = 1U << 2;
+constexpr unsigned kHasType = 1U << 2;  // A string has it only if its `ttl_stamp` follows the type.
 constexpr unsigned kIsOlder = 1U << 3;
 constexpr unsigned kIndexShift = 4;
+/// The stored type of an expiry marker whose `ttl_stamp` follows.
+constexpr uint8_t kTypeStampedMarker = 0xfd;
 constexpr unsigned kLargeIndex = 15;
 
 // The header bits of the state that a plain SET produces: a short version vector and a single
@@ -50,7 +52,7 @@ constexpr unsigned kPlainShape =
     (1U << kSiblingsShift) | (static_cast<unsigned>(FloorEncoding::kLastSibling) << kFloorShift);
 constexpr unsigned kHeadFlags = (1U << kIndexShift) - 1;
 
-constexpr size_t kSiblingHeadBytesMax = 1 + kVarintBytesMax + 1 + 8 + 8 + kVarintBytesMax;
+constexpr size_t kSiblingHeadBytesMax = 1 + kVarintBytesMax + 1 + 8 + 8 + 8 + kVarintBytesMax;
 constexpr size_t kFixedBytesMax =
     kRoundBytes + 2 + 3 * kVarintBytesMax + kDotBytes + kVarintBytesMax;
 
@@ -127,18 +129,25 @@ char* store_sibling_head(char* to, const CausalContext& context, const Sibling& 
   const bool is_covered = find_reference(context, sibling.dot, &reference);
   KINDRED_ASSERT(is_covered, "A key's causal context covers each of its versions.");
   const size_t index_bits = std::min<size_t>(reference.index, kLargeIndex);
-  *to++ = static_cast<char>((sibling.is_register ? kIsRegister : 0) |
-                            (sibling.expire_at_ms != 0 ? kHasExpiry : 0) |
-                            (sibling.type != 0 ? kHasType : 0) |
-                            (reference.is_older ? kIsOlder : 0) | (index_bits << kIndexShift));
+  const bool has_ttl_stamp =
+      sibling.ttl_stamp != 0 && (sibling.type == kTypeString || sibling.type == kTypeExpiryMarker);
+  const bool has_type = sibling.type != kTypeString || has_ttl_stamp;
+  *to++ =
+      static_cast<char>((sibling.is_register ? kIsRegister : 0) |
+                        (sibling.expire_at_ms != 0 ? kHasExpiry : 0) | (has_type ? kHasType : 0) |
+                        (reference.is_older ? kIsOlder : 0) | (index_bits << kIndexShift));
   if (index_bits == kLargeIndex) {
     to = store_varint(to, reference.index - kLargeIndex);
   }
   if (reference.is_older) {
     to = store_le(to, sibling.dot.stamp);
   }
-  if (sibling.type != 0) {
-    *to++ = static_cast<char>(sibling.type);
+  if (has_type) {
+    *to++ = static_cast<char>(has_ttl_stamp && sibling.type != kTypeString ? kTypeStampedMarker
+                                                                           : sibling.type);
+  }
+  if (has_ttl_stamp) {
+    to = store_le(to, sibling.ttl_stamp);
   }
   return sibling.expire_at_ms != 0 ? store_le(to, sibling.expire_at_ms) : to;
 }
@@ -217,12 +226,20 @@ class StateLoader {
     sibling->is_register = (head & kIsRegister) != 0;
     if ((head & kHasType) != 0) {
       sibling->type = reader_.u8();
+      if (sibling->type == kTypeString || sibling->type == kTypeStampedMarker) {
+        sibling->type = sibling->type == kTypeString ? kTypeString : kTypeExpiryMarker;
+        sibling->ttl_stamp = reader_.u64();
+        if (sibling->ttl_stamp == 0) {
+          return false;
+        }
+      }
     }
     if ((head & kHasExpiry) != 0) {
       sibling->expire_at_ms = reader_.u64();
     }
     sibling->value = Value::borrowed(is_last ? reader_.rest() : reader_.sized());
-    return reader_.ok() && ((head & kHasType) != 0) == (sibling->type != 0) &&
+    return reader_.ok() &&
+           ((head & kHasType) != 0) == (sibling->type != 0 || sibling->ttl_stamp != 0) &&
            ((head & kHasExpiry) != 0) == (sibling->expire_at_ms != 0);
   }
 
@@ -299,7 +316,7 @@ char* store_plain_register(char* to, const State& state) {
   const auto index =
       static_cast<size_t>(std::find(entries.begin(), entries.end(), own) - entries.begin());
   if (!sibling.is_register || sibling.expire_at_ms != 0 || sibling.type != kTypeString ||
-      sibling.dot != state.floor || index == entries.size()) {
+      sibling.ttl_stamp != 0 || sibling.dot != state.floor || index == entries.size()) {
     return nullptr;
   }
   *to++ = static_cast<char>(kFormat);

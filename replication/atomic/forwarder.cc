@@ -15,9 +15,10 @@ constexpr uint64_t kStatusPollUs = 100'000;
 
 /// Returns the interval at which the leader is asked for a request's status. At least one query
 /// must fall in the second half of the request timeout, because only then does a report of progress
-/// extend the deadline.
+/// extend the deadline. A distant leader normally replies within two round trips.
 uint64_t status_poll_us(const core::ShardCore& core) {
-  return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5);
+  return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5) +
+         core.topology.farthest_us() * 5 / 2;
 }
 constexpr uint64_t kBusyGraceUs = 4'500'000;
 
@@ -56,10 +57,35 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   return last_sequence_;
 }
 
+void Forwarder::set_site(uint16_t partition, Stamp sequence, std::shared_ptr<const SiteView> view,
+                         Now now) {
+  const auto found = queues_.find(partition);
+  if (found == queues_.end() || !found->second.contains(sequence)) {
+    return;
+  }
+  if (view == nullptr) {
+    return finish(partition, sequence, Result::kExpired, nullptr, now);
+  }
+  Queue& queue = found->second;
+  auto next = queue.find(sequence);
+  next->second.message.site = std::move(view);
+  next->second.awaits_site = false;
+  // The requests that follow may have been waiting only for this one. review() finds any others.
+  const LeaderLocator::Route route = locator_.route(partition, now);
+  for (; route && next != queue.end() && !next->second.awaits_site &&
+         next->second.message.attempt == 0;
+       ++next) {
+    send(partition, queue, next->second, route, now);
+  }
+}
+
 /// Sends the request to the leader. To preserve order, it does nothing if the preceding request is
 /// still pending and has not been sent along the same route.
 void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
                      const LeaderLocator::Route& route, Now now) {
+  if (request.awaits_site) {
+    return;
+  }
   ExecuteRequest& message = request.message;
   if (const auto predecessor = queue.find(message.after); predecessor == queue.end()) {
     if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
@@ -92,6 +118,7 @@ void Forwarder::poll(uint16_t partition, Request& request, Now now) {
   ExecuteRequest query = request.message;
   query.operation = nullptr;
   query.step = nullptr;
+  query.site = nullptr;
   network_.send(request.sent_by.next_hop, partition, std::move(query), transfer_of(request));
 }
 
@@ -146,7 +173,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       request.is_poll_unanswered = false;
       // Extend the deadline only after half of the timeout has passed, so that a request still
       // fails on time if its leader loses the majority early on.
-      if (now.mono_us - request.submitted_us > core_.config.request_timeout_ms * 1000ULL / 2) {
+      if (now.mono_us - request.submitted_us > core_.topology.request_timeout_us() / 2) {
         request.deadline_us =
             std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
       }

@@ -41,6 +41,8 @@ class Forwarder {
     /// If true, the request ends with kReturned as soon as the partition is considered leaderless,
     /// instead of waiting for its deadline.
     bool may_fall_back = false;
+    /// If true, the request keeps its position in the queue, but is not sent before set_site().
+    bool awaits_site = false;
     Callback then;
   };
 
@@ -50,6 +52,9 @@ class Forwarder {
   /// Queues a request for its partition's leader and returns its sequence number. A later request
   /// that must execute after this one puts that number in ExecuteRequest::after.
   Stamp submit(Submission submission, Now now);
+  /// Completes and sends a request that awaits its SiteView. If `view` is null, the request
+  /// expires.
+  void set_site(uint16_t partition, Stamp sequence, std::shared_ptr<const SiteView> view, Now now);
   void on_reply(uint16_t partition, const ExecuteReply& reply, Now now);
   /// Goes through the partition's pending requests. It sends those that have not been sent to the
   /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.

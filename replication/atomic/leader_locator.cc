@@ -35,6 +35,13 @@ LeaderLocator::Route LeaderLocator::route(uint16_t partition, Now now) {
   return found;
 }
 
+NodeId LeaderLocator::known_leader(uint16_t partition) const {
+  const auto found = known_.find(partition);
+  return found != known_.end() && found->second.epoch == core_.topology.epoch(partition)
+             ? found->second.leader
+             : 0;
+}
+
 void LeaderLocator::verify(uint16_t partition, Now now) {
   const auto [search, is_new] = searches_.try_emplace(partition);
   search->second.wanted_us = now.mono_us;
@@ -76,7 +83,7 @@ bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
   }
   Search& search = found->second;
   search.wanted_us = now.mono_us;
-  const uint64_t wait_us = uint64_t{core_.config.request_timeout_ms} * 1000 / 2;
+  const uint64_t wait_us = core_.topology.request_timeout_us() / 2;
   return search.lacks_majority ||
          (now.mono_us > core_.busy.timeout_start_us(partition, search.began_us) + wait_us &&
           !known_route(partition));
@@ -104,6 +111,7 @@ void LeaderLocator::ask(uint16_t partition, Search& search, Now now) {
   if (search.asked == 0 || !is_majority_up(core_, partition)) {
     return;
   }
+  search.retry_at_us += core_.topology.distance_us(search.asked);
   const Known& known = known_[partition];
   const bool has_failed = known.leader == 0 || !monitor_.is_reachable(known.leader);
   network_.send(search.asked, partition,
@@ -151,8 +159,9 @@ void LeaderLocator::restart_searches(Now now) {
 }
 
 void LeaderLocator::tick(Now now) {
-  std::erase_if(searches_, [now](const auto& one) {
-    return now.mono_us > one.second.wanted_us + kSearchLingerUs;
+  const uint64_t linger_us = kSearchLingerUs + 3 * core_.topology.farthest_us();
+  std::erase_if(searches_, [now, linger_us](const auto& one) {
+    return now.mono_us > one.second.wanted_us + linger_us;
   });
   for (auto& [partition, search] : searches_) {
     if ((search.asked != 0 && !monitor_.watch(search.asked)) || now.mono_us >= search.retry_at_us) {

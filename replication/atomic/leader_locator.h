@@ -33,6 +33,8 @@ class LeaderLocator {
   /// Returns the route to the partition's leader. If none is known, it starts a search and returns
   /// an empty route. Call it on every tick while waiting, to keep the search alive.
   Route route(uint16_t partition, Now now);
+  /// Returns the partition's last known leader, or 0. It starts no search.
+  NodeId known_leader(uint16_t partition) const;
   /// Starts a search for the partition's leader even if one is known. This triggers an election if
   /// the leader has failed, and otherwise makes it contact this node's replica.
   void verify(uint16_t partition, Now now);

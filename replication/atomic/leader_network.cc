@@ -13,4 +13,12 @@ void LeaderNetwork::send(NodeId to, uint16_t partition, LeaderMessageBody body,
   }
 }
 
+void LeaderNetwork::send(std::span<const NodeId> targets, uint16_t partition,
+                         const LeaderMessageBody& body, MessageId transfer, Now now) {
+  core_.relay.send(targets,
+                   LeaderMessage{transfer, core_.topology.epoch(partition),
+                                 core_.round_marks.rounds(partition), partition, &body},
+                   now);
+}
+
 }  // namespace kindred::atomic

@@ -22,6 +22,18 @@ class LeaderNetwork {
 
   /// Sends a message. `transfer` is the id under which the progress of a large message is tracked.
   void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0);
+  /// Sends a message to several other nodes, so that it crosses the WAN once for each site.
+  void send(std::span<const NodeId> targets, uint16_t partition, const LeaderMessageBody& body,
+            MessageId transfer, Now now);
+  /// Like send(), for a partition that another shard of this node may handle.
+  template <typename Body>
+  void send_to_shard(NodeId to, uint16_t partition, Body body) {
+    if (to == core_.self && !core_.topology.is_mine(partition)) {
+      core_.ports.post({.to = partition, .content = std::move(body)});
+    } else {
+      send(to, partition, std::move(body));
+    }
+  }
   bool has_local() const { return !local_.empty(); }
   std::vector<Local> take_local() { return std::exchange(local_, {}); }
 

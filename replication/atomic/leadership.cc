@@ -41,8 +41,22 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
       key_checks_(core, loads, catch_ups),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      context_{core,     loads,       replica, catch_ups, network_,           monitor_,
-               locator_, key_checks_, steps_,  splitter_, std::move(exchange)} {
+      version_waits_(core, catch_ups, monitor_),
+      version_responder_(core, network_, version_waits_,
+                         [this](uint16_t partition) { return term_of(partition); }),
+      context_{core,
+               loads,
+               replica,
+               catch_ups,
+               network_,
+               monitor_,
+               locator_,
+               key_checks_,
+               steps_,
+               splitter_,
+               version_queries_,
+               version_waits_,
+               std::move(exchange)} {
   core.logs = this;
 }
 
@@ -57,6 +71,11 @@ LogReplica& Leadership::open(uint16_t partition) {
   }
   context_.wake(partition);
   return *replicas_[partition];
+}
+
+Term Leadership::term_of(uint16_t partition) const {
+  const LogReplica* replica = find(partition);
+  return replica != nullptr ? replica->log().promise().term : 0;
 }
 
 bool Leadership::holds(uint16_t partition) const {
@@ -142,13 +161,17 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     if (!heartbeat->is_reply) {
       network_.send(from, partition, Heartbeat{.is_reply = true});
     }
+  } else if (const auto* versions = std::get_if<VersionReply>(&body)) {
+    version_queries_.on_reply(from, *versions);
   } else if (message.epoch < core_.topology.epoch(partition)) {
     network_.send(from, partition, EpochMismatch{});
   } else if (message.epoch == core_.topology.epoch(partition)) {
     if (const auto* found = std::get_if<FindLeaderReply>(&body)) {
       locator_.on_reply(from, partition, *found, now);
     }
-    if (holds(partition)) {
+    if (const auto* query = std::get_if<VersionQuery>(&body)) {
+      version_responder_.on_query(from, partition, *query, now);
+    } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
   }
@@ -229,6 +252,7 @@ void Leadership::on_stored(StoreToken token, bool ok) {
 
 void Leadership::on_new_cluster(Now now) {
   idle_.assign(idle_.size(), std::nullopt);
+  early_elections_.schedule();
   locator_.restart_searches(now);
   for (const auto& replica : replicas_) {
     if (replica != nullptr) {
@@ -240,6 +264,7 @@ void Leadership::on_new_cluster(Now now) {
 
 void Leadership::on_liveness_changed(NodeId peer, Now now) {
   monitor_.on_liveness_changed(peer);
+  early_elections_.schedule();
   if (core_.topology.is_up(peer)) {
     locator_.restart_searches(now);
   }
@@ -282,6 +307,16 @@ bool Leadership::restore(const KeyRef& key, const State& state) {
       .log()
       .restore(static_cast<uint32_t>(key.hash), std::move(*record));
   return true;
+}
+
+void Leadership::deliver(StepMail mail) {
+  if (const auto* reply = std::get_if<VersionReply>(&mail.content)) {
+    version_queries_.on_reply(core_.self, *reply);
+  } else if (auto* query = std::get_if<VersionQuery>(&mail.content); query == nullptr) {
+    steps_.deliver(std::move(mail));
+  } else if (mail.to < core_.replicas.size()) {
+    network_.send(core_.self, mail.to, std::move(*query));
+  }
 }
 
 void Leadership::wake_procedure(uint16_t partition) {
@@ -329,11 +364,13 @@ bool Leadership::run(Now now) {
       }
     }
   }
+  version_waits_.run(now);
   if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed() &&
-      !steps_.has_mail()) {
+      !steps_.has_mail() && !version_queries_.needs_run()) {
     return false;
   }
   steps_.run(now);
+  version_queries_.run(now);
   for (const uint16_t partition : locator_.take_changed()) {
     forwarder_.review(partition, now);
   }
@@ -358,9 +395,12 @@ void Leadership::tick(Now now) {
   }
   monitor_.tick(now);
   locator_.tick(now);
+  early_elections_.tick(now);
   splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
+  version_waits_.tick(now);
+  version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
   if (cleans_up) {
     cleanup_at_us_ = now.mono_us + kCleanupTickUs;
@@ -376,7 +416,8 @@ void Leadership::tick(Now now) {
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
          locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick() ||
-         splitter_.needs_tick();
+         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty() ||
+         early_elections_.needs_tick();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -400,7 +441,7 @@ bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
 bool Leadership::settle_logs() {
   // While the disk rejects writes, a wait for log entries ends although they are not applied.
   return is_paused() && core_.storage.accepts_writes() &&
-         context_.pause->settle(core_.replicas.size());
+         context_.pause->settle(core_.topology.cluster().ring);
 }
 
 // The delayed procedures start at the next tick.
@@ -461,6 +502,7 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
+  version_responder_.on_key_changed(key);
   if (LogReplica* replica = find(key.partition);
       replica != nullptr && !idle_[key.partition] && replica->executor() != nullptr) {
     replica->executor()->working_set().on_key_changed(key);

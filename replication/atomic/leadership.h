@@ -8,10 +8,13 @@
 #include <vector>
 
 #include "replication/atomic/commit/step_router.h"
+#include "replication/atomic/early_elections.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/log_context.h"
+#include "replication/atomic/sites/site_requests.h"
+#include "replication/atomic/sites/version_responder.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/core/partition_logs.h"
 
@@ -30,6 +33,8 @@ class Leadership final : public core::PartitionLogs {
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }
+  SiteRequests& site_requests() { return site_requests_; }
+  VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
   PeerMonitor& monitor() { return monitor_; }
   KeyChecks& key_checks() { return key_checks_; }
@@ -39,6 +44,7 @@ class Leadership final : public core::PartitionLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
+  void on_distance_changed() { early_elections_.schedule(); }
   /// Wakes the idle leaders of a drained node, so that they hand their partitions over.
   void on_yield();
   /// Implements Shard::transferable_leaderships().
@@ -50,7 +56,7 @@ class Leadership final : public core::PartitionLogs {
   bool restore(const KeyRef& key, const State& state);
   /// The next three methods implement Shard::deliver(), Shard::wake_procedure() and
   /// Shard::run_leaders().
-  void deliver(StepMail mail) { steps_.deliver(std::move(mail)); }
+  void deliver(StepMail mail);
   void wake_procedure(uint16_t partition);
   bool run(Now now);
   void tick(Now now);
@@ -89,6 +95,7 @@ class Leadership final : public core::PartitionLogs {
     return partition < replicas_.size() ? replicas_[partition].get() : nullptr;
   }
   LogReplica& open(uint16_t partition);
+  Term term_of(uint16_t partition) const;
   bool holds(uint16_t partition) const;
   template <typename Visit>
   void for_each_layer(uint16_t partition, Visit visit) const;
@@ -104,10 +111,15 @@ class Leadership final : public core::PartitionLogs {
   LeaderNetwork network_;
   PeerMonitor monitor_;
   LeaderLocator locator_;
+  EarlyElections early_elections_{core_, locator_};
   Forwarder forwarder_;
   KeyChecks key_checks_;
   StepRouter steps_;
   StringSplitter splitter_;
+  VersionWaits version_waits_;
+  VersionResponder version_responder_;
+  VersionQueries version_queries_{core_, network_};
+  SiteRequests site_requests_{core_, forwarder_, version_queries_};
   LogContext context_;
   /// The log replicas, indexed by partition. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;

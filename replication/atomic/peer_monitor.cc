@@ -25,7 +25,7 @@ constexpr uint64_t kBacklogTimeoutUs = 500'000;
 /// Temporarily raises the timeout of a peer that responded late. Otherwise a slow link or one
 /// expensive command would depose one leader after another.
 void PeerMonitor::extend_timeout(Peer& peer, Now now) {
-  const uint64_t pause_us = std::min(peer.silent_us, kLearnedPauseUsMax);
+  const uint64_t pause_us = std::min(peer.silent_us - peer.transit_us, kLearnedPauseUsMax);
   if (2 * pause_us >= peer.timeout_us || now.mono_us + 4 * pause_us > peer.extended_until_us) {
     peer.timeout_us = 2 * pause_us;
     peer.extended_until_us = now.mono_us + 3 * pause_us + 10 * kTimeoutUs;
@@ -47,7 +47,8 @@ bool PeerMonitor::watch(NodeId node) {
 bool PeerMonitor::was_heard_recently(NodeId node, Now now) const {
   const auto peer = peers_.find(node);
   return core_.topology.is_up(node) && peer != peers_.end() && peer->second.heard_us != 0 &&
-         now.mono_us < peer->second.heard_us + peer->second.timeout_us - kHeartbeatIntervalUs;
+         now.mono_us < peer->second.heard_us + peer->second.timeout_us +
+                           core_.topology.distance_us(node) - kHeartbeatIntervalUs;
 }
 
 void PeerMonitor::tick(Now now) {
@@ -56,6 +57,8 @@ void PeerMonitor::tick(Now now) {
   const uint64_t busy_us = core_.large.progress_us(kVeryLargeProgressId);
   const uint64_t busy_until_us = busy_us == 0 ? 0 : busy_us + 2 * kBusyTimeoutUs;
   for (auto& [node, peer] : peers_) {
+    const uint64_t distance_us = core_.topology.distance_us(node);
+    peer.transit_us = 2 * distance_us;
     if (now.mono_us > peer.extended_until_us && peer.silent_us == 0) {
       peer.timeout_us = kTimeoutUs;
     }
@@ -78,8 +81,8 @@ void PeerMonitor::tick(Now now) {
       continue;
     }
     peer.silent_us += std::min(listened_us, now.mono_us - peer.heard_us);
-    if (peer.silent_us >= kHeartbeatIntervalUs &&
-        now.mono_us >= peer.heartbeat_us + kHeartbeatIntervalUs) {
+    const uint64_t interval_us = kHeartbeatIntervalUs + distance_us / 4;
+    if (peer.silent_us >= interval_us && now.mono_us >= peer.heartbeat_us + interval_us) {
       peer.heartbeat_us = now.mono_us;
       // Replies are routed to shards by partition number. The partition whose number equals this
       // shard's index always belongs to this shard.

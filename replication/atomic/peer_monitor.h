@@ -20,7 +20,7 @@ class PeerMonitor {
   /// Any message counts as a sign of life.
   void on_message(NodeId from, Now now) {
     Peer& peer = peers_[from];
-    if (peer.silent_us > kTimeoutUs / 2) [[unlikely]] {
+    if (peer.silent_us > kTimeoutUs / 2 + peer.transit_us) [[unlikely]] {
       extend_timeout(peer, now);
     }
     peer.silent_us = 0;
@@ -46,11 +46,13 @@ class PeerMonitor {
     uint64_t silent_us = 0;  // How long the peer has been monitored without sending a message.
     uint64_t heartbeat_us = 0;
     uint64_t timeout_us = kTimeoutUs;
+    /// The silence that distance can explain: a round trip, and another for a lost packet.
+    uint64_t transit_us = 0;
     uint64_t extended_until_us = 0;
     /// The number of ticks until monitoring stops, unless watch() is called again.
     uint8_t watched_ticks = 0;
 
-    bool has_timed_out() const { return silent_us >= timeout_us; }
+    bool has_timed_out() const { return silent_us >= timeout_us + transit_us; }
   };
 
   static void extend_timeout(Peer& peer, Now now);

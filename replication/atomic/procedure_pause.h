@@ -24,8 +24,9 @@ class ProcedurePause {
   bool is_intact() const { return is_intact_; }
 
   /// Returns true once the log entries and prepared transactions that existed at the first call
-  /// have been applied or discarded. `partitions` is the number of partitions in the ring.
-  bool settle(uint32_t partitions);
+  /// have been applied or discarded. It skips the partitions of which the paused nodes are not a
+  /// majority. Their logs cannot advance, and a restore replays them.
+  bool settle(const Ring& ring);
 
  private:
   enum class Wait : uint8_t { kNotStarted, kRunning, kDone };

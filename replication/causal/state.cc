@@ -20,6 +20,36 @@ bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
   return sibling.is_register && sibling.dot < floor;
 }
 
+/// Returns true if `changed` carries a TTL that must replace the TTL of `target`.
+bool overrides_ttl(const Sibling& changed, const Sibling& target) {
+  return changed.type == kTypeString && target.type == kTypeString &&
+         (changed.dot == target.dot || (changed.is_register && target.is_register)) &&
+         std::pair(changed.ttl_stamp, changed.expire_at_ms) >
+             std::pair(target.ttl_set_at(), target.expire_at_ms);
+}
+
+void merge_ttl_changes(const State& from, State* into) {
+  for (const Sibling& changed : from.siblings) {
+    if (changed.ttl_stamp == 0) [[likely]] {
+      continue;
+    }
+    for (Sibling& target : into->siblings) {
+      if (overrides_ttl(changed, target)) {
+        target.ttl_stamp = changed.ttl_stamp;
+        target.expire_at_ms = changed.expire_at_ms;
+      }
+    }
+  }
+}
+
+bool includes_ttl_changes(const State& held, const State& incoming) {
+  return std::ranges::none_of(incoming.siblings, [&](const Sibling& changed) {
+    return changed.ttl_stamp != 0 && std::ranges::any_of(held.siblings, [&](const Sibling& target) {
+             return overrides_ttl(changed, target);
+           });
+  });
+}
+
 }  // namespace
 
 const Sibling* State::find(const Dot& dot) const {
@@ -45,7 +75,7 @@ const Sibling* chunk_header(const State& state) {
 void ExpiryTimes::find_expiry_markers(const State& state) {
   has_chunk_header_ = chunk_header(state) != nullptr;
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type != kTypeExpiryMarker || sibling.expire_at_ms == 0) {
+    if (sibling.type != kTypeExpiryMarker) {
       continue;
     }
     // Each EXPIRE on a collection is stored as a marker. A marker replaces the earlier ones whose
@@ -55,11 +85,13 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     // A marker that the current command is adding has no write timestamp yet, so its expiry time
     // stands in for the time at which it was set.
     const uint64_t set_ms =
-        sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.dot.stamp);
+        sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.ttl_set_at());
     markers_.erase(std::remove_if(markers_.begin(), markers_.end(),
                                   [&](const Marker& older) { return set_ms < older.at_ms; }),
                    markers_.end());
-    markers_.push_back({sibling.expire_at_ms});
+    if (sibling.expire_at_ms != 0) {
+      markers_.push_back({sibling.expire_at_ms});
+    }
   }
 }
 
@@ -159,6 +191,8 @@ State merge(const State& a, const State& b) {
       ++right;
     }
   }
+  merge_ttl_changes(a, &result);
+  merge_ttl_changes(b, &result);
   return result;
 }
 
@@ -187,7 +221,8 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
 }  // namespace
 
 bool includes(const State& held, const State& incoming) {
-  if (incoming.floor > held.floor || !includes_context(held.context, incoming.context)) {
+  if (incoming.floor > held.floor || !includes_context(held.context, incoming.context) ||
+      !includes_ttl_changes(held, incoming)) {
     return false;
   }
   // If `incoming` has seen a version but no longer holds it, the version was overwritten. A merge
@@ -202,6 +237,9 @@ Digest digest(const State& state) {
   uint64_t dots = 0;
   for (const Sibling& sibling : state.siblings) {
     dots += digest_of(sibling.dot);
+    if (sibling.ttl_stamp != 0 && sibling.type == kTypeString) [[unlikely]] {
+      dots += absorb(digest_of(sibling.dot), sibling.ttl_stamp, sibling.expire_at_ms);
+    }
   }
   return digest_of_many(state.context, state.floor, dots);
 }

@@ -12,7 +12,7 @@
 namespace kindred {
 
 /// The values of Sibling::type. They are stored on disk, so never reuse or renumber one. A node
-/// stores and replicates unknown types unchanged.
+/// stores and replicates unknown types unchanged. The record format reserves 0xfd.
 inline constexpr uint8_t kTypeString = 0;
 /// The collection types. Each element of a collection (a hash field, set member, sorted set member
 /// or list item) is stored as a separate Sibling of its key, tagged with one of these types.
@@ -28,10 +28,13 @@ inline constexpr uint8_t kTypeChunk = 7;
 /// node.
 inline constexpr uint8_t kTypeHead = 0xfe;
 /// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
-/// collection. If a key has several markers, the newest one applies.
+/// collection. If a key has several markers, the newest one applies. With local quorums, PERSIST
+/// writes a marker without an expiry time, and a marker that replaces a running TTL inherits its
+/// Sibling::ttl_set_at().
 inline constexpr uint8_t kTypeExpiryMarker = 0xff;
 
-/// One version of a key, or one element of a collection. The content for a given dot never changes.
+/// One version of a key, or one element of a collection. The content for a given dot never changes,
+/// except for the TTL of a string (see `ttl_stamp`).
 struct Sibling {
   Dot dot;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
@@ -41,7 +44,13 @@ struct Sibling {
   /// True for a last-write-wins version, such as one written by SET. Such a version is dropped once
   /// a newer last-write-wins write of the key (State::floor) is known.
   bool is_register = false;
+  /// The timestamp of the write that set a string's TTL, or 0 if that is the write `dot`. It is
+  /// later than `dot` after change_ttl(), and earlier if a command such as INCR inherited the TTL.
+  Stamp ttl_stamp = 0;
 
+  Stamp ttl_set_at() const { return ttl_stamp != 0 ? ttl_stamp : dot.stamp; }
+  /// Returns `dot`, with the timestamp of a later TTL change if there was one.
+  Dot last_change() const { return {std::max(dot.stamp, ttl_stamp), dot.actor}; }
   bool expired(uint64_t now_ms) const { return expire_at_ms != 0 && expire_at_ms <= now_ms; }
   friend bool operator==(const Sibling&, const Sibling&) = default;
 };
@@ -68,7 +77,7 @@ struct State {
   /// Returns the highest timestamp in the state. The next write must use a higher one.
   Stamp highest_stamp() const {
     const Stamp highest = std::max(context.highest_stamp(), floor.stamp);
-    return siblings.empty() ? highest : std::max(highest, siblings.back().dot.stamp);
+    return siblings.empty() ? highest : std::max(highest, siblings.back().last_change().stamp);
   }
   /// Returns true if the key was written after `stamp` and all of its current versions are newer
   /// than `stamp`.
@@ -76,7 +85,7 @@ struct State {
   /// Returns the id of the newest write among the current versions and the last SET or DEL
   /// (`floor`).
   Dot highest_dot() const {
-    return siblings.empty() ? floor : std::max(floor, siblings.back().dot);
+    return siblings.empty() ? floor : std::max(floor, siblings.back().last_change());
   }
   /// Copies any borrowed values, so that the state can outlive the buffer it was decoded from.
   void own();
@@ -141,6 +150,10 @@ class ExpiryTimes {
   uint64_t next_expiry_ms(uint64_t now_ms) const;
   /// Returns the latest expiry time that has already passed, or 0 if there is none.
   uint64_t last_passed_expiry_ms(uint64_t now_ms) const;
+  /// Returns true if the marker has an expiry time that no other marker has cancelled.
+  bool is_in_effect(const Sibling& marker) const {
+    return std::ranges::count(markers_, marker.expire_at_ms, &Marker::at_ms) != 0;
+  }
 
  private:
   struct Marker {
@@ -160,6 +173,10 @@ class ExpiryTimes {
 /// A version survives if both states have it, or if the state that lacks it has never seen that
 /// write. (A state that has seen it and lacks it has overwritten it.) Last-write-wins versions are
 /// also dropped if either state knows a newer last-write-wins write. See docs/design/versions.md.
+///
+/// A string gets the newest TTL that either state has for it, or for the value that it overwrites.
+/// The second case is the one exception to associativity: a DEL that is merged first discards that
+/// TTL. Replicas that differ in this way converge on the newer TTL when they merge.
 [[nodiscard]] State merge(const State& a, const State& b);
 
 /// Returns true if merge(held, incoming) == held, without computing the merge.

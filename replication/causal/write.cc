@@ -1,7 +1,6 @@
 #include "replication/causal/write.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace kindred {
 
@@ -165,14 +164,12 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   // Expired elements may still arrive from other replicas. Merges drop elements older than `floor`,
   // so raise it to the expiry time.
   if (write.is_expiry_confirmed && write.last_expiry_ms != 0) {
-    // No real write has this timestamp, so use a dummy writer id.
-    constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
-    state.floor = std::max(state.floor, Dot{stamp_at_ms(write.last_expiry_ms) - 1, kNobody});
+    state.floor = std::max(state.floor, floor_of_expiry(write.last_expiry_ms));
   }
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;
     fresh->dot = next;
-    if (fresh->type == kTypeExpiryMarker) {
+    if (fresh->type == kTypeExpiryMarker && fresh->expire_at_ms != 0) {
       // An expiry removes only elements written before it. If the clock runs fast, postpone the
       // expiry so that it still applies to this write's elements.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);
@@ -207,6 +204,7 @@ Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms
   for (auto sibling = moved; sibling != state.siblings.end(); ++sibling) {
     sibling->dot = dot;
     sibling->expire_at_ms = expire_at_ms;
+    sibling->ttl_stamp = 0;
     if (sibling->is_register) {
       state.floor = std::max(state.floor, dot);
     }
@@ -216,6 +214,16 @@ Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms
   state.context.raise(actor, dot.stamp);
   drop_registers_under_floor(state);
   return dot;
+}
+
+void change_ttl(State& state, const Dot& dot, uint64_t expire_at_ms, uint64_t now_ms) {
+  for (Sibling& sibling : state.siblings) {
+    if (sibling.type == kTypeString && !sibling.expired(now_ms)) {
+      sibling.expire_at_ms = expire_at_ms;
+      sibling.ttl_stamp = dot.stamp;
+    }
+  }
+  state.context.raise(dot.actor, dot.stamp);
 }
 
 }  // namespace kindred

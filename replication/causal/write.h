@@ -81,6 +81,15 @@ struct ElementsWrite {
 /// clock would otherwise never expire. This may increase stamps_of() by one.
 void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
 
+/// Returns the State::floor that discards the elements which expired at `expiry_ms`. No real write
+/// has this id, so its writer is a dummy.
+constexpr Dot floor_of_expiry(uint64_t expiry_ms) {
+  return {stamp_at_ms(expiry_ms) - 1, ~ActorId{0}};
+}
+constexpr bool is_floor_of_expiry(const Dot& floor) {
+  return floor.actor == ~ActorId{0};
+}
+
 /// Applies a collection write to `state`. The write uses stamps_of(write) consecutive timestamps,
 /// of which `dot` has the last. All existing timestamps of the key must be lower than these.
 void apply_elements(State& state, const Dot& dot, ElementsWrite write);
@@ -90,12 +99,17 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write);
 /// Returns the number of unexpired string siblings, which EXPIRE and PERSIST have to rewrite.
 [[nodiscard]] size_t living_strings(const State& state, uint64_t now_ms);
 
-/// Applies EXPIRE or PERSIST to a string. Versions are immutable, so each unexpired version is
+/// Applies EXPIRE or PERSIST to a string as an atomic command. Each unexpired version is
 /// rewritten as a new one that expires at `expire_at_ms`. The new versions keep their order and get
 /// consecutive timestamps starting at `first`, which must not overflow. Expired versions are left
 /// alone, because they may still be visible on a node with a slower clock.
 ///
 /// Returns the highest new dot, or a zero dot if nothing changed.
 Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms, uint64_t now_ms);
+
+/// Applies EXPIRE or PERSIST to a string as the write `dot`, when other replicas may be accepting
+/// writes of their own. The unexpired versions keep their dots, so the change can neither undo a
+/// concurrent DEL nor overwrite a concurrent SET.
+void change_ttl(State& state, const Dot& dot, uint64_t expire_at_ms, uint64_t now_ms);
 
 }  // namespace kindred

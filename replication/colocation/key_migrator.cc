@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "replication/core/quorum.h"
+#include "replication/core/replica_group.h"
 
 namespace kindred::colocation {
 
@@ -41,10 +41,11 @@ ClientToken KeyMigrator::next_token() {
 QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   const Keyspace* keyspace = find_keyspace(
       kind == OpKind::kRead ? cluster_->key_migration.other : cluster_->keyspaces, key.key);
+  const core::QuorumDefaults configured = core::with_keyspace(ports_.quorum_defaults(), keyspace);
   core::QuorumDefaults defaults;
   defaults.read = 1;
   defaults.write =
-      keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
+      core::smallest_quorum(*cluster_, key.partition, configured.write, configured.scope);
   // Atomic commands use majorities instead of the configured write quorum. The read must therefore
   // also find writes that reached only a majority. The write must reach at least a majority, so
   // that the partition's leader is sure to see it.
@@ -52,10 +53,15 @@ QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
   defaults.write = kind == OpKind::kRead ? std::min(defaults.write, majority)
                                          : std::max(defaults.write, majority);
-  const core::ResolvedQuorum quorum =
-      core::resolve_quorum({}, defaults, replicas,
-                           static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size()));
+  const auto length = static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size());
+  if (kind != OpKind::kRead && configured.scope == QuorumScope::kLocal) {
+    const uint8_t read =
+        core::smallest_quorum(*cluster_, key.partition, configured.read, configured.scope);
+    defaults.write = std::max(defaults.write, core::overlap_size(length, read, length));
+  }
+  const core::ResolvedQuorum quorum = core::resolve_quorum({}, defaults, replicas, length);
   QuorumSpec spec;
+  spec.is_global = true;
   if (kind == OpKind::kRead) {
     spec.r = spec.pr = quorum.overlapping_read;
   } else {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include "replication/core/quorum.h"
 #include "replication/ports/ports.h"
 
 namespace kindred::colocation {
@@ -20,8 +21,8 @@ class RoutePorts {
   virtual void refuse(ClientToken token, Outcome&& outcome) = 0;
   /// Runs `job` on a background thread and then answers `token` with an empty outcome.
   virtual void run_in_background(ClientToken token, std::function<void()> job) = 0;
-  /// Returns the configured write quorum W.
-  virtual uint8_t write_quorum() = 0;
+  /// Returns this node's configured quorums.
+  virtual core::QuorumDefaults quorum_defaults() const = 0;
 };
 
 }  // namespace kindred::colocation

@@ -5,6 +5,7 @@
 #include <boost/intrusive/list_hook.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -20,6 +21,7 @@
 
 namespace kindred::coordinator {
 
+class BatchExecutor;
 struct CoordinatedOp;
 
 /// Identifies a client connection on this node. Within each partition, a connection's requests take
@@ -36,17 +38,36 @@ struct Origin {
   /// True if the forwarding node cannot reach a usable replica and asks this node to run the
   /// request as a fallback, storing any write as a hint.
   bool as_fallback = false;
+  bool is_local = false;  // True if the forwarding node chose the local quorum scope.
 
   bool forwarded() const { return forwarding_node != 0; }
 };
 
 /// The queued requests that were combined into one leaderless write (see LeaderlessQueues).
 struct LeaderlessBatch {
-  struct BatchedRequest {
-    Origin origin;
+  struct Reply {
+    uint64_t request = 0;
     Outcome outcome;  // The reply to send if the combined write succeeds.
   };
-  std::vector<BatchedRequest> batched_requests;
+  /// If any of these changes, data has been lost, reaped or flushed, so a snapshot is obsolete.
+  struct Preconditions {
+    ActorId actor = 0;
+    Round round = 0;
+    Stamp dead_up_to = 0;
+    friend bool operator==(const Preconditions&, const Preconditions&) = default;
+  };
+
+  explicit LeaderlessBatch(std::function<void()> ended) : on_end(std::move(ended)) {}
+  LeaderlessBatch(const LeaderlessBatch&) = delete;
+  LeaderlessBatch& operator=(const LeaderlessBatch&) = delete;
+  ~LeaderlessBatch() { on_end(); }
+
+  const std::function<void()> on_end;
+  Preconditions preconditions;
+  std::shared_ptr<BatchExecutor> executor;  // It is set while the requests are being executed.
+  /// Once the result is final, the replies to all requests, beginning with the batch's owner.
+  std::vector<Reply> replies;
+  Dot dot;  // The id of the last write, before any repetition with a higher timestamp.
 };
 
 /// A request's position in the queue for its connection and partition (see PipelineQueues).
@@ -107,8 +128,9 @@ struct ReadState {
   /// data whose tombstones were removed in that round or earlier.
   Round clean = 0;
   Digest local_digest = 0;
-  bool differs = false;   // True if another node's state differs from the local one.
-  uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
+  bool differs = false;      // True if another node's state differs from the local one.
+  uint64_t asked_us = 0;     // The time at which the read was first sent to other nodes.
+  uint64_t distance_us = 0;  // The largest distance of the nodes that were asked.
   core::AckSet acks;
   boost::container::small_vector<Responder, 3> asked;
   std::vector<ReplicaReport> reports;  // The state of each replica, collected for DEXPLAIN.
@@ -131,6 +153,7 @@ struct ReadState {
     asked.clear();
     reports.clear();
     differs = false;
+    distance_us = 0;
   }
 };
 
@@ -199,6 +222,10 @@ struct WriteState {
 
   Phase phase = Phase::kLoading;
   core::AckSet acks;
+  /// For a local write, the acknowledgements of replicas in other sites. They count like those of
+  /// fallback nodes, and only once `uses_other_sites` is set.
+  core::AckSet remote_acks;
+  bool uses_other_sites = false;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
   /// The nodes that refused the write for a temporary reason, such as having a different version of
@@ -234,8 +261,12 @@ struct WriteState {
   Value hint_record;
   /// The tombstone cleanup round that `hint_record` is up to date with (see Rounds::clean).
   Round hint_clean = 0;
-  /// True if `hint_record` holds only the changed elements of a large collection.
+  /// True if hints and retries use `hint_record`, because the collection is too large to send
+  /// whole.
   bool is_change = false;
+  /// Describes `hint_record` if that is a delta. Its locators point into `delta_locators`.
+  DeltaHeader delta;
+  Value delta_locators;
 
   boost::container::small_vector<HintAssignment, 1> hints;
   /// The replicas whose hints cannot be sent until the key has been loaded.
@@ -255,6 +286,8 @@ struct WriteState {
   }
   void forget_answers() {
     acks.clear();
+    remote_acks.clear();
+    uses_other_sites = false;
     order = {};
     waiting.clear();
     refused.clear();
@@ -294,6 +327,9 @@ struct CoordinatedOp {
   uint64_t started_us = 0;
   uint64_t deadline_us = 0;
   QuorumSpec spec;
+  /// The replicas that count towards `quorum`. A local request never involves the leader or waits
+  /// for the log, so the scope of an atomic command that cannot be merged is always global.
+  QuorumScope scope = QuorumScope::kGlobal;
   /// The version of the partition's configuration for which `quorum` was computed and messages were
   /// sent.
   Epoch epoch = 0;
@@ -334,6 +370,8 @@ struct CoordinatedOp {
   ReadState read;
   WriteState write;
   Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
+
+  bool is_local() const { return scope == QuorumScope::kLocal; }
 
   /// Discards the replica responses collected so far.
   void forget_answers() {
@@ -380,6 +418,8 @@ struct CoordinatedOp {
     if (write.hint_record.size() != 0) {
       write.hint_record = Value{};
       write.is_change = false;
+      write.delta = {};
+      write.delta_locators = Value{};
     }
     pending_register_hook.unlink();
     batch.reset();

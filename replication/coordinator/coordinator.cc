@@ -30,17 +30,29 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
       own_(core, requests_, loads),
       repairs_(core, replica),
       reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this,
-                    leadership.splitter()}),
+                    leadership.splitter(), leadership.version_queries()}),
       writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
                      catch_ups}),
-      leaderless_writes_(core,
-                         {requests_, request_router_, quorums_, own_, reads_, writes_, repairs_}) {}
+      leaderless_writes_(core, {requests_, request_router_, quorums_, own_, reads_, writes_,
+                                repairs_, catch_ups}) {}
 
 void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed, uint8_t seen) {
   Outcome refusal = failure(code);
   refusal.needed = needed;
   refusal.seen = seen;
   requests_.answer(origin, std::move(refusal));
+}
+
+QuorumScope Coordinator::scope_of(const Origin& origin, const Operation& operation) const {
+  if (!core_.topology.may_be_local(operation.key.partition) || operation.quorum.is_global ||
+      operation.kind == OpKind::kExplain || operation.kind == OpKind::kWaitForReplicas ||
+      (operation.kind == OpKind::kModify && !LeaderlessWrites::may_run_leaderless(operation))) {
+    return QuorumScope::kGlobal;
+  }
+  if (origin.forwarded()) {
+    return origin.is_local ? QuorumScope::kLocal : QuorumScope::kGlobal;
+  }
+  return core_.topology.scope_of(operation.key);
 }
 
 void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
@@ -59,7 +71,8 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
       core_.replicas.at(partition).state == core::ReplicaState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
   }
-  const core::ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
+  const QuorumScope scope = scope_of(origin, operation);
+  const core::ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key, scope);
   if (quorum.error != core::RuleError::kNone) {
     return refuse(origin,
                   quorum.error == core::RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
@@ -75,12 +88,13 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.flags = operation.flags;
   op.key.assign(operation.key);
   op.spec = operation.quorum;
+  op.scope = scope;
   op.epoch = core_.topology.epoch(partition);
   op.quorum = quorum;
   op.started_us = now.mono_us;
-  const uint32_t timeout_ms = operation.quorum.timeout_ms != 0 ? operation.quorum.timeout_ms
-                                                               : core_.config.request_timeout_ms;
-  op.deadline_us = now.mono_us + timeout_ms * core::kUsPerMs;
+  const uint32_t timeout_ms = operation.quorum.timeout_ms;
+  op.deadline_us = now.mono_us + (timeout_ms == 0 ? core_.topology.request_timeout_us()
+                                                  : timeout_ms * core::kUsPerMs);
   op.may_run_leaderless = LeaderlessWrites::may_run_leaderless(operation) &&
                           (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
@@ -93,10 +107,19 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   }
 }
 
+/// Committing an entry takes other sites, so neither a local request nor a WAIT for a known write
+/// of a local key may depend on it.
+bool Coordinator::waits_for_log(const CoordinatedOp& op, const Operation& operation) const {
+  if (op.kind == OpKind::kWaitForReplicas && !operation.context.empty()) {
+    return core_.topology.scope_of(operation.key) == QuorumScope::kGlobal;
+  }
+  return !op.is_local();
+}
+
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   if (const auto entries =
           core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
-      entries) {
+      entries && waits_for_log(op, operation)) {
     op.keep(operation);
     return wait_for_log(op, entries, now);
   }
@@ -232,7 +255,12 @@ void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
     return;  // The Forwarder retries the request at the next leader.
   }
   const uint8_t wait_count = op.quorum.write.needed;
-  op.quorum = quorums_.of(op.spec, op.key.ref());
+  if (op.is_local() && !core_.topology.may_be_local(op.key.partition())) {
+    op.scope = QuorumScope::kGlobal;
+    // A request that has started without the leader must also finish without it.
+    op.is_leaderless = op.stage != Stage::kHeld && op.stage != Stage::kDelayed;
+  }
+  op.quorum = quorums_.of(op.spec, op.key.ref(), op.scope);
   if (op.stage == Stage::kForwarded) {
     return;  // The node to which the request was forwarded handles the configuration change.
   }
@@ -291,7 +319,7 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
 void Coordinator::tick(Now now) {
   core_.unresponsive.expire(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
-  leaderless_writes_.queues().tick(now);
+  leaderless_writes_.run(now);
 }
 
 /// Returns the deadline that follows from the reports of busy nodes, or 0 if none applies.
@@ -307,7 +335,7 @@ uint64_t Coordinator::busy_deadline_us(const CoordinatedOp& op) const {
   const uint64_t start_us = awaits_acks
                                 ? std::max(start_for(write.waiting), start_for(write.refused))
                                 : core_.busy.timeout_start_us(op.key.partition(), op.started_us);
-  return start_us > op.started_us ? start_us + core_.config.request_timeout_ms * core::kUsPerMs : 0;
+  return start_us > op.started_us ? start_us + core_.topology.request_timeout_us() : 0;
 }
 
 void Coordinator::on_due(uint64_t id, Now now) {
@@ -336,8 +364,7 @@ void Coordinator::on_due(uint64_t id, Now now) {
           std::max(core_.large_work.progress_us(op->id, op->key.hash(), key_until_us),
                    core_.large_work.progress_us(op->id, log_id, key_until_us)));
       extended_us != 0) {
-    const uint64_t due_us =
-        extended_us + kLargeTimeoutFactor * core_.config.request_timeout_ms * core::kUsPerMs;
+    const uint64_t due_us = extended_us + kLargeTimeoutFactor * core_.topology.request_timeout_us();
     if (now.mono_us < due_us) {
       op->deadline_us = due_us;
       return requests_.wake_at(*op, due_us);

@@ -44,12 +44,16 @@ class Coordinator : private RequestRunner {
   /// Recomputes each request's partition after partitions were split. Call it before
   /// on_new_cluster().
   void on_new_partitions();
-  /// Starts the pipelined requests that no longer need to wait for others. Returns true if there
-  /// were any.
-  bool begin_woken(Now now) { return request_router_.route_woken(now); }
+  /// Starts the pipelined and queued requests that no longer need to wait for others. Returns true
+  /// if there were any.
+  bool begin_woken(Now now) {
+    const bool any_routed = request_router_.route_woken(now);
+    return leaderless_writes_.run(now) || any_routed;
+  }
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && leaderless_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
+  const WriteHints& write_hints() const { return writes_.hints(); }
   /// Returns the origin of the request with this id, or null if the request has ended. The pointer
   /// is valid until the next call into the shard.
   const Origin* origin_of(uint64_t id);
@@ -65,6 +69,8 @@ class Coordinator : private RequestRunner {
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
+  QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
+  bool waits_for_log(const CoordinatedOp& op, const Operation& operation) const;
   void wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pending& entries, Now arrival);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void route_returned(CoordinatedOp& op, Now now);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
 
 namespace kindred::coordinator {
 
@@ -25,6 +26,9 @@ uint8_t write_replicas(const core::QuorumRule& rule) {
 }  // namespace
 
 bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
+  if (op.is_local()) {
+    return true;
+  }
   if (!core.config.quorum.is_sloppy && asks_for_majority(core, op)) {
     return false;
   }
@@ -34,6 +38,7 @@ bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
 
 atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const CoordinatedOp& op,
                                             const Operation& operation) {
+  KINDRED_ASSERT(!op.is_local(), "A local request never involves the leader.");
   atomic::Forwarder::Submission submission;
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
   submission.partition = operation.key.partition;
@@ -60,6 +65,12 @@ uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
 
 bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   const uint16_t partition = op.key.partition();
+  if (op.kind == OpKind::kModify && op.is_local()) {
+    // The coordinator queues the writes of each key in the order of their arrival.
+    const CoordinatedOp& before = *op.pipeline.before;
+    return before.is_local() && before.key.ref().key == op.key.ref().key &&
+           before.operation.value.size() < kLargeValueBytes;
+  }
   if (op.kind == OpKind::kModify) {
     return node == core_.self;
   }
@@ -107,7 +118,9 @@ bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
                        const core::LocalKeyState& held, Now now) {
   return held.large != nullptr && op.kind == OpKind::kRead && op.spec.as_configured() &&
          op.quorum.read.needed > 1 && asks_for_majority(core, op) &&
-         stamp_unix_ms(held.state.highest_stamp()) + kRecentWriteMs >= now.cluster_ms;
+         stamp_unix_ms(held.state.highest_stamp()) + kRecentWriteMs +
+                 2 * core.topology.farthest_us() / 1000 >=
+             now.cluster_ms;
 }
 
 bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
@@ -143,17 +156,21 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
       on_result(*waiting, result, outcome, later);
     }
   };
-  op.leader_sequence = leadership_.forwarder().submit(std::move(submission), now);
+  atomic::SiteRequests& sites = leadership_.site_requests();
+  const NodeId client = op.origin.forwarded() ? op.origin.forwarding_node : core_.self;
+  op.leader_sequence = sites.applies_to(op.operation)
+                           ? sites.submit(std::move(submission), client, now)
+                           : leadership_.forwarder().submit(std::move(submission), now);
 }
 
-Stamp LeaderRequests::fence_for(const CoordinatedOp& op, Now now) {
+Stamp LeaderRequests::fence_for(const CoordinatedOp& op, NodeId coordinator, Now now) {
   const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
   const bool is_fenced = (keyspace == nullptr || keyspace->has_registers) &&
                          op.operation.value.size() < kLargeValueBytes &&
                          asks_for_majority(core_, op) && is_available(op, now);
-  return is_fenced
-             ? std::max(stamp_at_ms(now.cluster_ms), core_.clock.highest()) + atomic::kFenceWindow
-             : 0;
+  const uint64_t arrival_ms = now.cluster_ms + core_.topology.distance_us(coordinator) / 2 / 1000;
+  return is_fenced ? std::max(stamp_at_ms(arrival_ms), core_.clock.highest()) + atomic::kFenceWindow
+                   : 0;
 }
 
 void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {

@@ -26,7 +26,7 @@ class LeaderRequests {
   /// Returns true if the request should go to the leader and one is available.
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
     const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader && op.pipeline.is_alone();
-    return !is_plain && is_for_leader(op, operation) && is_available(op, now);
+    return !is_plain && !op.is_local() && is_for_leader(op, operation) && is_available(op, now);
   }
   /// Returns true if a leader can be expected to serve the request. If not, the request must run
   /// without a leader or fail.
@@ -36,7 +36,7 @@ class LeaderRequests {
   /// Returns the highest timestamp that another node may give a SET that is forwarded to it. If
   /// that node fails, the leader can repeat the SET above this limit and so override a delayed
   /// first attempt. Returns 0, for no limit, if no leader could repeat the SET.
-  Stamp fence_for(const CoordinatedOp& op, Now now);
+  Stamp fence_for(const CoordinatedOp& op, NodeId coordinator, Now now);
   /// Asks the leader to repeat a forwarded SET with a timestamp above `highest`. The leader does
   /// not repeat it if an atomic command has read the first attempt, because the SET would take
   /// effect twice. `dot` identifies the first attempt, or is zero if unknown.
@@ -63,14 +63,15 @@ class LeaderRequests {
   const RouteAgain route_again_;
 };
 
-/// Returns true if the request asks for strong consistency: W is a majority and, for a read, R + W
-/// > N. Only such requests are ordered with the commands that the leader executes.
+/// Returns true if the request asks for strong consistency: its scope is global, W is a majority
+/// and, for a read, R + W > N. Only such requests are ordered with the commands that the leader
+/// executes.
 inline bool asks_for_majority(const core::ShardCore& core, const CoordinatedOp& op) {
   const size_t replicas = core.topology.replica_count_of(op.key.partition());
   const bool serves_new_list =
       core.topology.is_moving(op.key.partition()) && !core.topology.reads_old(op.key.partition());
   const size_t written = (serves_new_list ? op.quorum.write_new : op.quorum.write).needed;
-  return 2 * written > replicas &&
+  return !op.is_local() && 2 * written > replicas &&
          (op.kind == OpKind::kRead ? op.quorum.read.needed + written > replicas
                                    : is_write(op.kind));
 }
@@ -81,7 +82,7 @@ bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
                        const core::LocalKeyState& held, Now now);
 
 /// Marks the request as running without a leader, and counts it in the metrics. Returns false if
-/// `sloppy-quorum no` forbids that.
+/// `sloppy-quorum no` forbids that. A local request needs no leader, so it is left as it is.
 [[nodiscard]] bool fall_back(core::ShardCore& core, CoordinatedOp& op);
 
 /// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.

@@ -42,7 +42,8 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
     // A store that failed during the load may have undone a committed entry. A read must wait for
     // it again.
     const auto entries = core_.logs->pending(loaded->key.ref()).ignoring_prepared_if(true);
-    if (!entries || loaded->kind != OpKind::kRead || !core_.storage.accepts_writes() ||
+    if (!entries || loaded->is_local() || loaded->kind != OpKind::kRead ||
+        !core_.storage.accepts_writes() ||
         !core_.logs->merge_stranded(loaded->key.ref(), nullptr)) {
       return then(*loaded, status, held.front(), later);
     }

@@ -42,8 +42,9 @@ class LocalStateLoader {
   void wait_full(const CoordinatedOp& op, Callback then);
   void load_full(CoordinatedOp& op, Now now, Callback then);
 
-  /// Returns whether leaderless writes send deltas of this collection instead of its full state.
-  bool sends_deltas(const types::Collection& paged) const {
+  /// Returns whether the hints of leaderless writes hold deltas of this collection instead of its
+  /// full state.
+  bool hints_deltas(const types::Collection& paged) const {
     return paged.type() == kTypeChunk || paged.size() >= core_.config.hinted_changes_min ||
            paged.value_bytes() >= kLargeRecordBytes;
   }

@@ -18,7 +18,7 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
   if (is_read(op.kind)) {
     return true;
   }
-  return (may_overlap && before.pipeline.runs_at == node &&
+  return (may_overlap && before.scope == op.scope && before.pipeline.runs_at == node &&
           before.pipeline.dispatched_us == now.mono_us);
 }
 

@@ -23,7 +23,8 @@ class PipelineQueues {
   /// Appends the request to its connection's queue. Call leave() before freeing the request.
   void enter(CoordinatedOp& op, uint16_t partition) {
     const ConnectionId connection = op.origin.connection;
-    if (connection == kNoConnection) {
+    // The keys of a WAIT are counted in parallel, while its connection runs nothing else.
+    if (connection == kNoConnection || op.kind == OpKind::kWaitForReplicas) {
       return;
     }
     op.pipeline = {.connection = connection, .partition = partition};

@@ -5,44 +5,58 @@
 namespace kindred::coordinator {
 
 core::ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
-                                      const Keyspace* keyspace, size_t length) const {
-  const core::QuorumDefaults configured = core_.topology.quorum_of(keyspace);
+                                      const Keyspace* keyspace, QuorumScope scope,
+                                      uint8_t length) const {
+  core::QuorumDefaults configured = core_.topology.quorum_of(keyspace);
   const auto replicas =
       static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(key.partition));
-  core::ResolvedQuorum resolved =
-      core::resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
-  core::keep_overlapping(asked, configured, replicas, length,
-                         core_.topology.cluster().replicas_of(key.partition), &resolved);
+  // The last remaining site keeps its local quorums while N falls to match it. Quorums for the old
+  // N would need all its replicas.
+  const uint32_t wanted = core_.topology.cluster().replicas_of(key.partition);
+  const bool is_last_site = configured.scope == QuorumScope::kLocal && !asked.is_global &&
+                            !core_.topology.sites().has_remote() && replicas > wanted &&
+                            length == wanted;
+  if (scope == QuorumScope::kLocal || is_last_site) {
+    return core::resolve_local_quorum(asked, configured, replicas, length);
+  }
+  if (configured.scope == QuorumScope::kLocal && core_.topology.sites().has_remote()) {
+    // The configured numbers refer to one site, and say nothing about a quorum of all replicas.
+    configured.read = configured.write = kMajorityQuorum;
+    configured.durable = std::min(configured.durable, quorum_size(kMajorityQuorum, replicas));
+  }
+  core::ResolvedQuorum resolved = core::resolve_quorum(asked, configured, replicas, length);
+  core::keep_overlapping(asked, configured, replicas, length, wanted, &resolved);
   return resolved;
 }
 
 /// The default quorum is cached until the cluster configuration or the settings change.
-const core::ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
+const core::ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key,
+                                        QuorumScope scope) {
   const bool is_known =
-      default_version_ == core_.topology.quorum_version() && is_default(spec, key);
-  return is_known ? default_ : compute(spec, key);
+      default_version_ == core_.topology.quorum_version() && is_default(spec, key, scope);
+  return is_known ? default_ : compute(spec, key, scope);
 }
 
-bool Quorums::is_default(const QuorumSpec& spec, const KeyRef& key) const {
-  return spec.as_configured() && !core_.topology.is_moving(key.partition) &&
+bool Quorums::is_default(const QuorumSpec& spec, const KeyRef& key, QuorumScope scope) const {
+  return scope == QuorumScope::kGlobal && spec.as_configured() &&
+         !core_.topology.is_moving(key.partition) &&
          core_.topology.replica_count_of(key.partition) == core_.topology.default_replica_count() &&
          key.partition < core_.topology.partitions().slot_partitions() &&
          core_.topology.keyspace_of(key.key) == nullptr;
 }
 
-const core::ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key) {
+const core::ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key,
+                                             QuorumScope scope) {
   const uint16_t partition = key.partition;
-  const uint8_t list_length = core_.topology.replica_count_of(partition);
+  const core::ReplicaGroup& group = core_.topology.group(partition, scope);
   const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
   if (core_.topology.is_moving(partition)) {
     QuorumSpec writing = spec;
     writing.r = QuorumSpec::kAsConfigured;
     writing.pr = 0;
-    const core::ResolvedQuorum of_old =
-        resolve(writing, key, keyspace, core_.topology.cluster().ring.owners(partition).size());
-    const core::ResolvedQuorum of_new = resolve(
-        writing, key, keyspace, core_.topology.cluster().find_move(partition)->new_replicas.size());
-    special_ = resolve(spec, key, keyspace, list_length);
+    const core::ResolvedQuorum of_old = resolve(writing, key, keyspace, scope, group.of_old.size);
+    const core::ResolvedQuorum of_new = resolve(writing, key, keyspace, scope, group.of_new.size);
+    special_ = resolve(spec, key, keyspace, scope, group.serving.size);
     special_.write = of_old.write;
     special_.write_new = of_new.write;
     if (special_.error == core::RuleError::kNone) {
@@ -53,23 +67,28 @@ const core::ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRe
     }
     return special_;
   }
-  special_ = resolve(spec, key, keyspace, list_length);
-  if (is_default(spec, key)) {
+  special_ = resolve(spec, key, keyspace, scope, group.serving.size);
+  if (is_default(spec, key, scope)) {
     default_ = special_;
     default_version_ = core_.topology.quorum_version();
   }
   return special_;
 }
 
-/// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. The
-/// partition has `owners` replicas, of which `primaries` are up. Unless the rule is strict, a
-/// fallback node may replace each replica that is down.
-bool Quorums::are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t primaries,
-                     size_t owners, Now now) {
+/// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. Unless the
+/// rule is strict, a fallback node or a replica outside the scope may replace each replica that is
+/// down.
+bool Quorums::are_up(CoordinatedOp& op, const core::QuorumRule& rule,
+                     core::ReplicaGroup::Count replicas, Now now) {
   const uint8_t needed = std::max(rule.needed, rule.durable);
+  const size_t primaries = replicas.up;
   size_t nodes = primaries;
   if (nodes < needed && !rule.is_strict) {
-    nodes = std::min<size_t>(owners, primaries + core_.topology.fallbacks_up(op.key.partition()));
+    const uint16_t partition = op.key.partition();
+    nodes += core_.topology.replicas_up(partition) -
+             core_.topology.group(partition, op.scope).serving.up;
+    nodes =
+        std::min<size_t>(replicas.size, nodes + core_.topology.fallbacks_up(partition, op.scope));
   }
   if (nodes >= needed && primaries >= rule.primary) {
     return true;
@@ -86,22 +105,23 @@ bool Quorums::are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t pri
 }
 
 bool Quorums::readers_are_up(CoordinatedOp& op, Now now) {
-  const uint16_t partition = op.key.partition();
-  return are_up(op, op.read.rule, core_.topology.replicas_up(partition),
-                core_.topology.replica_count_of(partition), now);
+  return are_up(op, op.read.rule, core_.topology.group(op.key.partition(), op.scope).serving, now);
 }
 
 bool Quorums::writers_are_up(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
-  if (!core_.topology.is_moving(partition)) {
-    return are_up(op, op.quorum.write, core_.topology.replicas_up(partition),
-                  core_.topology.replica_count_of(partition), now);
-  }
-  const membership::Move& move = *core_.topology.cluster().find_move(partition);
-  return are_up(op, op.quorum.write, core_.topology.old_replicas_up(partition),
-                core_.topology.cluster().ring.owners(partition).size(), now) &&
-         are_up(op, op.quorum.write_new, core_.topology.new_replicas_up(partition),
-                move.new_replicas.size(), now);
+  const core::ReplicaGroup& group = core_.topology.group(partition, op.scope);
+  return are_up(op, op.quorum.write, group.of_old, now) &&
+         (!core_.topology.is_moving(partition) ||
+          are_up(op, op.quorum.write_new, group.of_new, now));
+}
+
+/// Only a site whose quorums need all of its replicas gives up on one that is merely silent. In a
+/// larger site, the replicas that do respond might not overlap the other quorums.
+uint64_t Quorums::other_sites_at_us(const CoordinatedOp& op) const {
+  const bool needs_all = std::min(op.quorum.read.needed, op.quorum.write.needed) >=
+                         core_.topology.group(op.key.partition(), op.scope).serving.size;
+  return may_use_other_sites(core_, op) && needs_all ? halfway_us(op) : UINT64_MAX;
 }
 
 }  // namespace kindred::coordinator

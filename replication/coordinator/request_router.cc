@@ -36,7 +36,7 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
     return false;
   }
   if (core_.yields && op.kind != OpKind::kReadLocal) {
-    if (const NodeId other = next_candidate(op);
+    if (const NodeId other = next_candidate(op, op.scope);
         other != 0 && !core_.topology.is_departing(other)) {
       return false;
     }
@@ -52,28 +52,28 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
          (op.may_run_leaderless && (op.origin.forwarded() || is_first_choice(op)));
 }
 
-/// Returns true if this node is the first healthy replica in the preference list. Without a leader,
+/// Returns true if this node is the first healthy replica of its site. Without a leader,
 /// collection writes all run on that replica, so that each sees the earlier ones.
 bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
-  for (const NodeId node : core_.topology.owners(op.key.partition())) {
+  for (const NodeId node : core_.topology.group(op.key.partition(), op.scope).live) {
     if (node == core_.self) {
       return true;
     }
-    if (core_.topology.is_up(node) && !core_.unresponsive.contains(node) &&
-        !core_.topology.is_departing(node) && !has_tried(op, node)) {
+    if (!core_.unresponsive.contains(node) && !core_.topology.is_departing(node) &&
+        !has_tried(op, node)) {
       return false;
     }
   }
   return false;
 }
 
-/// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
-/// are tried late, and those that are about to stop are tried last.
-NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
+/// Returns the nearest replica to forward the request to, or 0 if none is left. Unresponsive
+/// replicas are tried late, and those that are about to stop are tried last.
+NodeId RequestRouter::next_candidate(const CoordinatedOp& op, QuorumScope scope) const {
   NodeId unresponsive = 0;
   NodeId departing = 0;
-  for (const NodeId node : core_.topology.owners(op.key.partition())) {
-    if (node == core_.self || !core_.topology.is_up(node) || has_tried(op, node)) {
+  for (const NodeId node : core_.topology.group(op.key.partition(), scope).others) {
+    if (has_tried(op, node)) {
       continue;
     }
     if (core_.topology.is_departing(node)) {
@@ -97,7 +97,7 @@ bool RequestRouter::may_use_fallback(const CoordinatedOp& op) const {
 
 /// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
 NodeId RequestRouter::next_fallback(const CoordinatedOp& op) {
-  for (const NodeId node : core_.topology.fallbacks(op.key.partition())) {
+  for (const NodeId node : core_.topology.fallbacks(op.key.partition(), op.scope)) {
     // To act as a fallback, this node must be able to store hints. It must also know the
     // partition's latest tombstone cleanup round, or the replicas would reject its hints as
     // outdated.
@@ -115,9 +115,10 @@ void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operatio
     return;
   }
   const auto owners = core_.topology.owners(op.key.partition());
-  const auto absent =
-      std::ranges::find_if(owners, [this](NodeId node) { return !core_.topology.is_up(node); });
-  op.fallback_for = absent != owners.end() ? *absent : owners.front();
+  // Stand in for a replica within the scope, and preferably for one that is down.
+  op.fallback_for = *std::ranges::min_element(owners, {}, [&](NodeId node) {
+    return std::pair(!core_.topology.is_in_scope(node, op.scope), core_.topology.is_up(node));
+  });
   ++core_.metrics.fallback_coordinated;
   runner_.run(op, operation, now);
 }
@@ -179,9 +180,12 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
     return requests_.refuse(op);
   }
   requests_.pipelines().take_back(op);
-  NodeId to = next_candidate(op);
+  NodeId to = next_candidate(op, op.scope);
   if (to == 0 && op.was_refused_by_epoch) {
     return delay(op, now);
+  }
+  if (to == 0 && may_use_other_sites(core_, op)) {
+    to = next_candidate(op, QuorumScope::kGlobal);  // That replica uses the quorum of its own site.
   }
   const bool as_fallback = to == 0 && may_use_fallback(op);
   if (as_fallback) {
@@ -199,7 +203,7 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
                                ? leader_.replicas_needed(op)
                                : op.quorum.write.needed;
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed,
-                          core_.topology.replicas_up(op.key.partition()), now);
+                          core_.topology.group(op.key.partition(), op.scope).serving.up, now);
   }
   if (admit(op, operation, to, now)) {
     forward(op, operation, to, as_fallback, now);
@@ -261,27 +265,41 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   if (op.kind == OpKind::kRead) {
     op.operation.set_forwarded_ms(now.cluster_ms);
   } else if (op.kind == OpKind::kSet) {
-    op.fence = as_fallback ? 0 : leader_.fence_for(op, now);
+    op.fence = as_fallback ? 0 : leader_.fence_for(op, to, now);
     op.operation.integer = static_cast<int64_t>(op.fence);
   }
   op.tried.push_back(to);
-  start_peer_timer(op, now);
+  if (op.kind == OpKind::kWaitForReplicas) {
+    // The coordinator may use the whole timeout before it reports its count.
+    op.deadline_us += peer_timeout_us(op);
+    requests_.wake_at(op, op.deadline_us);
+  } else {
+    start_peer_timer(op, now);
+  }
   const Forward message{.id = op.id,
                         .epoch = core_.topology.epoch(op.key.partition()),
                         .operation = &op.operation,
-                        .as_fallback = as_fallback};
+                        .as_fallback = as_fallback,
+                        .is_local = op.is_local()};
   core_.ports.send(to, message);
+}
+
+/// Returns how long the node that runs a forwarded request may take before it counts as
+/// unresponsive. With the global scope, that node may itself need two round trips to other sites.
+uint64_t RequestRouter::peer_timeout_us(const CoordinatedOp& op) const {
+  return core::UnresponsivePeers::kTimeoutUs + core_.topology.distance_us(op.tried.back()) +
+         (op.is_local() ? 0 : 2 * core_.topology.partition_distance_us(op.key.partition()));
 }
 
 void RequestRouter::start_peer_timer(CoordinatedOp& op, Now now) {
   op.forwarded_us = now.mono_us;
-  if (now.mono_us + core::UnresponsivePeers::kTimeoutUs < op.deadline_us) {
-    requests_.wake_at(op, now.mono_us + core::UnresponsivePeers::kTimeoutUs);
+  if (now.mono_us + peer_timeout_us(op) < op.deadline_us) {
+    requests_.wake_at(op, now.mono_us + peer_timeout_us(op));
   }
 }
 
 void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
-  if (now.mono_us < op.forwarded_us + core::UnresponsivePeers::kTimeoutUs) {
+  if (op.kind == OpKind::kWaitForReplicas || now.mono_us < op.forwarded_us + peer_timeout_us(op)) {
     return;  // This timer belongs to an earlier attempt, which was refused.
   }
   if (const uint64_t progress_us = core_.large.progress_us(op.key.hash());
@@ -295,8 +313,21 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
                : on_lost(op, now);
   }
   // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
-  const bool may_move = is_read(op.kind);
-  const NodeId next = may_move ? next_candidate(op) : 0;
+  if (is_read(op.kind)) {
+    retry_slow_read(op, now);
+  }
+}
+
+void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
+  NodeId next = next_candidate(op, op.scope);
+  if (next == 0 && may_use_other_sites(core_, op) &&
+      core_.topology.group(op.key.partition(), op.scope).serving.up <= 1) {
+    // Another site may lack recent writes, so the site's only replica gets much longer to reply.
+    if (now.mono_us < halfway_us(op)) {
+      return requests_.wake_at(op, halfway_us(op));
+    }
+    next = next_candidate(op, QuorumScope::kGlobal);
+  }
   if (next != 0 && !core_.unresponsive.contains(next)) {
     forward(op, op.operation, next, /*as_fallback=*/false, now);
   }
@@ -358,6 +389,7 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
     outcome.code = OutcomeCode::kOverloaded;
   } else {
     outcome = *reply.outcome;
+    outcome.strict = outcome.strict && core_.topology.is_in_scope(from, op->scope);
     outcome.value.own();
     outcome.state.own();
     for (ReplicaReport& report : outcome.replicas) {

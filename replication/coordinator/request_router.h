@@ -60,7 +60,9 @@ class RequestRouter {
   void start_peer_timer(CoordinatedOp& op, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
-  NodeId next_candidate(const CoordinatedOp& op) const;
+  NodeId next_candidate(const CoordinatedOp& op, QuorumScope scope) const;
+  uint64_t peer_timeout_us(const CoordinatedOp& op) const;
+  void retry_slow_read(CoordinatedOp& op, Now now);
   bool may_use_fallback(const CoordinatedOp& op) const;
   NodeId next_fallback(const CoordinatedOp& op);
   void run_as_fallback(CoordinatedOp& op, const Operation& operation, Now now);

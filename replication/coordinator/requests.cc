@@ -37,14 +37,24 @@ void Requests::answer(const Origin& origin, Outcome&& outcome) {
 }
 
 void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& outcome) {
-  if (batch == nullptr) {
+  if (batch == nullptr || batch->replies.empty()) {
     return answer(origin, std::move(outcome));
   }
-  answer(origin, Outcome(outcome));
-  for (LeaderlessBatch::BatchedRequest& batched : batch->batched_requests) {
-    batched.outcome.strict = outcome.strict;
-    batched.outcome.dot = batched.outcome.applied ? outcome.dot : Dot{};
-    answer(batched.origin, Outcome(outcome.code == OutcomeCode::kOk ? batched.outcome : outcome));
+  const auto result_of = [&](LeaderlessBatch::Reply& reply) {
+    const Dot dot =
+        reply.outcome.dot == batch->dot || outcome.dot.is_zero() ? outcome.dot : reply.outcome.dot;
+    Outcome result = outcome.code == OutcomeCode::kOk ? std::move(reply.outcome) : Outcome(outcome);
+    result.strict = outcome.strict;
+    result.dot = dot;
+    return result;
+  };
+  answer(origin, result_of(batch->replies.front()));
+  for (LeaderlessBatch::Reply& reply : std::span(batch->replies).subspan(1)) {
+    if (CoordinatedOp* batched = find(reply.request); batched != nullptr) {
+      const Origin destination = claim_reply(*batched);
+      free(*batched);
+      answer(destination, result_of(reply));
+    }
   }
 }
 
@@ -100,7 +110,8 @@ void Requests::report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) cons
   const core::QuorumRule& rule = is_write    ? op.quorum.write
                                  : was_asked ? op.read.rule
                                              : op.quorum.read;
-  const uint8_t primaries = std::min(outcome->seen, core_.topology.replicas_up(op.key.partition()));
+  const uint8_t primaries =
+      std::min(outcome->seen, core_.topology.group(op.key.partition(), op.scope).serving.up);
   const core::Shortfall unmet =
       none_asked ? core::shortfall(outcome->seen, primaries, rule)
                  : core::shortfall(is_write ? op.write.acks : op.read.acks, rule);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <vector>
+#include "replication/core/topology.h"
 #include "replication/ports/large_ports.h"
 
 namespace kindred::core {
@@ -15,8 +16,8 @@ class LargeWork {
   /// may be for another request.
   static constexpr uint64_t kKeyWorkUsMax = 60'000'000;
 
-  LargeWork(const ShardConfig& config, const LargeRecordPorts& large)
-      : config_(config), large_(large) {}
+  LargeWork(const Topology& topology, const LargeRecordPorts& large)
+      : topology_(topology), large_(large) {}
 
   /// Returns when work on a large record last made progress for the message `id` or for the key, or
   /// 0 if not recently. Callers use this to extend deadlines. The time reported for the key is
@@ -32,15 +33,14 @@ class LargeWork {
   /// Returns the deadline one request timeout after the given time of progress, or 0 if that time
   /// is 0.
   uint64_t deadline_after(uint64_t last_progress_us) const {
-    return last_progress_us != 0 ? last_progress_us + uint64_t{config_.request_timeout_ms} * 1000
-                                 : 0;
+    return last_progress_us != 0 ? last_progress_us + topology_.request_timeout_us() : 0;
   }
   uint64_t extended_deadline_us(MessageId id) const {
     return deadline_after(large_.progress_us(id));
   }
 
  private:
-  const ShardConfig& config_;
+  const Topology& topology_;
   const LargeRecordPorts& large_;
 };
 

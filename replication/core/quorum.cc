@@ -102,14 +102,6 @@ bool are_strictly_met(const AckSet& acks, QuorumRule of_old, QuorumRule of_new) 
 
 namespace {
 
-/// Returns how many replicas must be read to overlap every write quorum: N-W+1, capped at
-/// `list_length`. It uses N rather than the current number of replicas, because a removed node may
-/// have been part of earlier quorums.
-uint8_t overlap_size(uint8_t replicas, uint8_t write, uint8_t list_length) {
-  const uint8_t without = static_cast<uint8_t>(replicas - std::min(write, replicas));
-  return std::min<uint8_t>(without + 1, list_length);
-}
-
 /// Returns the quorum size given in the command, or else the configured size capped at the number
 /// of replicas.
 uint8_t choose(uint8_t given, uint8_t configured, uint8_t list_length) {
@@ -117,6 +109,11 @@ uint8_t choose(uint8_t given, uint8_t configured, uint8_t list_length) {
 }
 
 }  // namespace
+
+uint8_t overlap_size(uint8_t replicas, uint8_t write, uint8_t list_length) {
+  const uint8_t without = static_cast<uint8_t>(replicas - std::min(write, replicas));
+  return std::min<uint8_t>(without + 1, list_length);
+}
 
 ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defaults,
                               uint8_t replicas, uint8_t list_length) {
@@ -131,18 +128,34 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
     result.refused = largest;
     return result;
   }
-  result.read.needed = std::max<uint8_t>(1, choose(spec.r, defaults.read, list_length));
+  const uint8_t read = quorum_size(defaults.read, std::max(replicas, list_length));
+  const uint8_t write = quorum_size(defaults.write, std::max(replicas, list_length));
+  result.read.needed = std::max<uint8_t>(1, choose(spec.r, read, list_length));
   result.read.primary = spec.pr;
   result.read.is_strict = !defaults.is_sloppy;
   result.write.is_strict = !defaults.is_sloppy;
-  result.write.needed = std::max<uint8_t>(1, choose(spec.w, defaults.write, list_length));
+  result.write.needed = std::max<uint8_t>(1, choose(spec.w, write, list_length));
   result.write.primary = spec.pw;
   result.write.durable = choose(spec.dw, defaults.durable, list_length);
   // Earlier writes used the configured W, so a larger W in this request must not shrink the read
   // quorum.
-  const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
+  const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, write));
   result.overlapping_read =
       std::max(result.read.needed, overlap_size(replicas, earlier, list_length));
+  return result;
+}
+
+ResolvedQuorum resolve_local_quorum(QuorumSpec spec, const QuorumDefaults& defaults,
+                                    uint8_t replicas, uint8_t in_site) {
+  ResolvedQuorum result = resolve_quorum(spec, defaults, replicas, replicas);
+  if (result.error != RuleError::kNone) {
+    return result;
+  }
+  for (uint8_t* given : {&spec.r, &spec.w, &spec.dw, &spec.pr, &spec.pw}) {
+    *given = *given == QuorumSpec::kAsConfigured ? *given : std::min(*given, in_site);
+  }
+  result = resolve_quorum(spec, defaults, in_site, in_site);
+  result.write.needed = std::min(result.write.needed, in_site);
   return result;
 }
 
@@ -151,10 +164,12 @@ void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured,
   if (replicas <= wanted) {
     return;
   }
-  if (asked.r == QuorumSpec::kAsConfigured && configured.read + configured.write > wanted) {
+  const uint32_t write = quorum_size(configured.write, wanted);
+  if (asked.r == QuorumSpec::kAsConfigured &&
+      quorum_size(configured.read, wanted) + write > wanted) {
     resolved->read.needed = std::max(resolved->read.needed, resolved->overlapping_read);
   }
-  if (asked.w == QuorumSpec::kAsConfigured && 2U * configured.write > wanted) {
+  if (asked.w == QuorumSpec::kAsConfigured && 2 * write > wanted) {
     const auto majority = static_cast<uint8_t>(std::min<size_t>(length, replicas / 2 + 1));
     resolved->write.needed = std::max(resolved->write.needed, majority);
   }
@@ -164,6 +179,7 @@ QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace) {
   if (keyspace != nullptr) {
     quorum.read = keyspace->read != 0 ? keyspace->read : quorum.read;
     quorum.write = keyspace->write != 0 ? keyspace->write : quorum.write;
+    quorum.scope = keyspace->scope.value_or(quorum.scope);
   }
   return quorum;
 }

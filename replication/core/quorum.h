@@ -108,11 +108,13 @@ struct Shortfall {
 
 enum class RuleError : uint8_t { kNone, kAboveReplicas, kAboveMembers };
 
+/// The configured quorums. `read` and `write` may be kMajorityQuorum; see quorum_size().
 struct QuorumDefaults {
   uint8_t read = 2;
   uint8_t write = 2;
   uint8_t durable = 0;
   bool is_sloppy = false;
+  QuorumScope scope = QuorumScope::kGlobal;
 
   friend bool operator==(const QuorumDefaults&, const QuorumDefaults&) = default;
 };
@@ -143,6 +145,17 @@ struct ResolvedQuorum {
 /// whereas a larger number in the command is an error. `write_new` is not set.
 [[nodiscard]] ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defaults,
                                             uint8_t replicas, uint8_t list_length);
+
+/// Like resolve_quorum(), for a request that counts only the `in_site` replicas of its own site.
+/// Numbers in the command are capped too, unless they exceed the replication factor. A write needs
+/// nothing from an empty list, such as the old replicas of a site that is being added.
+[[nodiscard]] ResolvedQuorum resolve_local_quorum(QuorumSpec spec, const QuorumDefaults& defaults,
+                                                  uint8_t replicas, uint8_t in_site);
+
+/// Returns how many replicas must be read to overlap every write quorum: N-W+1, capped at
+/// `list_length`. It uses N rather than the current number of replicas, because a removed node may
+/// have been part of earlier quorums.
+[[nodiscard]] uint8_t overlap_size(uint8_t replicas, uint8_t write, uint8_t list_length);
 
 /// Raises R and W while the replication factor is being lowered to `wanted`. The surplus replicas
 /// still exist, so quorums sized for the new factor might not overlap, and a read could miss a

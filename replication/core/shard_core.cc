@@ -28,11 +28,11 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       large(large_ports != nullptr ? *large_ports : default_large_ports()),
       topology(self, config),
       budget(budget_limits(config)),
-      large_work(config, large),
+      large_work(topology, large),
       replicas(config, topology, ports, key_changes),
       round_marks({config, topology, storage, ports, metrics, replicas, now_ms}),
       hint_reader(ports, hints, first_id(config.shard_index, IdKind::kHintRead)),
-      hint_store({config, storage, ports, metrics, hints, hint_reader}),
+      hint_store({config, topology, storage, ports, metrics, hints, hint_reader}),
       store({config, topology, storage, ports, large, metrics, replicas, round_marks, key_changes,
              awaited, expiries, hints, logs}) {}
 

@@ -5,9 +5,11 @@
 #include "replication/causal/clock.h"
 #include "replication/core/busy_nodes.h"
 #include "replication/core/hints/hint_store.h"
+#include "replication/core/hints/site_backlog.h"
 #include "replication/core/large_work.h"
 #include "replication/core/op_table.h"
 #include "replication/core/replica_notifications.h"
+#include "replication/core/site_relay.h"
 #include "replication/core/store/key_loads.h"
 #include "replication/core/store/key_store.h"
 #include "replication/core/store/key_updates.h"
@@ -59,6 +61,7 @@ struct ShardCore {
 
   Topology topology;
   BusyNodes busy{topology};
+  SiteRelay relay{config, topology, busy, ports, large};
   UnresponsivePeers unresponsive;
   entropy::BackgroundBudget budget;
   LargeWork large_work;
@@ -77,6 +80,7 @@ struct ShardCore {
   HintTracker hints;
   HintReader hint_reader;
   HintStore hint_store;
+  MissedWrites missed_writes;  // SiteRepair takes these over at the next tick.
   KeyStore store;
   PageWork page_work{config, ports, large, store};
   KeyLoads loads{*this};

@@ -21,6 +21,7 @@ void Topology::set_cluster(std::shared_ptr<const membership::ClusterConfig> clus
   const auto before = std::exchange(cluster_, std::move(cluster));
   partitions_ = cluster_->partitions();
   dead_ = DeadRecords(*cluster_);
+  sites_ = Sites(*cluster_, self_);
   default_replica_count_ = 0;
   for (uint32_t partition = 0; partition < partitions_.slot_partitions(); ++partition) {
     const auto length = static_cast<uint8_t>(cluster_->ring.owners(partition).size());
@@ -67,33 +68,79 @@ QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {
 }
 
 void Topology::refresh_reachability() {
+  farthest_us_ = 0;
+  for (const membership::Member& member : cluster_->members) {
+    farthest_us_ = std::max(farthest_us_, distance_us(member.id));
+  }
   const Ring& ring = cluster_->ring;
   const auto is_live_peer = [this](NodeId node) { return node != self_ && is_up(node); };
   reach_.assign(ring.partition_count(), Reachability{});
-  for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
+  local_groups_.clear();
+  for (uint32_t index = 0; index < ring.partition_count(); ++index) {
+    const auto partition = static_cast<uint16_t>(index);
     Reachability& reach = reach_[partition];
     reach.epoch = (uint64_t{cluster_->generation - 1} << kGenerationShift) |
                   cluster_->epoch_of(static_cast<PartitionIndex>(partition));
-    const auto owners = cluster_->serving_replicas(static_cast<PartitionIndex>(partition));
-    reach.list_length = static_cast<uint8_t>(owners.size());
-    reach.is_served_here = std::ranges::find(owners, self_) != owners.end();
-    reach.up = count_up(owners);
-    reach.old_up = reach.up;
-    reach.new_up = reach.up;
-    std::ranges::copy_if(owners, std::back_inserter(reach.others), is_live_peer);
-  }
-  for (const membership::Move& move : cluster_->moves) {
-    Reachability& reach = reach_[move.partition];
-    reach.is_moving = true;
-    reach.old_up = count_up(ring.owners(move.partition));
-    reach.new_up = count_up(move.new_replicas);
-    std::ranges::copy_if(holders(move.partition), std::back_inserter(reach.written), is_live_peer);
+    reach.is_moving = cluster_->find_move(partition) != nullptr;
+    reach.is_served_here = std::ranges::count(owners(partition), self_) != 0;
+    reach.all = make_group(partition, QuorumScope::kGlobal);
+    const std::vector<NodeId> all = holders(partition);
+    for (const NodeId node : all) {
+      reach.distance_us = std::max(reach.distance_us, distance_us(node));
+    }
+    if (reach.is_moving) {
+      std::ranges::copy_if(all, std::back_inserter(reach.written), is_live_peer);
+    }
+    if (sites_.has_remote()) {
+      const ReplicaGroup& local =
+          local_groups_.emplace_back(make_group(partition, QuorumScope::kLocal));
+      reach.may_be_local = local.serving.size != 0 && local.of_new.size != 0 &&
+                           count(all, QuorumScope::kLocal).size < all.size();
+    }
   }
 }
 
-uint8_t Topology::count_up(std::span<const NodeId> nodes) const {
-  const auto up = std::ranges::count_if(nodes, [this](NodeId node) { return is_up(node); });
-  return static_cast<uint8_t>(std::min<ptrdiff_t>(up, UINT8_MAX));
+ReplicaGroup Topology::make_group(uint16_t partition, QuorumScope scope) const {
+  const auto serving = owners(partition);
+  ReplicaGroup made;
+  made.serving = made.of_old = made.of_new = count(serving, scope);
+  if (is_moving(partition)) {
+    made.of_old = count(cluster_->ring.owners(partition), scope);
+    made.of_new = count(cluster_->find_move(partition)->new_replicas, scope);
+  }
+  const auto rank = [&](NodeId node) {
+    return std::pair(!sites_.is_local(node), distance_rank(node, serving));
+  };
+  for (const NodeId node : serving) {
+    if (is_in_scope(node, scope) && is_up(node)) {
+      made.live.insert(std::ranges::upper_bound(made.live, rank(node), {}, rank), node);
+    }
+  }
+  std::ranges::remove_copy(made.live, std::back_inserter(made.others), self_);
+  return made;
+}
+
+/// Returns the distance by which a replica is sorted. The replicas of one named site rank equally,
+/// so that noise in the measurements does not send all requests to one of them.
+uint64_t Topology::distance_rank(NodeId node, std::span<const NodeId> replicas) const {
+  uint64_t rank = distance_us(node);
+  for (const NodeId other : replicas) {
+    if (sites_.has_remote() && sites_.of(other) == sites_.of(node)) {
+      rank = std::max(rank, distance_us(other));
+    }
+  }
+  return rank;
+}
+
+ReplicaGroup::Count Topology::count(std::span<const NodeId> nodes, QuorumScope scope) const {
+  ReplicaGroup::Count counted;
+  for (const NodeId node : nodes) {
+    if (is_in_scope(node, scope) && counted.size < UINT8_MAX) {
+      ++counted.size;
+      counted.up += is_up(node) ? 1 : 0;
+    }
+  }
+  return counted;
 }
 
 std::vector<NodeId> Topology::holders(uint16_t partition) const {
@@ -124,6 +171,12 @@ void Topology::set_up(NodeId node, bool up) {
   }
 }
 
+void Topology::set_distance(NodeId node, uint64_t distance_us) {
+  if (std::exchange(distances_us_[node], distance_us) != distance_us && has_cluster()) {
+    refresh_reachability();
+  }
+}
+
 Ack Topology::ack_of(NodeId node, uint16_t partition, Durability durability) const {
   Ack ack{.node = node, .durability = durability};
   if (is_moving(partition)) {
@@ -134,21 +187,23 @@ Ack Topology::ack_of(NodeId node, uint16_t partition, Durability durability) con
   return ack;
 }
 
-std::span<const NodeId> Topology::fallbacks(uint16_t partition) {
+std::span<const NodeId> Topology::fallbacks(uint16_t partition, QuorumScope scope) {
   if (claim_members_.empty()) {
-    for (const membership::Member& member : cluster_->members) {
-      claim_members_.push_back({member.id, member.is_leaving ? 0 : member.weight, member.zone});
-    }
+    claim_members_ = membership::claims_of(cluster_->members);
   }
   const auto [found, is_new] = fallbacks_.try_emplace(partition);
+  std::vector<NodeId>& nodes = found->second;
   if (is_new) {
     for (const NodeId node : ring_walk(cluster_->ring, claim_members_, partition)) {
       if (!cluster_->holds(partition, node)) {
-        found->second.push_back(node);
+        nodes.push_back(node);
       }
     }
+    std::stable_partition(nodes.begin(), nodes.end(),
+                          [this](NodeId node) { return sites_.is_local(node); });
   }
-  return found->second;
+  const auto counts = [&](NodeId node) { return is_in_scope(node, scope); };
+  return {nodes.begin(), std::ranges::partition_point(nodes, counts)};
 }
 
 uint64_t Topology::cluster_config_version() const {

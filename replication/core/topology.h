@@ -7,8 +7,11 @@
 #include <unordered_map>
 #include <vector>
 #include "replication/core/dead_records.h"
+#include "replication/core/replica_group.h"
 #include "replication/core/shard_config.h"
+#include "replication/core/sites.h"
 #include "replication/membership/cluster.h"
+#include "replication/membership/gossip/distance.h"
 
 namespace kindred::core {
 
@@ -54,7 +57,7 @@ class Topology {
   /// a move.
   std::vector<NodeId> holders(uint16_t partition) const;
   /// Returns the number of replicas in the partition's preference list.
-  uint8_t replica_count_of(uint16_t partition) const { return reach_[partition].list_length; }
+  uint8_t replica_count_of(uint16_t partition) const { return reach_[partition].all.serving.size; }
   /// Returns the length of the longest preference list for keys with the default replication
   /// factor.
   uint8_t default_replica_count() const { return default_replica_count_; }
@@ -70,36 +73,74 @@ class Topology {
     return partitions_.first_layer(partition) % config_.shard_count == config_.shard_index;
   }
 
+  const Sites& sites() const { return sites_; }
+  /// Returns true if the partition has replicas in other sites, and this node's site both serves it
+  /// and will keep a replica after any current move.
+  bool may_be_local(uint16_t partition) const { return reach_[partition].may_be_local; }
+  bool is_in_scope(NodeId node, QuorumScope scope) const {
+    return scope == QuorumScope::kGlobal || sites_.is_local(node);
+  }
+  /// Returns the replicas that count towards a quorum. The reference is valid until the cluster
+  /// configuration, the liveness of a node or a distance changes.
+  const ReplicaGroup& group(uint16_t partition, QuorumScope scope) const {
+    return scope == QuorumScope::kLocal && may_be_local(partition) ? local_groups_[partition]
+                                                                   : reach_[partition].all;
+  }
+  /// Returns the scope of the key's quorums for a client of this node. It is kLocal only if that is
+  /// configured and may_be_local() is true.
+  QuorumScope scope_of(const KeyRef& key) const {
+    return reach_[key.partition].may_be_local ? quorum_of(keyspace_of(key.key)).scope
+                                              : QuorumScope::kGlobal;
+  }
+  /// Returns the network's round-trip time to a node, which must be added to any time spent waiting
+  /// for it. The result is 0 for a node on the same LAN.
+  uint64_t distance_us(NodeId node) const {
+    const auto found = distances_us_.find(node);
+    return found == distances_us_.end() ? 0 : found->second;
+  }
+  /// Returns the largest distance_us() of the partition's replicas, including those that are down.
+  uint64_t partition_distance_us(uint16_t partition) const { return reach_[partition].distance_us; }
+  /// Returns the largest distance_us() of any member.
+  uint64_t farthest_us() const { return farthest_us_; }
+  /// Returns the configured request timeout plus the time that a request may spend on the network.
+  uint64_t request_timeout_us() const {
+    return uint64_t{config_.request_timeout_ms} * 1000 +
+           membership::kRoundTripsPerRequest * farthest_us_;
+  }
+  void set_distance(NodeId node, uint64_t distance_us);
+
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
   /// Returns true if the member is about to stop, so that requests should not be forwarded to it.
   bool is_departing(NodeId node) const { return std::ranges::count(departing_, node) != 0; }
   void set_departing(std::vector<NodeId> members) { departing_ = std::move(members); }
   /// Returns how many replicas in the preference list are believed to be up, including this node.
-  uint8_t replicas_up(uint16_t partition) const { return reach_[partition].up; }
+  uint8_t replicas_up(uint16_t partition) const { return reach_[partition].all.serving.up; }
   /// These functions count the live old and new replicas of a moving partition. Without a move,
   /// both equal replicas_up().
-  uint8_t old_replicas_up(uint16_t partition) const { return reach_[partition].old_up; }
-  uint8_t new_replicas_up(uint16_t partition) const { return reach_[partition].new_up; }
-  /// Returns the other replicas that are believed to be up, in preference order.
+  uint8_t old_replicas_up(uint16_t partition) const { return reach_[partition].all.of_old.up; }
+  uint8_t new_replicas_up(uint16_t partition) const { return reach_[partition].all.of_new.up; }
+  /// Returns the other replicas that are believed to be up, nearest first.
   std::span<const NodeId> others_up(uint16_t partition) const {
     const Reachability& reach = reach_[partition];
-    return {reach.others.data(), reach.others.size()};
+    return {reach.all.others.data(), reach.all.others.size()};
   }
   /// Returns the other live nodes that receive writes. During a move, this includes both old and
   /// new replicas.
   std::span<const NodeId> write_targets(uint16_t partition) const {
     const Reachability& reach = reach_[partition];
-    const auto& nodes = reach.is_moving ? reach.written : reach.others;
+    const auto& nodes = reach.is_moving ? reach.written : reach.all.others;
     return {nodes.data(), nodes.size()};
   }
   /// Builds an acknowledgement from `node`, recording whether it is an old or new replica of the
   /// partition.
   Ack ack_of(NodeId node, uint16_t partition, Durability durability) const;
-  /// Returns the partition's fallback nodes in preference order, including those that are down. The
-  /// result is valid until the cluster configuration changes.
-  std::span<const NodeId> fallbacks(uint16_t partition);
-  uint8_t fallbacks_up(uint16_t partition) { return count_up(fallbacks(partition)); }
+  /// Returns the partition's fallback nodes in preference order, including those that are down.
+  /// Those in this node's site come first. The result is valid until the configuration changes.
+  std::span<const NodeId> fallbacks(uint16_t partition, QuorumScope scope = QuorumScope::kGlobal);
+  uint8_t fallbacks_up(uint16_t partition, QuorumScope scope = QuorumScope::kGlobal) {
+    return count(fallbacks(partition), scope).up;
+  }
   /// Removes the versions that a flush or key migration has made obsolete. Returns true if the
   /// state changed.
   bool drop_flushed(const KeyRef& key, State& state) const {
@@ -119,20 +160,20 @@ class Topology {
   /// change.
   struct Reachability {
     Epoch epoch = 0;
-    uint8_t list_length = 0;
-    uint8_t up = 0;
-    uint8_t old_up = 0;
-    uint8_t new_up = 0;
     bool is_moving = false;
     bool is_served_here = false;
-    boost::container::small_vector<NodeId, 3> others;
+    bool may_be_local = false;
+    uint64_t distance_us = 0;
+    ReplicaGroup all;
     /// The other live old and new replicas, set only while the partition moves.
     boost::container::small_vector<NodeId, 3> written;
   };
 
   void refresh_reachability();
   void refresh_quorum();
-  uint8_t count_up(std::span<const NodeId> nodes) const;
+  ReplicaGroup make_group(uint16_t partition, QuorumScope scope) const;
+  ReplicaGroup::Count count(std::span<const NodeId> nodes, QuorumScope scope) const;
+  uint64_t distance_rank(NodeId node, std::span<const NodeId> replicas) const;
 
   const NodeId self_;
   const ShardConfig& config_;
@@ -140,11 +181,15 @@ class Topology {
   bool is_leaving_ = false;
   KeyPartitions partitions_;
   DeadRecords dead_;
+  Sites sites_;
+  boost::container::flat_map<NodeId, uint64_t> distances_us_;
+  uint64_t farthest_us_ = 0;
   uint8_t default_replica_count_ = 0;
   uint64_t quorum_version_ = 1;
   QuorumDefaults quorum_of_any_;
   boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
   std::vector<Reachability> reach_;
+  std::vector<ReplicaGroup> local_groups_;  // By partition. It is empty if there is only one site.
   std::vector<NodeId> departing_;
   std::vector<ClaimMember> claim_members_;
   /// The fallback nodes of each partition, computed on first use.

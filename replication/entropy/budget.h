@@ -66,6 +66,9 @@ class BackgroundBudget {
 
   explicit BackgroundBudget(const BudgetLimits& limits);
   void set_limits(const BudgetLimits& limits);
+  /// Lowers the rate to its minimum before a burst of work. A rate that grew while there was no
+  /// work would delay clients for several windows.
+  void start_slowly() { set_rate(floor()); }
 
   /// Records the latency of a client request.
   void note_request(uint64_t took_us) { latencies_.add(took_us); }

@@ -1,6 +1,7 @@
 #include "replication/entropy/descent.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace kindred::entropy {
 
@@ -100,6 +101,22 @@ bool MerkleDescent::answer(const MerkleTree& mine, const TreeNodesResult& theirs
                                                   differing * 2 > asked_.nodes.size());
   }
   return true;
+}
+
+void MerkleDescent::join_spans(const MerkleTree& mine, uint64_t gap_keys) {
+  constexpr size_t kFewRuns = 3;
+  if (runs_.size() <= kFewRuns) {
+    return;
+  }
+  const uint64_t keys = std::max(mine.keys(), their_keys_);
+  for (const Run& run : std::exchange(runs_, {})) {
+    if (!runs_.empty() && runs_.back().level == run.level && runs_.back().last < run.first &&
+        ((run.first - runs_.back().last) * keys >> run.level) <= gap_keys) {
+      runs_.back().last = run.last;
+    } else {
+      runs_.push_back(run);
+    }
+  }
 }
 
 std::optional<KeySpan> MerkleDescent::take_span(const MerkleTree& mine) {

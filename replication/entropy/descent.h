@@ -42,6 +42,9 @@ class MerkleDescent {
   /// Returns the next range of keys to compare, with adjacent ranges combined. Returns nothing if
   /// no differing range is pending; a later reply may reveal more.
   std::optional<KeySpan> take_span(const MerkleTree& mine);
+  /// If many ranges are pending, combines those that are at most about `gap_keys` keys apart. This
+  /// lists more keys in fewer round trips.
+  void join_spans(const MerkleTree& mine, uint64_t gap_keys);
 
   /// Whether the roots have been compared.
   bool knows_root() const { return has_root_; }

@@ -7,18 +7,6 @@
 namespace kindred::health {
 namespace {
 
-/// Returns the most specific keyspace that covers all keys of `pattern`, or null.
-const Keyspace* covering_keyspace(const Keyspaces& keyspaces, std::string_view pattern) {
-  const Keyspace* best = nullptr;
-  for (const Keyspace& keyspace : keyspaces) {
-    if (is_within(pattern, keyspace.pattern) &&
-        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
-      best = &keyspace;
-    }
-  }
-  return best;
-}
-
 /// Returns, for each layer, the distinct quorum settings that apply to its keys.
 std::vector<std::vector<core::QuorumDefaults>> quorums_by_layer(
     const membership::ClusterConfig& cluster, const core::QuorumDefaults& defaults) {
@@ -43,37 +31,107 @@ std::vector<std::vector<core::QuorumDefaults>> quorums_by_layer(
 
 Availability::Availability(const membership::ClusterConfig& cluster,
                            const core::QuorumDefaults& defaults, const Reports& reports)
-    : cluster_(cluster), defaults_(defaults), reports_(reports) {}
+    : cluster_(cluster),
+      defaults_(defaults),
+      reports_(reports),
+      quorums_(quorums_by_layer(cluster, defaults)) {}
 
-std::vector<PartitionIndex> Availability::unavailable_partitions(NodeId holder) const {
-  const auto layers = quorums_by_layer(cluster_, defaults_);
+std::vector<PartitionIndex> Availability::unavailable_partitions() const {
   std::vector<PartitionIndex> unavailable;
   for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
-    if (holder != 0 && !cluster_.holds(partition, holder)) {
-      continue;
-    }
     const auto is_met = [&](const auto& quorum) { return has_quorums(partition, quorum); };
-    if (!std::ranges::all_of(layers[partition / cluster_.ring.slot_partitions()], is_met)) {
+    if (!std::ranges::all_of(quorums_of(partition), is_met)) {
       unavailable.push_back(partition);
     }
   }
   return unavailable;
 }
 
-bool Availability::serves_any_key() const {
-  for (PartitionIndex partition = 0; partition < cluster_.ring.slot_partitions(); ++partition) {
-    const std::span<const NodeId> replicas = cluster_.serving_replicas(partition);
-    const auto is_fallback = [&](const auto& member) {
-      return defaults_.is_sloppy && !cluster_.holds(partition, member.first);
+std::vector<PartitionIndex> Availability::partitions_that_need(const membership::Member& node,
+                                                               const Availability& before) const {
+  std::vector<PartitionIndex> needing;
+  for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
+    const auto is_safe = [&](const core::QuorumDefaults& quorum) {
+      const bool is_available = has_quorums(partition, quorum);
+      if (!is_local(partition, quorum)) {
+        return is_available;
+      }
+      // During a WAN outage, the majority is lost whether or not this node stops.
+      return has_local_quorums(partition, quorum, node.datacenter)
+                 ? is_available || !before.has_quorums(partition, quorum)
+                 : is_available && may_use_other_sites(partition, quorum, node.datacenter);
     };
-    const auto fallbacks = static_cast<size_t>(std::ranges::count_if(reports_, is_fallback));
-    const size_t primaries = count_usable(partition, replicas).readers;
-    const size_t needed = std::min<size_t>({defaults_.read, defaults_.write, replicas.size()});
-    if (primaries > 0 && primaries + fallbacks >= needed) {
-      return true;
+    if (cluster_.holds(partition, node.id) &&
+        !std::ranges::all_of(quorums_of(partition), is_safe)) {
+      needing.push_back(partition);
+    }
+  }
+  return needing;
+}
+
+bool Availability::serves_any_key(NodeId node) const {
+  const membership::Member* member = cluster_.find_member(node);
+  const std::string_view site = member == nullptr ? std::string_view() : member->datacenter;
+  for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
+    for (const core::QuorumDefaults& quorum : quorums_of(partition)) {
+      const bool is_default = partition < cluster_.ring.slot_partitions() && quorum == defaults_;
+      if ((is_default || is_local(partition, quorum)) && serves(partition, quorum, site)) {
+        return true;
+      }
     }
   }
   return false;
+}
+
+bool Availability::serves(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                          std::string_view site) const {
+  const std::span<const NodeId> all = cluster_.serving_replicas(partition);
+  const auto local =
+      is_local(partition, quorum) ? nodes_in(cluster_, site, all) : std::vector<NodeId>();
+  const std::span<const NodeId> in_scope = local.empty() ? all : local;
+  const auto is_fallback = [&](const auto& member) {
+    return quorum.is_sloppy && !cluster_.holds(partition, member.first);
+  };
+  const auto fallbacks = static_cast<size_t>(std::ranges::count_if(reports_, is_fallback));
+  const size_t primaries = count_usable(partition, quorum.is_sloppy ? all : in_scope).readers;
+  const size_t needed = std::min(quorum_size(quorum.read, in_scope.size()),
+                                 quorum_size(quorum.write, in_scope.size()));
+  return primaries > 0 && primaries + fallbacks >= needed;
+}
+
+/// Returns whether R and W count the replicas of only one of the partition's data centres.
+bool Availability::is_local(PartitionIndex partition, const core::QuorumDefaults& quorum) const {
+  const std::span<const NodeId> replicas = cluster_.serving_replicas(partition);
+  return quorum.scope == QuorumScope::kLocal && std::ranges::any_of(replicas, [&](NodeId node) {
+           return cluster_.find_member(node)->datacenter !=
+                  cluster_.find_member(replicas[0])->datacenter;
+         });
+}
+
+bool Availability::has_local_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                                     std::string_view site) const {
+  const auto suffices = [&](std::span<const NodeId> replicas, uint8_t configured,
+                            size_t Usable::*kind) {
+    const std::vector<NodeId> local = nodes_in(cluster_, site, replicas);
+    return count_usable(partition, local).*kind >= quorum_size(configured, local.size());
+  };
+  const auto accepts_writes = [&](std::span<const NodeId> replicas) {
+    return suffices(replicas, quorum.write, &Usable::writers) &&
+           suffices(replicas, quorum.durable, &Usable::writers);
+  };
+  const membership::Move* move = cluster_.find_move(partition);
+  return suffices(cluster_.serving_replicas(partition), quorum.read, &Usable::readers) &&
+         accepts_writes(cluster_.ring.owners(partition)) &&
+         (move == nullptr || accepts_writes(move->new_replicas));
+}
+
+/// A site with one or two replicas has none to spare, so its maintenance must rely on other sites.
+/// They either stand in for the replica, or receive the clients of a site that has no other node.
+bool Availability::may_use_other_sites(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                                       std::string_view site) const {
+  return std::ranges::count(cluster_.members, site, &membership::Member::datacenter) == 1 ||
+         (quorum.is_sloppy &&
+          nodes_in(cluster_, site, cluster_.serving_replicas(partition)).size() <= 2);
 }
 
 Availability::Usable Availability::count_usable(PartitionIndex partition,
@@ -93,7 +151,11 @@ Availability::Usable Availability::count_usable(PartitionIndex partition,
 
 bool Availability::has_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum) const {
   const auto factor = static_cast<uint8_t>(cluster_.replicas_for_quorum(partition));
+  const bool needs_only_majority = is_local(partition, quorum);
   const auto rules_for = [&](std::span<const NodeId> replicas) {
+    if (needs_only_majority) {
+      return core::ResolvedQuorum{};
+    }
     auto rules = core::resolve_quorum({}, quorum, factor, static_cast<uint8_t>(replicas.size()));
     core::keep_overlapping({}, quorum, factor, replicas.size(), cluster_.replicas_of(partition),
                            &rules);

@@ -20,13 +20,16 @@ class Availability {
   Availability(const membership::ClusterConfig& cluster, const core::QuorumDefaults& defaults,
                const Reports& reports);
 
-  /// Returns, in ascending order, the partitions in which the primaries cannot serve a read, a
-  /// write or an atomic command with the configured quorums. If `holder` is not 0, only that node's
-  /// partitions are examined.
-  std::vector<PartitionIndex> unavailable_partitions(NodeId holder = 0) const;
-  /// Returns true if some key with the default settings can be read or written, possibly with the
-  /// help of fallback nodes.
-  bool serves_any_key() const;
+  /// Returns, in ascending order, the partitions in which the primaries cannot serve an atomic
+  /// command, or a read or write with the configured global quorums.
+  std::vector<PartitionIndex> unavailable_partitions() const;
+  /// Returns the partitions that cannot do without `node`, in ascending order. The node must be
+  /// absent from this object's reports. `before` describes the cluster while it still runs.
+  std::vector<PartitionIndex> partitions_that_need(const membership::Member& node,
+                                                   const Availability& before) const;
+  /// Returns true if a client of `node` can read or write some key that has the default settings or
+  /// local quorums, possibly with the help of fallback nodes.
+  bool serves_any_key(NodeId node) const;
 
  private:
   struct Usable {
@@ -36,10 +39,21 @@ class Availability {
 
   Usable count_usable(PartitionIndex partition, std::span<const NodeId> replicas) const;
   bool has_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
+  bool has_local_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                         std::string_view site) const;
+  bool is_local(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
+  bool may_use_other_sites(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                           std::string_view site) const;
+  bool serves(PartitionIndex partition, const core::QuorumDefaults& quorum,
+              std::string_view site) const;
+  std::span<const core::QuorumDefaults> quorums_of(PartitionIndex partition) const {
+    return quorums_[partition / cluster_.ring.slot_partitions()];
+  }
 
   const membership::ClusterConfig& cluster_;
   const core::QuorumDefaults defaults_;
   const Reports& reports_;
+  const std::vector<std::vector<core::QuorumDefaults>> quorums_;  // The settings in each layer.
 };
 
 }  // namespace kindred::health

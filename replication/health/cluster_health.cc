@@ -96,7 +96,7 @@ void ClusterHealth::recompute() {
   }
   const Availability availability(*local_.cluster, local_.quorum, reports_);
   unavailable_ = availability.unavailable_partitions();
-  serves_any_key_ = availability.serves_any_key();
+  serves_any_key_ = availability.serves_any_key(local_.self);
 
   std::vector<NodeId> departing;
   for (const auto& [member, report] : reports_) {

@@ -104,7 +104,8 @@ std::string why_cannot_stop(const membership::ClusterConfig& cluster,
   std::erase_if(remaining, [&](const auto& member) {
     return member.first == node.id || !why_absent(cluster, reports, member.first, node.id).empty();
   });
-  const auto lost = Availability(cluster, defaults, remaining).unavailable_partitions(node.id);
+  const auto lost = Availability(cluster, defaults, remaining)
+                        .partitions_that_need(node, Availability(cluster, defaults, reports));
   if (lost.empty()) {
     return "";
   }

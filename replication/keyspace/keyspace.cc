@@ -26,6 +26,20 @@ QuorumRange range_of(const Keyspaces& keyspaces, uint8_t Keyspace::*number, uint
   return range;
 }
 
+/// Returns a setting from the most specific keyspace that covers `pattern` and sets it, or null.
+template <typename Setting>
+const Setting* inherited(const Keyspaces& keyspaces, std::string_view pattern,
+                         Setting Keyspace::*setting) {
+  const Keyspace* closest = nullptr;
+  for (const Keyspace& keyspace : keyspaces) {
+    if (keyspace.*setting != Setting{} && is_within(pattern, keyspace.pattern) &&
+        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
+      closest = &keyspace;
+    }
+  }
+  return closest == nullptr ? nullptr : &(closest->*setting);
+}
+
 }  // namespace
 
 bool matches_key_name(std::string_view pattern, std::string_view name) {
@@ -88,16 +102,26 @@ bool is_within(std::string_view inner, std::string_view outer) {
   return outer.ends_with('*') && fits(outer, inner.substr(0, inner.size() - 1));
 }
 
-uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,
-                                uint32_t configured) {
-  const Keyspace* closest = nullptr;
+const Keyspace* covering_keyspace(const Keyspaces& keyspaces, std::string_view pattern) {
+  const Keyspace* best = nullptr;
   for (const Keyspace& keyspace : keyspaces) {
-    if (keyspace.replicas != 0 && is_within(pattern, keyspace.pattern) &&
-        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
-      closest = &keyspace;
+    if (is_within(pattern, keyspace.pattern) &&
+        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
+      best = &keyspace;
     }
   }
-  return closest == nullptr ? configured : closest->replicas;
+  return best;
+}
+
+uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,
+                                uint32_t configured) {
+  const uint8_t* replicas = inherited(keyspaces, pattern, &Keyspace::replicas);
+  return replicas == nullptr ? configured : *replicas;
+}
+
+std::string_view leader_datacenter_for(const Keyspaces& keyspaces, std::string_view pattern) {
+  const std::string* name = inherited(keyspaces, pattern, &Keyspace::leader_datacenter);
+  return name == nullptr ? std::string_view() : *name;
 }
 
 bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
@@ -131,7 +155,7 @@ QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured) {
 
 bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   const auto is_usual = [](const Keyspace& one) {
-    return one.read == 0 && one.write == 0 && one.has_registers;
+    return one.read == 0 && one.write == 0 && one.has_registers && !one.scope;
   };
   if (std::ranges::all_of(a, is_usual) && std::ranges::all_of(b, is_usual)) {
     return false;
@@ -140,7 +164,7 @@ bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   // of its keys if a more general pattern sets custom quorums.
   return !std::ranges::equal(a, b, [](const Keyspace& one, const Keyspace& other) {
     return one.pattern == other.pattern && one.read == other.read && one.write == other.write &&
-           one.has_registers == other.has_registers;
+           one.has_registers == other.has_registers && one.scope == other.scope;
   });
 }
 

@@ -11,6 +11,25 @@
 
 namespace kindred {
 
+/// The replicas that count towards R and W. The numbers are stored and must not change.
+enum class QuorumScope : uint8_t {
+  kGlobal = 0,  // All replicas of the key count.
+  kLocal = 1,   // Only the replicas in the client's data centre count.
+};
+
+constexpr std::string_view scope_name(QuorumScope scope) {
+  return scope == QuorumScope::kLocal ? "local" : "global";
+}
+
+/// The value of a configured R or W that stands for a majority of the replicas in its scope.
+inline constexpr uint8_t kMajorityQuorum = 0xfe;
+
+/// Returns how many of `replicas` replicas a configured R or W stands for.
+[[nodiscard]] constexpr uint8_t quorum_size(uint8_t configured, size_t replicas) {
+  const size_t wanted = configured == kMajorityQuorum ? replicas / 2 + 1 : configured;
+  return static_cast<uint8_t>(wanted < replicas ? wanted : replicas);
+}
+
 /// The settings for keys that match a pattern. Unset fields fall back to the defaults.
 struct Keyspace {
   /// An exact key, or a key prefix followed by '*'. It includes the database; see full_pattern().
@@ -29,6 +48,10 @@ struct Keyspace {
   /// Keys that share this many leading colon-separated name parts are placed in one slot. With 0,
   /// all matching keys share a slot. If unset, the rule of the enclosing pattern applies.
   std::optional<uint8_t> together = std::nullopt;
+  std::optional<QuorumScope> scope = std::nullopt;  // If unset, the node's `quorum-scope` applies.
+  /// The data centre in which the leaders of these keys should run. If it is empty, it is
+  /// inherited from an enclosing pattern.
+  std::string leader_datacenter = {};
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
@@ -76,8 +99,15 @@ bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern);
 /// most specific covering keyspace that sets one, and defaults to `configured`.
 [[nodiscard]] uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,
                                               uint32_t configured);
+/// Returns the preferred data centre for the leaders of `pattern`, inherited in the same way, or an
+/// empty string. The result is valid until the table changes.
+[[nodiscard]] std::string_view leader_datacenter_for(const Keyspaces& keyspaces,
+                                                     std::string_view pattern);
 /// Returns whether every key that matches `inner` also matches `outer`.
 [[nodiscard]] bool is_within(std::string_view inner, std::string_view outer);
+/// Returns the most specific keyspace that covers all keys of `pattern`, or null.
+[[nodiscard]] const Keyspace* covering_keyspace(const Keyspaces& keyspaces,
+                                                std::string_view pattern);
 
 /// The smallest and largest quorum that any key can have, over all keyspaces and the default.
 struct QuorumRange {
@@ -87,7 +117,8 @@ struct QuorumRange {
 [[nodiscard]] QuorumRange read_range(const Keyspaces& keyspaces, uint8_t configured);
 [[nodiscard]] QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured);
 
-/// Returns whether some key may have a different R, W or `registers` setting in the two tables.
+/// Returns whether some key may have a different R, W, scope or `registers` setting in the two
+/// tables.
 [[nodiscard]] bool quorums_differ(const Keyspaces& a, const Keyspaces& b);
 
 }  // namespace kindred

@@ -33,6 +33,13 @@ bool is_resolver_name(std::string_view name) {
   });
 }
 
+bool is_datacenter_name(std::string_view name) {
+  constexpr std::size_t kBytesMax = 64;
+  return !name.empty() && name.size() <= kBytesMax &&
+         lower(name).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") ==
+             std::string::npos;
+}
+
 std::string must_be(std::string_view option, const std::string& what, std::string_view value) {
   return std::string(option) + " must be " + what + ", not '" + std::string(value) + "'";
 }
@@ -79,8 +86,18 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
                : must_be(option, "a number of parts from 0 to " + std::to_string(kTogetherPartsMax),
                          value);
   }
+  if (option == "quorum-scope") {
+    keyspace->scope = lower(value) == "local" ? QuorumScope::kLocal : QuorumScope::kGlobal;
+    return lower(value) == scope_name(*keyspace->scope) ? ""
+                                                        : must_be(option, "global or local", value);
+  }
+  if (option == "leader-datacenter") {
+    keyspace->leader_datacenter = value;
+    return is_datacenter_name(value) ? "" : must_be(option, "a data centre's name", value);
+  }
   return "'" + option +
-         "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together";
+         "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
+         "quorum-scope, leader-datacenter";
 }
 
 }  // namespace
@@ -135,6 +152,12 @@ std::string keyspace_text(const Keyspace& keyspace) {
   }
   if (keyspace.ttl_ms != 0) {
     text += " ttl " + std::to_string(keyspace.ttl_ms);
+  }
+  if (keyspace.scope) {
+    text.append(" quorum-scope ").append(scope_name(*keyspace.scope));
+  }
+  if (!keyspace.leader_datacenter.empty()) {
+    text += " leader-datacenter " + keyspace.leader_datacenter;
   }
   if (keyspace.together) {
     text += " together " + std::to_string(*keyspace.together);

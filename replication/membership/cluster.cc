@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iterator>
+#include <set>
 #include <unordered_set>
 
 #include "replication/ring/claim.h"
@@ -54,9 +56,13 @@ bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
 }
 
 bool is_valid_change(const StagedChange& change) {
+  if (change.kind == ChangeKind::kReplicas) {
+    return change.replicas >= 1 && change.replicas <= kReplicasMax;
+  }
   const bool has_joining = change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace;
   return (!has_joining || is_valid(change.joining)) &&
-         (change.kind == ChangeKind::kJoin || change.node != 0);
+         (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kMatchReplicas ||
+          change.node != 0);
 }
 
 bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
@@ -99,13 +105,18 @@ uint32_t ClusterConfig::replicas_of_layer(uint32_t layer) const {
                     : replication_factor_for(keyspaces, layers[layer - 1].pattern, replicas);
 }
 
+std::string_view ClusterConfig::leader_datacenter_of(uint32_t layer) const {
+  return layer == 0 ? "" : leader_datacenter_for(keyspaces, layers[layer - 1].pattern);
+}
+
 uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
   const uint32_t layer = layers.empty() ? 0 : partition / ring.slot_partitions();
-  if (layer == 0) {
+  if (layer_at(layer).max_replicas == 0) {
     return replicas;
   }
   const uint32_t wanted = replicas_of_layer(layer);
-  const auto& [pattern, most, reducing_to] = layers[layer - 1];
+  const uint32_t most = max_replicas_of(partition);
+  const uint32_t reducing_to = layer_at(layer).reducing_to;
   if (reducing_to != wanted) {
     return most;
   }
@@ -114,8 +125,15 @@ uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
 }
 
 uint32_t ClusterConfig::max_replicas_of(PartitionIndex partition) const {
-  const uint32_t layer = layers.empty() ? 0 : partition / ring.slot_partitions();
-  return layer == 0 ? replicas : layers[layer - 1].max_replicas;
+  const Layer& layer = layer_at(layers.empty() ? 0 : partition / ring.slot_partitions());
+  if (layer.max_replicas == 0) {
+    return replicas;
+  }
+  // Quorums that are sized for the higher factor could need every one of the old replicas.
+  const bool awaits_replicas = layer.raised_from != 0 &&
+                               ring.owners(partition).size() <= layer.raised_from &&
+                               serving_replicas(partition).size() <= layer.raised_from;
+  return awaits_replicas ? std::min(layer.raised_from, layer.max_replicas) : layer.max_replicas;
 }
 
 std::span<const NodeId> ClusterConfig::serving_replicas(PartitionIndex partition) const {
@@ -131,6 +149,33 @@ bool ClusterConfig::holds(PartitionIndex partition, NodeId node) const {
   return ring.owns(partition, node) ||
          (move != nullptr &&
           std::ranges::find(move->new_replicas, node) != move->new_replicas.end());
+}
+
+std::vector<ClaimMember> claims_of(std::span<const Member> members) {
+  std::vector<ClaimMember> claims;
+  claims.reserve(members.size());
+  for (const Member& member : members) {
+    claims.push_back(
+        {member.id, member.is_leaving ? 0 : member.weight, member.zone, member.datacenter});
+  }
+  return claims;
+}
+
+std::vector<NodeId> nodes_in(const ClusterConfig& config, std::string_view datacenter,
+                             std::span<const NodeId> nodes) {
+  std::vector<NodeId> found;
+  std::ranges::copy_if(nodes, std::back_inserter(found), [&](NodeId node) {
+    return config.find_member(node)->datacenter == datacenter;
+  });
+  return found;
+}
+
+std::vector<std::string> datacenters_of(std::span<const Member> members) {
+  std::set<std::string> names;
+  for (const Member& member : members) {
+    names.insert(member.datacenter);
+  }
+  return {names.begin(), names.end()};
 }
 
 std::string address_text(const Address& address) {
@@ -174,15 +219,16 @@ std::string id_text(uint64_t id) {
 
 bool is_valid(const Member& member) {
   return member.id != 0 && member.directory != 0 && member.name.size() <= kNameBytesMax &&
-         member.zone.size() <= kNameBytesMax && member.weight <= kWeightMax &&
-         is_valid_address(member.client_address) && is_valid_address(member.peer_address);
+         member.zone.size() <= kNameBytesMax && member.datacenter.size() <= kNameBytesMax &&
+         member.weight <= kWeightMax && is_valid_address(member.client_address) &&
+         is_valid_address(member.peer_address);
 }
 
 bool is_valid(const ClusterConfig& config) {
   if (config.cluster_id == 0 || config.epoch == 0 || config.replicas == 0 ||
-      config.replicas > kReplicasMax || config.members.empty() ||
-      config.members.size() > kMembersMax || config.tag_keys.size() > kTagKeysMax ||
-      config.ring.partition_count() == 0) {
+      config.replicas > kReplicasMax || config.default_layer.max_replicas > kReplicasMax ||
+      config.members.empty() || config.members.size() > kMembersMax ||
+      config.tag_keys.size() > kTagKeysMax || config.ring.partition_count() == 0) {
     return false;
   }
   std::unordered_set<NodeId> ids;

@@ -39,6 +39,8 @@ struct Member {
   uint32_t weight = 1;
   /// A leaving member is assigned no partitions, and is removed once it has handed off its data.
   bool is_leaving = false;
+  /// The name of the member's data centre. Members without one form a single unnamed data centre.
+  std::string datacenter = {};
   friend bool operator==(const Member&, const Member&) = default;
 };
 
@@ -58,13 +60,22 @@ struct Move {
   friend bool operator==(const Move&, const Move&) = default;
 };
 
-enum class ChangeKind : uint8_t { kJoin = 1, kLeave, kRemove, kReplace };
+enum class ChangeKind : uint8_t {
+  kJoin = 1,
+  kLeave,
+  kRemove,
+  kReplace,
+  kReplicas,  // Sets the default replication factor.
+  /// Adapts all replication factors to the data centres that the other changes add or remove.
+  kMatchReplicas,
+};
 
 /// A change of the membership that an operator has asked for and not yet committed.
 struct StagedChange {
   ChangeKind kind = ChangeKind::kJoin;
-  NodeId node = 0;  // The member to leave, be removed or be replaced, or 0 for a join.
-  Member joining;   // The new member, for kJoin and kReplace.
+  NodeId node = 0;       // The member to leave, be removed or be replaced, or 0 for a join.
+  Member joining;        // The new member, for kJoin and kReplace.
+  uint8_t replicas = 0;  // The new N, for kReplicas.
   friend bool operator==(const StagedChange&, const StagedChange&) = default;
 };
 
@@ -92,7 +103,8 @@ struct CommittedUser {
   friend bool operator==(const CommittedUser&, const CommittedUser&) = default;
 };
 
-/// A separate set of partitions for the keys of a pattern that has its own replication factor N.
+/// A separate set of partitions for the keys of a pattern that has its own replication factor N or
+/// its own data centre for leaders.
 struct Layer {
   std::string pattern;
   /// The largest replication factor that has applied since all replicas last caught up with each
@@ -102,6 +114,9 @@ struct Layer {
   /// if the factor is not being lowered. During those moves, every remaining replica copies the
   /// writes that it lacks from the others.
   uint8_t reducing_to = 0;
+  /// The value of `max_replicas` before the cluster's N was last changed, or 0 if a member has been
+  /// removed since. It still applies to the partitions that have not received more replicas.
+  uint8_t raised_from = 0;
   friend bool operator==(const Layer&, const Layer&) = default;
 };
 
@@ -141,8 +156,7 @@ struct ClusterConfig {
   ClusterId cluster_id = 0;
   uint32_t generation = 1;
   uint64_t epoch = 0;
-  /// The default replication factor N, fixed at cluster formation. A cluster with fewer than N
-  /// members keeps fewer replicas.
+  /// The default replication factor N. A cluster with fewer than N members keeps fewer replicas.
   uint32_t replicas = 3;
   std::vector<Member> members;
   Ring ring;
@@ -170,6 +184,10 @@ struct ClusterConfig {
   /// SELECT index equals its id and its flush timestamp equals `flush_stamp`.
   std::vector<Database> databases;
   KeyMigration key_migration;
+  /// The history of `replicas`. Its fields are all empty until that setting is first changed.
+  Layer default_layer = {};
+  /// The peer protocol version that all members support, or 0 if none has been recorded yet.
+  uint16_t protocol_version = 0;
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
   /// Returns the member, or null. The pointer is valid until this object is changed or moved.
@@ -189,6 +207,12 @@ struct ClusterConfig {
   /// Returns the id of the database with this SELECT number, which must be below kDatabases.
   DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
+  const Layer& layer_at(uint32_t index) const {
+    return index == 0 ? default_layer : layers[index - 1];
+  }
+  Layer& layer_at(uint32_t index) { return index == 0 ? default_layer : layers[index - 1]; }
+  /// Returns the data centre that should lead a layer's partitions, or an empty string.
+  std::string_view leader_datacenter_of(uint32_t layer) const;
   /// Returns the configured replication factor of a layer (the set of partitions for a key
   /// pattern). The actual number of replicas can differ in a small cluster or while partitions
   /// move.
@@ -198,7 +222,8 @@ struct ClusterConfig {
   }
   /// Returns the replication factor to use in quorum calculations. After the factor is lowered,
   /// this returns the old value until the remaining replicas have caught up. Until then, an
-  /// acknowledged write may be on so few of them that a smaller quorum would miss it.
+  /// acknowledged write may be on so few of them that a smaller quorum would miss it. While the
+  /// partition moves, one of its two lists may be longer than the result.
   uint32_t replicas_for_quorum(PartitionIndex partition) const;
   /// Returns the largest replication factor that has applied to the partition since its replicas
   /// last caught up with each other. See Layer::max_replicas.
@@ -216,6 +241,14 @@ inline constexpr std::size_t kStagedMax = 256;
 inline constexpr std::size_t kAncestorsMax = 32;
 inline constexpr std::size_t kUsersMax = 4096;
 inline constexpr std::size_t kUserRulesBytesMax = 1 << 16;
+
+/// Returns the members as input for partition placement. Those that are leaving have weight 0.
+std::vector<ClaimMember> claims_of(std::span<const Member> members);
+/// Returns those of `nodes`, which must be members, that are in the named data centre.
+std::vector<NodeId> nodes_in(const ClusterConfig& config, std::string_view datacenter,
+                             std::span<const NodeId> nodes);
+/// Returns the names of the members' data centres, sorted.
+std::vector<std::string> datacenters_of(std::span<const Member> members);
 
 /// Formats an address as "host:port", with an IPv6 host in brackets.
 std::string address_text(const Address& address);

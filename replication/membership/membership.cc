@@ -4,6 +4,7 @@
 #include <type_traits>
 #include <utility>
 #include "replication/membership/addresses/identity.h"
+#include "replication/membership/changes/site_plan.h"
 
 namespace kindred::membership {
 namespace {
@@ -31,6 +32,12 @@ std::string describe_change(const ClusterConfig& before, const ClusterConfig& af
     if (after.find_member(member.id) == nullptr) {
       text += ", " + member.name + " is gone";
     }
+  }
+  if (after.replicas != before.replicas) {
+    text += ", N is now " + std::to_string(after.replicas);
+  }
+  if (protocol_of(after) != protocol_of(before)) {
+    text += ", protocol version " + std::to_string(protocol_of(after));
   }
   text += ": " + std::to_string(after.members.size()) + " members, " +
           std::to_string(after.moves.size()) + " partitions moving";
@@ -123,6 +130,9 @@ void Membership::announce_stop() {
 void Membership::become_member(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
   clock_sync_.set_startup_deadline(now.mono_us + kTimeAwaitedUs);
   install(std::move(config), now);
+  if (!store_.is_running()) {
+    return;
+  }
   for (const MemberView& member : liveness_.views()) {
     sync_.offer_config(member.peer_address, true);
   }
@@ -386,6 +396,7 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   SwimEffects effects;
   clock_sync_.follow_wall_clock(now);
   census_.note(gossip);
+  upgrade_.note(gossip.sender.node, gossip.newest_protocol);
   if (books_differ) {
     // The sender may reach a member at an address that this node does not use yet.
     liveness_.receive(with_only_rumours_about(self_.id(), gossip), now, &effects);
@@ -410,6 +421,9 @@ bool Membership::is_from_member(const Sender& sender) {
 }
 
 void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
+  if (const std::string error = protocol_error(*config, settings_.protocols); !error.empty()) {
+    return store_.fail(error);
+  }
   const auto before = store_.install(std::move(config));
   addresses_.config_installed();
   const ClusterConfig& current = self_.config();
@@ -422,6 +436,7 @@ void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime 
   moves_.forget_former_members();
   admissions_.forget_admitted();
   liveness_.set_members(self_.config(), self_.id(), ports_.random() >> 1);
+  adapt_to_distance();
   ports_.installed(store_.installed(), self_.id(), store_.record().replicas_bootstrapping);
   proposer_.schedule(moves_.needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever);
   const bool is_own = proposer_.config_installed(now);
@@ -460,14 +475,22 @@ void Membership::member_heartbeat(LocalTime now) {
   clock_sync_.await_time(now);
   discovery_.check_seeds(now);
   addresses_.heartbeat(discovery_.seeds(), now);
+  if (upgrade_.due_version() != 0) {
+    proposer_.propose(now);
+  }
 }
 
 void Membership::apply_swim_effects(const SwimEffects& effects, LocalTime now,
                                     std::string_view why_down) {
   for (const SwimEffects::Send& send : effects.sends) {
-    ports_.send(
-        liveness_.find(send.to)->peer_address,
-        Gossip{self_.sender(), now.unix_ms, version_, send.message, self_.addresses().digest()});
+    ports_.send(liveness_.find(send.to)->peer_address,
+                Gossip{self_.sender(), now.unix_ms, version_, send.message,
+                       self_.addresses().digest(), settings_.protocols.newest});
+  }
+  // Report distances first, so that the first request to a member already allows for them.
+  for (const NodeId member : effects.new_distances) {
+    ports_.distance_changed(member, liveness_.find(member)->distance.distance_us());
+    adapt_to_distance();
   }
   for (const SwimEffects::Change& change : effects.changes) {
     if (change.is_up) {
@@ -477,6 +500,11 @@ void Membership::apply_swim_effects(const SwimEffects& effects, LocalTime now,
                      now);
     }
   }
+}
+
+void Membership::adapt_to_distance() {
+  settings_.farthest_us = liveness_.farthest_us();
+  proposer_.set_distance(settings_.farthest_us);
 }
 
 std::string Membership::label_of(NodeId member) const {
@@ -513,6 +541,10 @@ std::shared_ptr<const ClusterConfig> Membership::compose(LocalTime now) {
   admissions_.admit(now, next.get());
   refresh_self(next.get());
   moves_.apply_advances(proposer_.scheduled_us(), now, next.get());
+  // The version rises in a change of its own, because any other change might add a member.
+  if (const ProtocolVersion due = upgrade_.due_version(); due != 0 && *next == unchanged) {
+    next->protocol_version = due;
+  }
   if (*next == unchanged) {
     return nullptr;
   }
@@ -535,6 +567,7 @@ void Membership::refresh_self(ClusterConfig* next) const {
     self->name = store_.record().name;
     self->zone = settings_.zone;
     self->weight = settings_.weight;
+    set_datacenter(self->id, settings_.datacenter, next);
   }
 }
 

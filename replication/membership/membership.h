@@ -12,6 +12,7 @@
 #include "replication/membership/changes/admissions.h"
 #include "replication/membership/changes/change_requests.h"
 #include "replication/membership/changes/move_driver.h"
+#include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/clock/clock_sync.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/consensus/config_proposer.h"
@@ -111,6 +112,8 @@ class Membership {
   /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return self_.is_member() ? liveness_.up_count() : 0; }
+  /// Returns the largest distance of any member, or 0 if all are on the same LAN.
+  uint64_t farthest_us() const { return settings_.farthest_us; }
   uint64_t cluster_ms(LocalTime now) const { return clock_sync_.clock().setting().cluster_ms(now); }
   const ClockSetting& clock_setting() const { return clock_sync_.clock().setting(); }
   uint32_t clock_error_ms() const { return clock_sync_.clock().error_ms(); }
@@ -163,6 +166,7 @@ class Membership {
                           std::string_view why_down = {});
   /// Formats a monitored member's name and address for the log.
   std::string label_of(NodeId member) const;
+  void adapt_to_distance();
   void on_member_up(NodeId member, LocalTime now);
   void on_member_down(NodeId member, std::string_view why, LocalTime now);
 
@@ -182,6 +186,7 @@ class Membership {
   LocalMember self_;
   Liveness liveness_;
   VoterCensus census_{self_, liveness_};
+  ProtocolUpgrade upgrade_{settings_.protocols, self_, liveness_};
   ClockSync clock_sync_;
   Discovery discovery_;
   RestoreFormation restore_{settings_, store_, ports_, discovery_};

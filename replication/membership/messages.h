@@ -13,6 +13,7 @@
 #include "replication/membership/consensus/paxos.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/node_record.h"
+#include "replication/membership/protocol_version.h"
 
 namespace kindred::membership {
 
@@ -81,6 +82,8 @@ struct Gossip {
   ConfigVersion version;
   SwimMessage message;
   uint64_t address_digest = 0;  // The digest of the sender's AddressBook.
+  ProtocolVersion newest_protocol =
+      kSupportedProtocols.newest;  // The newest that the sender supports.
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 

@@ -43,6 +43,8 @@ class MembershipPorts {
   virtual void addresses_changed(std::shared_ptr<const ClusterConfig> config) = 0;
   /// Reports that a member went up or down. Members are initially down.
   virtual void alive_changed(NodeId member, bool is_up) = 0;
+  /// Reports the network's round-trip time to a member. It is 0 initially and on a LAN.
+  virtual void distance_changed(NodeId member, uint64_t distance_us) = 0;
   /// Queries all local shards for the highest timestamp that they have issued or seen, after they
   /// have applied all installed configurations. The result goes to Membership::stamp_collected().
   virtual void collect_stamp(StampToken token) = 0;

@@ -6,6 +6,8 @@
 
 #include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
+#include "replication/membership/gossip/distance.h"
+#include "replication/membership/protocol_version.h"
 
 namespace kindred::membership {
 
@@ -23,6 +25,7 @@ struct MembershipConfig {
   Address client_address;
   Address peer_address;
   std::string zone = "default";
+  std::string datacenter = {};  // If empty, a member keeps the name that the cluster has for it.
   uint32_t weight = 1;
   std::vector<Address> seeds;  // At most kSeedsMax addresses, possibly including our own.
   /// The least number of nodes that may form a cluster, or 0 if the seeds alone decide.
@@ -30,13 +33,15 @@ struct MembershipConfig {
   /// The partition count and `replicas` apply only if this node forms the cluster.
   uint32_t partition_count = 256;
   uint32_t replicas = 3;
-  uint32_t read_quorum = 2;            // This node's default read quorum R.
+  uint32_t read_quorum = 2;            // This node's default R, or kMajorityQuorum.
   uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
   Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.
   bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
+  ProtocolRange protocols = kSupportedProtocols;
+  uint64_t farthest_us = 0;  // Membership keeps this equal to Liveness::farthest_us().
 
   uint64_t request_deadline_us(LocalTime now) const {
-    return now.mono_us + uint64_t{request_timeout_ms} * 1000;
+    return now.mono_us + uint64_t{request_timeout_ms} * 1000 + kRoundTripsPerRequest * farthest_us;
   }
 };
 

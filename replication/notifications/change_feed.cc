@@ -186,7 +186,11 @@ void ChangeFeed::receive(NodeId from, ChangeReport message, Now now) {
   }
   count_votes(from, std::exchange(message.changes.votes, {}), now);
   if (!has_cluster_scope_) {
-    message.changes.events.clear();
+    // Cluster clients subscribe only in their own data centre, so one node in each publishes the
+    // events of the others.
+    std::erase_if(message.changes.events, [&](const KeyEvent& event) {
+      return !peer.member.is_remote || !ports_.is_advertised_here(event.database, event.key);
+    });
   }
   if (!message.changes.empty()) {
     ports_.deliver(std::move(message.changes));

@@ -14,6 +14,7 @@ namespace kindred::notifications {
 struct NotificationPeer {
   NodeId id = 0;
   bool is_up = false;
+  bool is_remote = false;  // True if the peer is in another data centre.
   friend bool operator==(const NotificationPeer&, const NotificationPeer&) = default;
 };
 

@@ -31,22 +31,32 @@ void Notifier::poll(PollQuery query, Now now, Polls::Done done) {
   polls_.ask(std::move(query), Polls::Scope::kCluster, deadline_ms(now), std::move(done));
 }
 
+/// With local quorums, PUBLISH, SCRIPT LOAD and CLIENT TRACKING do not wait for other data centres.
+/// Commands whose purpose is to inspect the cluster still do.
+Polls::Scope Notifier::scope_of(const PollQuery& query) const {
+  using Kind = PollQuery::Kind;
+  if (!settings_.has_cluster_scope && query.kind != Kind::kNothing && !query.is_about_scripts()) {
+    return Polls::Scope::kNode;
+  }
+  const bool may_be_local = query.kind == Kind::kNothing || query.kind == Kind::kPublish ||
+                            query.kind == Kind::kReceivers;
+  return settings_.has_local_quorums && may_be_local ? Polls::Scope::kSite : Polls::Scope::kCluster;
+}
+
 void Notifier::poll_for_client(PollQuery query, Now now, Polls::Done done) {
-  const bool is_barrier = query.kind == PollQuery::Kind::kNothing;
-  // CLIENT TRACKING sends a query without arguments, to wait until all nodes know that this node
-  // needs invalidations.
-  if (is_barrier && query.words.empty()) {
+  const Polls::Scope scope = scope_of(query);
+  // CLIENT TRACKING sends a query without arguments, to wait until the nodes know that this node
+  // needs invalidations. The caches are cleared when a node that was not awaited confirms that.
+  if (query.kind == PollQuery::Kind::kNothing && query.words.empty()) {
     tracked_us_ = now.mono_us;
     feed_.set_tracks(true, now);
-    return poll(std::move(query), now,
-                [this, reply = std::move(done)](Tally tally, bool all_answered) {
-                  feed_.mark_caches_active();
-                  reply(std::move(tally), all_answered);
-                });
+    return polls_.ask(std::move(query), scope, deadline_ms(now),
+                      [this, reply = std::move(done)](Tally tally, bool all_answered) {
+                        feed_.mark_caches_active();
+                        reply(std::move(tally), all_answered);
+                      });
   }
-  const bool awaits_all = settings_.has_cluster_scope || is_barrier || query.is_about_scripts();
-  polls_.ask(std::move(query), awaits_all ? Polls::Scope::kCluster : Polls::Scope::kNode,
-             deadline_ms(now), std::move(done));
+  polls_.ask(std::move(query), scope, deadline_ms(now), std::move(done));
 }
 
 void Notifier::receive(NodeId from, NotificationMessage message, Now now) {

@@ -18,6 +18,7 @@ class Notifier {
     bool has_cluster_scope = true;  // Whether pubsub-scope is `cluster`.
     uint32_t event_classes = 0;     // The value of notify-keyspace-events.
     uint32_t poll_timeout_ms = 0;
+    bool has_local_quorums = false;  // Whether quorum-scope is `local`.
   };
 
   /// `ports` must outlive this object. `run` must be different each time the process starts.
@@ -26,6 +27,8 @@ class Notifier {
   /// If `sets_events_for_all` is true, the other nodes adopt the event classes too.
   void configure(const Settings& settings, bool sets_events_for_all, Now now);
   void set_peers(std::vector<NotificationPeer> peers, Now now);
+  /// Sets the round-trip time to the farthest member.
+  void set_distance(uint64_t distance_us) { distance_us_ = distance_us; }
   /// Sends a query to all members.
   void poll(PollQuery query, Now now, Polls::Done done);
   /// Sends a client's query. Pub/sub queries follow pubsub-scope.
@@ -38,9 +41,13 @@ class Notifier {
   bool is_idle() const { return feed_.is_idle() && polls_.is_idle(); }
 
  private:
-  uint64_t deadline_ms(Now now) const { return now.mono_us / 1000 + settings_.poll_timeout_ms; }
+  uint64_t deadline_ms(Now now) const {
+    return (now.mono_us + 2 * distance_us_) / 1000 + settings_.poll_timeout_ms;
+  }
+  Polls::Scope scope_of(const PollQuery& query) const;
 
   Settings settings_;
+  uint64_t distance_us_ = 0;
   std::vector<NotificationPeer> peers_;
   uint64_t tracked_us_ = 0;  // The last time at which any client had CLIENT TRACKING enabled.
   Polls polls_;

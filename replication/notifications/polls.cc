@@ -17,14 +17,15 @@ void Polls::set_peers(const std::vector<NotificationPeer>& peers) {
 void Polls::ask(PollQuery query, Scope scope, uint64_t deadline_ms, Done done) {
   const uint64_t id = ++last_id_;
   Poll& poll = polls_[id] = {std::move(done), {}, {kLocalNode}, deadline_ms};
-  const bool is_for_peers = scope == Scope::kCluster || query.kind == PollQuery::Kind::kPublish;
+  const bool is_for_peers = scope != Scope::kNode || query.kind == PollQuery::Kind::kPublish;
   std::vector<NodeId> recipients;
   for (const NotificationPeer& peer : peers_) {
     const bool is_asked = is_for_peers && peer.is_up;
     if (is_asked) {
       recipients.push_back(peer.id);
     }
-    if (is_asked && scope == Scope::kCluster && !unresponsive_.contains(peer.id)) {
+    const bool counts = scope == Scope::kCluster || (scope == Scope::kSite && !peer.is_remote);
+    if (is_asked && counts && !unresponsive_.contains(peer.id)) {
       poll.awaited.push_back(peer.id);
     } else {
       poll.all_answered = false;

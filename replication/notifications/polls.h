@@ -16,8 +16,9 @@ class Polls {
  public:
   /// Receives the result. `all_answered` is true if every member contributed to it.
   using Done = std::function<void(Tally tally, bool all_answered)>;
-  /// Whether a result includes the answers of all nodes, or only of this node.
-  enum class Scope : uint8_t { kCluster, kNode };
+  /// Whether a result includes the answers of all nodes, of this node's data centre, or only of
+  /// this node.
+  enum class Scope : uint8_t { kCluster, kSite, kNode };
 
   /// `ports` must outlive this object. `first_id` must be different each time the process starts.
   Polls(NotificationPorts& ports, uint64_t first_id) : ports_(ports), last_id_(first_id >> 1) {}

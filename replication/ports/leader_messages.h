@@ -8,6 +8,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
+#include "replication/ports/site_messages.h"
 #include "replication/ports/transaction_steps.h"
 
 // The bodies of LeaderMessage (docs/design/leader.md). Unlike other peer messages they own their
@@ -148,6 +149,8 @@ struct ExecuteRequest {
   /// than kRun.
   std::shared_ptr<const OwnedOperation> operation;
   std::shared_ptr<const TransactionStep> step = {};
+  /// The local writes that the request must see, or null if none of its keys can have local scope.
+  std::shared_ptr<const SiteView> site = {};
 
   /// Whether the message only asks for the status of the request.
   bool is_query() const { return operation == nullptr && step == nullptr; }
@@ -176,23 +179,26 @@ struct ExecuteReply {
   std::shared_ptr<const Outcome> outcome;
   /// Set if the status is kDone and the request was a two-phase commit message.
   std::shared_ptr<const StepReply> step = {};
+  /// If the request had a SiteView, the writes that it has read or made.
+  std::vector<KeyVersion> versions = {};
 };
 
-/// Carries a two-phase commit message, or its reply, between two shards of the same node. This is
-/// needed because only the shard that handles a partition tracks that partition's leader.
+/// Carries a two-phase commit message, a VersionQuery or a reply between two shards of the same
+/// node. This is needed because only the shard that handles a partition tracks that partition's
+/// leader.
 struct StepMail {
   uint16_t to = 0;  // `to` and `from` are partition numbers.
   uint16_t from = 0;
   uint64_t call = 0;
-  std::variant<ExecuteRequest, ExecuteReply> content;
+  std::variant<ExecuteRequest, ExecuteReply, VersionQuery, VersionReply> content;
 };
 
 /// The reply to a message that was sent under an outdated cluster configuration. It makes that
 /// message's sender fetch the current one.
 struct EpochMismatch {};
 
-using LeaderMessageBody =
-    std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest, VoteReply, AppendRequest,
-                 AppendReply, ExecuteRequest, ExecuteReply, EpochMismatch>;
+using LeaderMessageBody = std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest,
+                                       VoteReply, AppendRequest, AppendReply, ExecuteRequest,
+                                       ExecuteReply, EpochMismatch, VersionQuery, VersionReply>;
 
 }  // namespace kindred

@@ -49,6 +49,28 @@ struct Rounds {
 /// record. The receiver fetches the elements that it lacks with DifferenceFetch.
 inline constexpr std::string_view kRecordOmitted = "\x03";
 
+/// Describes a record that holds only the changed elements of a collection.
+struct DeltaHeader {
+  Dot through = {};  // The last write in the delta, or zero if the record is not such a delta.
+  Stamp after = 0;   // The timestamp of the same writer's previous write to the key, or 0.
+  std::string_view locators = {};  // See Collection::join().
+
+  bool is_set() const { return !through.is_zero(); }
+};
+
+/// Marks a message that one node of a remote site passes on to others (core::SiteRelay).
+struct RelayRoute {
+  MessageId ticket = 0;  // The number by which the final recipients confirm the message.
+  NodeId origin = 0;     // The node that first sent the message, or 0 on the way to the relay.
+  std::span<const NodeId> targets = {};  // The nodes to which the relay must pass the message.
+};
+
+/// Confirms that messages have arrived through `relay`.
+struct RelayReceipt {
+  MessageId id = 0;  // The highest RelayRoute::ticket among them.
+  NodeId relay = 0;
+};
+
 /// Asks a node to merge a state into its replica and to acknowledge once the result is stored.
 struct Replicate {
   MessageId id = 0;
@@ -59,6 +81,8 @@ struct Replicate {
   Durability durability = Durability::kMemory;
   /// True for a repair rather than a new write. No acknowledgement is sent if `id` is 0.
   bool is_repair = false;
+  DeltaHeader delta = {};             // A node that stores the record as a hint ignores this.
+  const RelayRoute* route = nullptr;  // Null if the message is sent directly.
 };
 
 enum class AckStatus : uint8_t {
@@ -107,6 +131,8 @@ struct Fetch {
   bool is_undecided = false;
   /// True if the read is proceeding without a leader and must not wait for prepared transactions.
   bool is_leaderless = false;
+  /// True if the read has the local quorum scope and must not wait for the log at all.
+  bool is_local = false;
 };
 
 enum class FetchStatus : uint8_t {
@@ -155,6 +181,7 @@ struct LeaderMessage {
   Rounds rounds;
   uint16_t partition = 0;
   const LeaderMessageBody* body = nullptr;
+  const RelayRoute* route = nullptr;  // Null if the message is sent directly.
 };
 
 /// A client request that is forwarded to another node for coordination. The receiver runs or
@@ -164,6 +191,7 @@ struct Forward {
   Epoch epoch = 0;
   const Operation* operation = nullptr;
   bool as_fallback = false;  // True if the sender cannot reach a fully bootstrapped replica.
+  bool is_local = false;     // True if only the replicas in the receiver's site count.
 };
 
 enum class ForwardStatus : uint8_t {
@@ -198,6 +226,8 @@ struct FetchRange {
   /// `last_slot` and `last_hash` are the inclusive end of the range.
   uint16_t last_slot = kSlotCount - 1;
   uint64_t last_hash = ~uint64_t{0};
+  /// True for a SCAN with the local quorum scope, which must not wait for the log.
+  bool is_local = false;
 };
 
 struct FetchRangeReply {
@@ -223,6 +253,9 @@ struct TreeFetch {
   uint8_t level = 0;
   /// The indexes of the requested tree nodes at `level`, in strictly ascending order.
   std::span<const uint32_t> nodes;
+  /// If true, the request asks only whether the sender should postpone an exchange between sites.
+  /// The reply has no hashes, and has the status kOverloaded if it should.
+  bool is_probe = false;
 };
 
 struct TreeReply {
@@ -379,9 +412,24 @@ struct DifferenceReply {
   std::string_view record = {};
 };
 
-using Message =
-    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply, FetchRange,
-                 FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
-                 RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply>;
+using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply,
+                             FetchRange, FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch,
+                             KeyDigestsReply, RoundCall, RoundReply, LeaderMessage, Await, Wake,
+                             DifferenceFetch, DifferenceReply, RelayReceipt>;
+
+/// Returns the route of a relayed message, or null.
+inline const RelayRoute* route_of(const Message& message) {
+  if (const auto* write = std::get_if<Replicate>(&message)) {
+    return write->route;
+  }
+  const auto* led = std::get_if<LeaderMessage>(&message);
+  return led != nullptr ? led->route : nullptr;
+}
+
+/// Returns the node that first sent a message, if a relay has passed it on, and otherwise 0.
+inline NodeId relayed_for(const Message& message) {
+  const RelayRoute* route = route_of(message);
+  return route != nullptr ? route->origin : 0;
+}
 
 }  // namespace kindred

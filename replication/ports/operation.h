@@ -139,6 +139,9 @@ inline constexpr uint16_t kWithoutValues = 2048;
 // Makes a pop find nothing if other clients are already blocked on the key, so that it cannot
 // overtake them.
 inline constexpr uint16_t kBehindOthers = 4096;
+// Marks a procedure that consists of reads and mergeable writes of the operation's key, so that it
+// needs no leader. It shares a bit with kIfAbsent, which does not apply to procedures.
+inline constexpr uint16_t kMergeable = 1;
 // Makes a write fill in Outcome::effects.
 inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag
@@ -164,6 +167,9 @@ struct QuorumSpec {
   uint8_t dw = kAsConfigured;
   uint8_t pr = 0;
   uint8_t pw = 0;
+  /// If true, the numbers count all replicas, whatever the key's quorum scope. Only the client's
+  /// node reads this field, so it is never transmitted.
+  bool is_global = false;
   uint32_t timeout_ms = 0;  // The request's timeout, or 0 to use `request-timeout-ms`.
 
   bool as_configured() const {

@@ -16,6 +16,9 @@ struct ScanRequest {
   /// cursor value are always returned together.
   uint32_t count = 10;
   uint32_t timeout_ms = 0;  // The request's timeout, or 0 to use `request-timeout-ms`.
+  /// A keyspace pattern (see full_pattern()) that covers all the keys that the caller wants, or
+  /// empty for any key. It does not filter the page, but other keyspaces' quorums are disregarded.
+  std::string within = {};
 };
 
 struct ScannedKey {

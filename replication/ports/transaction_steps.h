@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/causal/context.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 
@@ -70,6 +71,7 @@ struct LockedKey {
   /// The key's latest expiry time that had already passed when it was locked, or 0. It keeps the
   /// transaction from treating expired data as live.
   uint64_t expired_ms = 0;
+  CausalContext context = {};  // The key's context. It is set only if `is_copied` is false.
 };
 
 /// The reply to a two-phase commit message. Errors and the result of kRun are in

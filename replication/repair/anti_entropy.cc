@@ -38,7 +38,7 @@ void AntiEntropy::start_cycle(Now now) {
       continue;
     }
     for (const NodeId peer : core_.topology.others_up(partition)) {
-      if (is_initiator(partition, peer)) {
+      if (core_.topology.sites().is_local(peer) && is_initiator(partition, peer)) {
         waiting_.push_back({partition, peer});
       }
     }
@@ -70,8 +70,8 @@ void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
 }
 
 void AntiEntropy::exchange(uint16_t partition, NodeId peer, Now now,
-                           std::function<void(bool ok)> done) {
-  const Pair pair{partition, peer};
+                           std::function<void(bool ok)> done, ExchangeKind kind) {
+  const Pair pair{partition, peer, kind};
   std::erase(waiting_, pair);
   waiting_.push_front(pair);
   if (done) {
@@ -94,7 +94,9 @@ void AntiEntropy::on_peer_down(NodeId peer, Now now) {
 void AntiEntropy::resume(Now now) {
   for (bool again = true; again;) {
     for (const ExchangeResult& result : exchanges_.take_ended()) {
-      ++(result.ok ? core_.metrics.exchanges : core_.metrics.failed_exchanges);
+      if (result.kind != ExchangeKind::kProbe) {
+        ++(result.ok ? core_.metrics.exchanges : core_.metrics.failed_exchanges);
+      }
       core_.metrics.exchanged_keys += result.keys_compared;
       core_.metrics.exchange_repairs += result.keys_repaired;
       core_.metrics.exchanged_bytes += result.bytes;
@@ -114,13 +116,19 @@ void AntiEntropy::resume(Now now) {
       const Pair next = *pair;
       waiting_.erase(pair);
       running_.emplace(next, ++begun_);
-      if (!exchanges_.start(next.partition, next.peer, now)) {
-        end_pair(ExchangeResult{next.partition, next.peer, false, 0, 0, 0});
+      if (!exchanges_.start(next.partition, next.peer, next.kind, now)) {
+        end_pair({.partition = next.partition,
+                  .peer = next.peer,
+                  .ok = next.kind == ExchangeKind::kProbe,
+                  .kind = next.kind});
       }
       again = true;
     }
   }
-  if (is_cycle_ && waiting_.empty() && running_.empty()) {
+  const auto is_local = [this](const auto& entry) {
+    return core_.topology.sites().is_local(entry.first.peer);
+  };
+  if (is_cycle_ && waiting_.empty() && std::ranges::none_of(running_, is_local)) {
     is_cycle_ = false;
     if (!has_cycle_failed_) {
       core_.metrics.last_full_cycle_ms = (now.mono_us - cycle_began_us_) / 1000;
@@ -129,10 +137,10 @@ void AntiEntropy::resume(Now now) {
 }
 
 void AntiEntropy::end_pair(const ExchangeResult& result) {
-  const Pair pair{result.partition, result.peer};
+  const Pair pair{result.partition, result.peer, result.kind};
   const auto ended = running_.extract(pair);
   KINDRED_ASSERT(!ended.empty(), "Only a running exchange can finish.");
-  has_cycle_failed_ = has_cycle_failed_ || !result.ok;
+  has_cycle_failed_ = has_cycle_failed_ || (!result.ok && result.kind != ExchangeKind::kProbe);
   const auto [first, behind] = repairs_.equal_range(pair.partition);
   for (auto asked = first; asked != behind;) {
     Repair& repair = asked->second;

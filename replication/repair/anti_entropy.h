@@ -11,8 +11,9 @@
 
 namespace kindred::repair {
 
-/// Schedules anti-entropy exchanges. Each cycle compares every pair of a partition's replicas once,
-/// with limited concurrency. Explicit repair requests run first.
+/// Schedules anti-entropy exchanges. Each cycle compares every pair of a partition's replicas in
+/// this site once, with limited concurrency. SiteRepair requests those between sites.
+/// Explicit repair requests run first.
 class AntiEntropy {
  public:
   AntiEntropy(core::ShardCore& core, replica::CatchUps& catch_ups)
@@ -24,7 +25,8 @@ class AntiEntropy {
   void repair(uint16_t partition, RepairToken token, Now now);
   /// Runs one exchange as soon as possible. `done` may be empty, and may be called within this
   /// call.
-  void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done);
+  void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done,
+                ExchangeKind kind = ExchangeKind::kNormal);
   void tick(Now now);
   void on_peer_down(NodeId peer, Now now);
   bool active() const {
@@ -42,6 +44,7 @@ class AntiEntropy {
   struct Pair {
     uint16_t partition = 0;
     NodeId peer = 0;
+    ExchangeKind kind = ExchangeKind::kNormal;
     friend auto operator<=>(const Pair&, const Pair&) = default;
   };
   struct Repair {

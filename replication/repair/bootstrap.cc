@@ -17,6 +17,7 @@ constexpr uint32_t kBootstrapPageBytesMax = 1U << 20;
 constexpr uint64_t kBootstrapPageTimeoutUs = 5'000'000;
 // The delay before retrying a source that was itself bootstrapping.
 constexpr uint64_t kSourceRetryUs = 2'000'000;
+constexpr uint64_t kParkedUs = 500'000;
 
 }  // namespace
 
@@ -57,33 +58,75 @@ void ReplicaBootstrap::on_new_cluster() {
   }
 }
 
+/// Returns true if this replica must have every write that a local quorum in `site` acknowledged.
+/// That applies to its own site, and to one that is losing all its replicas, whose clients will
+/// read from other sites.
+bool ReplicaBootstrap::needs_writes_of(uint16_t partition, core::SiteId site) const {
+  const core::Topology& topology = core_.topology;
+  const bool has_local_quorums =
+      core_.config.quorum.scope == QuorumScope::kLocal ||
+      std::ranges::any_of(topology.cluster().keyspaces,
+                          [](const Keyspace& one) { return one.scope == QuorumScope::kLocal; });
+  const membership::Move* move = topology.cluster().find_move(partition);
+  const auto is_there = [&](NodeId node) { return topology.sites().of(node) == site; };
+  const bool is_leaving = move != nullptr && std::ranges::none_of(move->new_replicas, is_there);
+  return has_local_quorums && (site == core::kLocalSite || is_leaving);
+}
+
+/// Adds the sources that overlap the global and the relevant local write quorums among `owners`.
+void ReplicaBootstrap::add_source_sets(uint16_t partition, std::span<const NodeId> owners,
+                                       std::vector<SourceSet>* sets) const {
+  const core::Topology& topology = core_.topology;
+  const auto add = [&](std::vector<NodeId> nodes, size_t replicas) {
+    const uint8_t needed = core::bootstrap_sources_needed(
+        topology.quorum_of_any(), static_cast<uint8_t>(replicas),
+        static_cast<uint8_t>(nodes.size()), std::ranges::count(nodes, core_.self) != 0);
+    sets->push_back({std::move(nodes), needed});
+  };
+  const size_t factor = topology.cluster().max_replicas_of(partition);
+  add({owners.begin(), owners.end()}, factor);
+  // A removed replica may have been part of the quorums of any site.
+  const size_t removed = factor - std::min(factor, owners.size());
+  for (core::SiteId site = 0; site < topology.sites().count(); ++site) {
+    std::vector<NodeId> there(owners.begin(), owners.end());
+    std::erase_if(there, [&](NodeId node) { return topology.sites().of(node) != site; });
+    if (!there.empty() && there.size() < owners.size() && needs_writes_of(partition, site)) {
+      add(there, there.size() + removed);
+    }
+  }
+}
+
+/// If the partition is arriving in a site that had no replica of it, only the site's first new
+/// replica copies it across the WAN. Returns that replica if this one should copy from it, or 0.
+NodeId ReplicaBootstrap::site_source(uint16_t partition) const {
+  const core::Topology& topology = core_.topology;
+  const auto is_local = [&](NodeId node) { return topology.sites().is_local(node); };
+  const membership::Move* move = topology.cluster().find_move(partition);
+  if (move == nullptr || !topology.sites().has_remote() ||
+      core_.replicas.at(partition).state != core::ReplicaState::kArriving ||
+      std::ranges::any_of(topology.cluster().ring.owners(partition), is_local)) {
+    return 0;
+  }
+  const auto first = std::ranges::find_if(
+      move->new_replicas, [&](NodeId node) { return is_local(node) && topology.is_up(node); });
+  return first == move->new_replicas.end() || *first == core_.self ? 0 : *first;
+}
+
 /// Returns the sets of replicas to copy from. A moving partition has two: its old and its new
 /// replicas. A replica that lost data needs enough sources from each set in which it acknowledged
 /// writes. A newly added replica needs only the writes from before the move, which the old replicas
 /// have.
 std::vector<ReplicaBootstrap::SourceSet> ReplicaBootstrap::source_sets(uint16_t partition) const {
-  const auto sources = [this, partition](std::span<const NodeId> owners) {
-    const bool is_member = std::ranges::find(owners, core_.self) != owners.end();
-    return SourceSet{owners,
-                     core::bootstrap_sources_needed(
-                         core_.topology.quorum_of_any(),
-                         static_cast<uint8_t>(core_.topology.cluster().max_replicas_of(partition)),
-                         static_cast<uint8_t>(owners.size()), is_member)};
-  };
   const auto old_owners = core_.topology.cluster().ring.owners(partition);
   const membership::Move* move = core_.topology.cluster().find_move(partition);
-  if (move == nullptr) {
-    return {sources(old_owners)};
-  }
   std::vector<SourceSet> result;
-  if (move->phase == membership::MovePhase::kReadOld ||
+  if (move == nullptr || move->phase == membership::MovePhase::kReadOld ||
       core_.topology.cluster().ring.owns(partition, core_.self)) {
-    result.push_back(sources(old_owners));
+    add_source_sets(partition, old_owners, &result);
   }
-  const auto& new_replicas = move->new_replicas;
-  if (core_.replicas.at(partition).state == core::ReplicaState::kBootstrapping &&
-      std::ranges::find(new_replicas, core_.self) != new_replicas.end()) {
-    result.push_back(sources(new_replicas));
+  if (move != nullptr && core_.replicas.at(partition).state == core::ReplicaState::kBootstrapping &&
+      std::ranges::count(move->new_replicas, core_.self) != 0) {
+    add_source_sets(partition, move->new_replicas, &result);
   }
   return result;
 }
@@ -96,18 +139,45 @@ void ReplicaBootstrap::forget_merged(PartitionBootstrap& bootstrap) {
 
 /// Returns whether enough sources have been merged. A bootstrapping source may have lost
 /// acknowledged writes, so it counts only if all other replicas have been merged too.
+bool ReplicaBootstrap::has_enough(const SourceSet& sources,
+                                  const PartitionBootstrap& bootstrap) const {
+  size_t complete_sources = 0;
+  bool are_all = true;
+  for (const NodeId node : sources.owners) {
+    const bool is_merged = bootstrap.merged.contains(node);
+    const bool is_merged_incomplete = bootstrap.merged_bootstrapping.contains(node);
+    complete_sources += is_merged ? 1 : 0;
+    are_all = are_all && (node == core_.self || is_merged || is_merged_incomplete);
+  }
+  return complete_sources >= sources.needed || are_all;
+}
+
 bool ReplicaBootstrap::is_complete(uint16_t partition, const PartitionBootstrap& bootstrap) const {
-  return std::ranges::all_of(source_sets(partition), [&](const SourceSet& sources) {
-    size_t complete_sources = 0;
-    bool are_all = true;
+  // A fully bootstrapped site_source() has merged all the sources that this replica would need.
+  return bootstrap.merged.contains(site_source(partition)) ||
+         std::ranges::all_of(source_sets(partition), [&](const SourceSet& sources) {
+           return has_enough(sources, bootstrap);
+         });
+}
+
+/// Returns the possible sources, those in this site first. Remote ones are listed only if needed.
+std::vector<NodeId> ReplicaBootstrap::candidates(uint16_t partition,
+                                                 const PartitionBootstrap& bootstrap) const {
+  if (const NodeId source = site_source(partition); source != 0) {
+    return {source};
+  }
+  const auto is_local = [this](NodeId node) { return core_.topology.sites().is_local(node); };
+  std::vector<NodeId> nodes;
+  for (const SourceSet& sources : source_sets(partition)) {
     for (const NodeId node : sources.owners) {
-      const bool is_merged = bootstrap.merged.contains(node);
-      const bool is_merged_incomplete = bootstrap.merged_bootstrapping.contains(node);
-      complete_sources += is_merged ? 1 : 0;
-      are_all = are_all && (node == core_.self || is_merged || is_merged_incomplete);
+      if ((is_local(node) || !has_enough(sources, bootstrap)) &&
+          std::ranges::count(nodes, node) == 0) {
+        nodes.push_back(node);
+      }
     }
-    return complete_sources >= sources.needed || are_all;
-  });
+  }
+  std::stable_partition(nodes.begin(), nodes.end(), is_local);
+  return nodes;
 }
 
 /// Returns the next live source in rotation that has not been merged, or 0. A source that was
@@ -116,19 +186,17 @@ NodeId ReplicaBootstrap::next_source(uint16_t partition, const PartitionBootstra
                                      uint64_t again_us) const {
   NodeId first = 0;
   bool is_past_last = false;
-  for (const SourceSet& sources : source_sets(partition)) {
-    for (NodeId node : sources.owners) {
-      const auto incomplete = bootstrap.merged_bootstrapping.find(node);
-      const bool is_merged =
-          bootstrap.merged.contains(node) ||
-          (incomplete != bootstrap.merged_bootstrapping.end() && again_us < incomplete->second);
-      const bool usable = node != core_.self && core_.topology.is_up(node) && !is_merged;
-      if (usable && is_past_last) {
-        return node;
-      }
-      first = usable && first == 0 ? node : first;
-      is_past_last = is_past_last || node == bootstrap.last_source;
+  for (const NodeId node : candidates(partition, bootstrap)) {
+    const auto incomplete = bootstrap.merged_bootstrapping.find(node);
+    const bool is_merged =
+        bootstrap.merged.contains(node) ||
+        (incomplete != bootstrap.merged_bootstrapping.end() && again_us < incomplete->second);
+    const bool usable = node != core_.self && core_.topology.is_up(node) && !is_merged;
+    if (usable && is_past_last) {
+      return node;
     }
+    first = usable && first == 0 ? node : first;
+    is_past_last = is_past_last || node == bootstrap.last_source;
   }
   return first;
 }
@@ -144,6 +212,7 @@ void ReplicaBootstrap::tick(Now now) {
   for (const auto& [partition, bootstrap] : bootstraps_) {
     partitions.push_back(partition);
   }
+  bool may_unpark = true;
   for (uint16_t partition : partitions) {
     PartitionBootstrap& bootstrap = bootstraps_[partition];
     const core::LocalReplica& replica = core_.replicas.at(partition);
@@ -153,16 +222,44 @@ void ReplicaBootstrap::tick(Now now) {
       rewind(bootstrap);
       continue;
     }
-    if (bootstrap.progress.source != 0 && bootstrap.request != 0 &&
-        now.mono_us > bootstrap.requested_us + kBootstrapPageTimeoutUs &&
-        now.mono_us > core_.large_work.page_progress_us(bootstrap.request, bootstrap.requested_us) +
-                          kBootstrapPageTimeoutUs) {
+    if (bootstrap.progress.source != 0 && bootstrap.request != 0 && has_timed_out(bootstrap, now)) {
       rewind(bootstrap);
     }
-    if (bootstrap.request == 0 && bootstrap.stores_waiting == 0) {
+    if (bootstrap.is_parked && now.mono_us >= bootstrap.retry_us && may_unpark) {
+      may_unpark = has_free_slot();
+      bootstrap.is_parked = !may_unpark;
+    }
+    if (!bootstrap.is_parked && bootstrap.request == 0 && bootstrap.stores_waiting == 0) {
       resume(partition, bootstrap, now);
     }
   }
+}
+
+bool ReplicaBootstrap::has_timed_out(const PartitionBootstrap& bootstrap, Now now) const {
+  const NodeId source = bootstrap.progress.source;
+  const uint64_t congested_us =
+      core_.topology.sites().is_local(source)
+          ? 0
+          : std::min(core_.busy.reported_us(source),
+                     bootstrap.requested_us + core::LargeWork::kKeyWorkUsMax);
+  const uint64_t progress_us =
+      core_.large_work.page_progress_us(bootstrap.request, bootstrap.requested_us);
+  return now.mono_us >
+         std::max({bootstrap.requested_us, congested_us, progress_us}) + kBootstrapPageTimeoutUs;
+}
+
+bool ReplicaBootstrap::has_free_slot() const {
+  const auto running = static_cast<size_t>(std::ranges::count_if(
+      bootstraps_, [](const auto& entry) { return !entry.second.is_parked; }));
+  return running < (core_.topology.sites().has_remote() ? 3 * kBootstrapsMax : kBootstrapsMax);
+}
+
+/// Frees the slot of a bootstrap that waits for another node. That node may in turn be waiting for
+/// a partition that has not started here.
+void ReplicaBootstrap::park(PartitionBootstrap& bootstrap, Now now) {
+  rewind(bootstrap);
+  bootstrap.is_parked = core_.topology.sites().has_remote();
+  bootstrap.retry_us = now.mono_us + kParkedUs;
 }
 
 /// Starts pending bootstraps, up to the concurrency limit.
@@ -174,7 +271,7 @@ void ReplicaBootstrap::start_pending_bootstraps() {
     if (!needs_bootstrap(partition) || find(partition) != nullptr) {
       continue;
     }
-    if (bootstraps_.size() < kBootstrapsMax) {
+    if (!pending_scan_ && has_free_slot()) {
       PartitionBootstrap& bootstrap = bootstraps_[partition];
       bootstrap.number = ++bootstraps_started_;
       bootstrap.actor = core_.replicas.at(partition).actor;
@@ -232,11 +329,15 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
     core_.ports.replicas_changed();
     return;
   }
+  request_page(partition, bootstrap, now);
+}
+
+void ReplicaBootstrap::request_page(uint16_t partition, PartitionBootstrap& bootstrap, Now now) {
   if (bootstrap.progress.source == 0) {
     bootstrap.progress.source = next_source(partition, bootstrap, now.mono_us);
     bootstrap.last_source = bootstrap.progress.source;
     if (bootstrap.progress.source == 0) {
-      return;  // No source is available. The next tick tries again.
+      return park(bootstrap, now);
     }
     bootstrap.cursor.seek_to_first(partition, core_.topology.partitions());
     bootstrap.is_source_bootstrapped = true;
@@ -248,6 +349,11 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
   range.epoch = bootstrap.epoch;
   range.entries_max = kBootstrapPageEntriesMax;
   range.bytes_max = kBootstrapPageBytesMax;
+  if (!core_.topology.sites().is_local(bootstrap.progress.source)) {
+    range.bytes_max /= 4;  // Many partitions share the WAN.
+  } else if (bootstrap.progress.keys == 0 && bootstrap.progress.source == site_source(partition)) {
+    range.entries_max = 1;  // The page is discarded if the source has not finished its own copy.
+  }
   bootstrap.request = range.id;
   bootstrap.requested_us = now.mono_us;
   core_.ports.send(bootstrap.progress.source, range);
@@ -273,6 +379,9 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
   const bool usable =
       (reply.status == FetchStatus::kOk || reply.status == FetchStatus::kBootstrapping) &&
       replica.missed_round == 0 && is_clean;
+  if (reply.status != FetchStatus::kOk && from == site_source(reply.partition)) {
+    return park(*bootstrap, now);
+  }
   if (!usable) {
     return rewind(*bootstrap);
   }

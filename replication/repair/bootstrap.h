@@ -16,7 +16,7 @@ namespace kindred::repair {
 /// It merges all keys, in batches (pages), from N-W+1 complete replicas, which together hold every
 /// acknowledged write. If there are not that many, it merges from all other replicas. A source
 /// counts only if it has the same configuration of the partition. See docs/design/ring-changes.md
-/// for the sources used during a move.
+/// for the sources used during a move, and docs/design/site-repair.md for those in several sites.
 class ReplicaBootstrap {
  public:
   ReplicaBootstrap(core::ShardCore& core, replica::CatchUps& catch_ups)
@@ -68,6 +68,9 @@ class ReplicaBootstrap {
         to_pull;          // The paged collections of the batch that have yet to be pulled.
     bool failed = false;  // Whether a key of the current batch of records could not be merged.
     ActorId actor = 0;
+    /// True while the bootstrap waits for a source and leaves its turn to other partitions.
+    bool is_parked = false;
+    uint64_t retry_us = 0;
     /// The latest tombstone cleanup whose deletions the source had when it read the current batch
     /// of records (see Rounds::clean).
     Round page_clean = 0;
@@ -81,11 +84,21 @@ class ReplicaBootstrap {
   };
 
   struct SourceSet {
-    std::span<const NodeId> owners;
+    std::vector<NodeId> owners;
     uint8_t needed = 0;
   };
   bool needs_bootstrap(uint16_t partition) const;
   std::vector<SourceSet> source_sets(uint16_t partition) const;
+  void add_source_sets(uint16_t partition, std::span<const NodeId> owners,
+                       std::vector<SourceSet>* sets) const;
+  bool needs_writes_of(uint16_t partition, core::SiteId site) const;
+  NodeId site_source(uint16_t partition) const;
+  bool has_enough(const SourceSet& sources, const PartitionBootstrap& bootstrap) const;
+  std::vector<NodeId> candidates(uint16_t partition, const PartitionBootstrap& bootstrap) const;
+  bool has_free_slot() const;
+  void park(PartitionBootstrap& bootstrap, Now now);
+  bool has_timed_out(const PartitionBootstrap& bootstrap, Now now) const;
+  void request_page(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
   bool is_complete(uint16_t partition, const PartitionBootstrap& bootstrap) const;
   NodeId next_source(uint16_t partition, const PartitionBootstrap& bootstrap,
                      uint64_t again_us) const;

@@ -13,8 +13,10 @@ constexpr uint32_t kDigestsPerPage = 1024;
 constexpr uint32_t kOwnEntriesMax = 256;
 constexpr uint32_t kOwnBytesMax = 1U << 20;
 constexpr size_t kFetchesMax = 32;  // The limit on concurrent key fetches per exchange.
-// The limit on concurrent exchanges that compare below the Merkle tree's root.
-constexpr size_t kDeepMax = 4;
+// An exchange across the WAN has about this many bytes of records in flight.
+constexpr uint32_t kRemoteWindowBytes = 128U << 10;
+constexpr size_t kRemoteFetchesMax = 256;
+constexpr uint64_t kBulkGapKeys = 512;
 constexpr uint64_t kMessageBytes = 32;  // The approximate overhead of a message.
 
 // Returns true if `a` precedes `b` in the storage engine's key order.
@@ -34,7 +36,7 @@ Exchanges::Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups)
       table_(core.config.shard_index, core::IdKind::kExchange, core.config.id_seed),
       keys_(core.config.shard_index, core::IdKind::kExchangedKey, core.config.id_seed) {}
 
-bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
+bool Exchanges::start(uint16_t partition, NodeId peer, ExchangeKind kind, Now now) {
   const core::LocalReplica& replica = core_.replicas.at(partition);
   if (replica.state != core::ReplicaState::kBootstrapped || !replica.tree.is_exact() ||
       !core_.topology.is_up(peer)) {
@@ -43,6 +45,8 @@ bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
   Exchange& exchange = table_.make();
   exchange.result.partition = partition;
   exchange.result.peer = peer;
+  exchange.result.kind = kind;
+  exchange.is_remote = !core_.topology.sites().is_local(peer);
   exchange.epoch = core_.topology.epoch(partition);
   exchange.flush_stamp = core_.topology.cluster().flush_stamp;
   exchange.begun_us = exchange.heard_us = now.mono_us;
@@ -81,27 +85,31 @@ void Exchanges::count_bytes(Exchange& exchange, uint64_t bytes) {
 /// Returns whether the exchange may continue. It is queued if it needs to go beyond the root hash
 /// and too many others are doing so.
 bool Exchanges::may_go_deep(Exchange& exchange) {
-  const bool is_probe = !exchange.descent->knows_root() || exchange.descent->is_over();
-  if (exchange.is_deep || is_probe) {
+  const bool is_at_root = !exchange.descent->knows_root() || exchange.descent->is_over();
+  if (exchange.is_deep || is_at_root) {
     return true;
   }
-  if (deep_ >= kDeepMax) {
+  DeepSlots& slots = slots_of(exchange);
+  if (slots.free == 0) {
     if (!std::exchange(exchange.is_queued, true)) {
-      queued_.push_back(exchange.id);
+      slots.queued.push_back(exchange.id);
     }
     return false;
   }
   exchange.is_deep = true;
-  ++deep_;
+  --slots.free;
   return true;
 }
 
 void Exchanges::resume(Now now) {
-  while (!queued_.empty() && deep_ < kDeepMax) {
-    Exchange* exchange = table_.find(queued_.front());
-    queued_.pop_front();
-    if (exchange != nullptr) {
-      advance(*exchange, now);
+  for (DeepSlots* slots :
+       {&local_slots_[0], &local_slots_[1], &remote_slots_[0], &remote_slots_[1]}) {
+    while (!slots->queued.empty() && slots->free > 0) {
+      Exchange* exchange = table_.find(slots->queued.front());
+      slots->queued.pop_front();
+      if (exchange != nullptr) {
+        advance(*exchange, now);
+      }
     }
   }
 }
@@ -118,9 +126,14 @@ void Exchanges::advance(Exchange& exchange, Now now) {
   if (!may_go_deep(exchange)) {
     return;
   }
+  if (exchange.open_keys == 0) {
+    exchange.heard_us = now.mono_us;  // Time spent in the queue does not count towards the timeout.
+  }
   if (exchange.has_page) {
-    fetch_some(exchange);
-    if (exchange.open_keys > 0) {
+    if (!exchange.is_remote || budget_allows(now)) {
+      fetch_some(exchange);
+    }
+    if (exchange.open_keys > 0 || exchange.fetched < exchange.wanted.size()) {
       return;
     }
     if (!exchange.own_is_read) {
@@ -143,6 +156,9 @@ void Exchanges::advance(Exchange& exchange, Now now) {
 
 /// Selects the next key range to compare. Returns false if none is pending.
 bool Exchanges::next_span(Exchange& exchange) {
+  if (exchange.result.kind == ExchangeKind::kBulk) {
+    exchange.descent->join_spans(tree_of(exchange), kBulkGapKeys);
+  }
   exchange.span = exchange.descent->take_span(tree_of(exchange));
   if (exchange.span) {
     exchange.page_start = KeyCursor{exchange.span->first.slot, exchange.span->first.hash, {}};
@@ -170,6 +186,7 @@ bool Exchanges::ask_more(Exchange& exchange) {
   fetch.flush_stamp = exchange.flush_stamp;
   fetch.level = query->level;
   fetch.nodes = query->nodes;
+  fetch.is_probe = exchange.result.kind == ExchangeKind::kProbe;
   exchange.is_waiting = true;
   count_bytes(exchange, kMessageBytes + query->nodes.size());
   core_.ports.send(exchange.result.peer, fetch);
@@ -184,6 +201,9 @@ void Exchanges::on_tree_reply(NodeId from, const TreeReply& reply, Now now) {
   exchange->is_waiting = false;
   exchange->heard_us = now.mono_us;
   count_bytes(*exchange, kMessageBytes + reply.hashes.size() * sizeof(uint64_t));
+  if (exchange->result.kind == ExchangeKind::kProbe) {
+    return finish(*exchange, reply.status != FetchStatus::kOverloaded);
+  }
   if (!usable(from, reply.status) ||
       !exchange->descent->answer(tree_of(*exchange),
                                  {reply.leaf_level, reply.keys, reply.hashes})) {
@@ -254,7 +274,7 @@ void Exchanges::read_local_keys(Exchange& exchange) {
     range.last_hash = last.hash;
   }
   range.entries_max = kOwnEntriesMax;
-  range.bytes_max = kOwnBytesMax;
+  range.bytes_max = exchange.is_remote ? kRemoteWindowBytes : kOwnBytesMax;
   exchange.is_waiting = true;
   exchange.own_rounds = core_.round_marks.rounds(exchange.result.partition);
   core_.ports.read_range(range, exchange.id);
@@ -334,8 +354,19 @@ void Exchanges::queue_missing_keys(Exchange& exchange, const KeyRef* next_local)
   }
 }
 
+/// Small records need a wide window to fill the WAN, whereas many large ones would flood it.
+size_t Exchanges::fetches_max(const Exchange& exchange) {
+  if (!exchange.is_remote) {
+    return kFetchesMax;
+  }
+  return exchange.largest_record == 0
+             ? 4
+             : std::clamp<size_t>(kRemoteWindowBytes / exchange.largest_record, 1,
+                                  kRemoteFetchesMax);
+}
+
 void Exchanges::fetch_some(Exchange& exchange) {
-  while (exchange.fetched < exchange.wanted.size() && exchange.open_keys < kFetchesMax) {
+  while (exchange.fetched < exchange.wanted.size() && exchange.open_keys < fetches_max(exchange)) {
     const PeerKey& theirs = exchange.page[exchange.wanted[exchange.fetched++]];
     ExchangedKey& key = keys_.make();
     key.exchange = exchange.id;
@@ -388,6 +419,9 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
     return;
   }
   count_bytes(*exchange, reply.record.size());
+  exchange->largest_record = std::max<size_t>(
+      exchange->largest_record,
+      reply.record == kRecordOmitted ? kRemoteWindowBytes / kFetchesMax : reply.record.size());
   core_.round_marks.observe_commit(exchange->result.partition, reply.rounds.committed);
   if (!usable(from, reply.status) || !reply.has_record || !may_continue(*exchange)) {
     return fail(*exchange);
@@ -576,8 +610,11 @@ void Exchanges::tick(Now now) {
 
 /// Extends the timeout while a large value is being transferred, because its reply arrives only at
 /// the end. The same applies while CatchUps synchronises a large collection, which has its own
-/// timeout.
+/// timeout, and while the WAN is congested.
 void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
+  if (exchange.is_remote) {
+    exchange.heard_us = std::max(exchange.heard_us, core_.busy.reported_us(exchange.result.peer));
+  }
   exchange.heard_us = std::max(exchange.heard_us,
                                core_.large_work.page_progress_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {
@@ -589,7 +626,8 @@ void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
 }
 
 void Exchanges::fail(Exchange& exchange) {
-  finish(exchange, /*ok=*/false);
+  // A peer that cannot answer a probe is no reason to wait.
+  finish(exchange, /*ok=*/exchange.result.kind == ExchangeKind::kProbe);
 }
 
 void Exchanges::finish(Exchange& exchange, bool ok) {
@@ -604,7 +642,7 @@ void Exchanges::finish(Exchange& exchange, bool ok) {
   KINDRED_ASSERT(!ok || exchange.open_keys == 0,
                  "An exchange succeeds only after all its differing keys have been repaired.");
   exchange.result.ok = ok;
-  deep_ -= exchange.is_deep ? 1 : 0;
+  slots_of(exchange).free += exchange.is_deep ? 1 : 0;
   const bool is_fruitless =
       ok && exchange.result.keys_compared > 0 && exchange.result.keys_repaired == 0;
   if (is_fruitless && core_.replicas.at(exchange.result.partition).tree.note_fruitless_exchange()) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -16,6 +17,12 @@
 
 namespace kindred::repair {
 
+enum class ExchangeKind : uint8_t {
+  kNormal,
+  kBulk,   // Many keys may differ, so the exchange spends bytes to save round trips.
+  kProbe,  // Nothing is compared. The result is `ok` unless the peer asks this node to wait.
+};
+
 /// The result of an anti-entropy exchange.
 struct ExchangeResult {
   uint16_t partition = 0;
@@ -24,6 +31,7 @@ struct ExchangeResult {
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;  // Keys updated locally or sent to the peer.
   uint64_t bytes = 0;          // Bytes transferred in both directions.
+  ExchangeKind kind = ExchangeKind::kNormal;
 };
 
 /// Runs the anti-entropy exchanges that this node initiates. An exchange compares the Merkle trees
@@ -35,7 +43,7 @@ class Exchanges {
   Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups);
 
   /// Starts an exchange. Returns false if the local replica is not ready or the peer is down.
-  bool start(uint16_t partition, NodeId peer, Now now);
+  bool start(uint16_t partition, NodeId peer, ExchangeKind kind, Now now);
   size_t running() const { return table_.size(); }
   bool has_ended() const { return !ended_.empty(); }
   /// Returns the exchanges that have finished since the last call.
@@ -69,6 +77,8 @@ class Exchanges {
     bool is_queued = false;   // Whether the concurrency limit has queued this exchange.
     /// Whether the root hashes differed and the exchange is comparing lower levels.
     bool is_deep = false;
+    bool is_remote = false;     // Whether the peer is in another site.
+    size_t largest_record = 0;  // The size of the largest record fetched so far.
     std::optional<entropy::MerkleDescent> descent;
     std::optional<entropy::KeySpan> span;  // The key range being compared, in batches.
     KeyCursor page_start;
@@ -98,6 +108,17 @@ class Exchanges {
     void reset() { *this = ExchangedKey{}; }
   };
 
+  /// Limits the exchanges that compare below the Merkle tree's root.
+  struct DeepSlots {
+    size_t free = 0;
+    std::deque<uint64_t> queued = {};  // The ids of waiting exchanges. Some may have ended already.
+  };
+
+  DeepSlots& slots_of(const Exchange& exchange) {
+    auto& slots = exchange.is_remote ? remote_slots_ : local_slots_;
+    return slots[exchange.result.kind == ExchangeKind::kBulk ? 1 : 0];
+  }
+  static size_t fetches_max(const Exchange& exchange);
   bool may_continue(const Exchange& exchange) const;
   void advance(Exchange& exchange, Now now);
   bool may_go_deep(Exchange& exchange);
@@ -133,8 +154,10 @@ class Exchanges {
   replica::CatchUps& catch_ups_;
   core::OpTable<Exchange> table_;
   core::OpTable<ExchangedKey> keys_;
-  std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may have ended already.
-  size_t deep_ = 0;  // The number of exchanges that are comparing below the Merkle tree's root.
+  // The second element is for bulk exchanges, which must not queue behind the slower normal ones.
+  // Remote exchanges have more slots because they spend most of their time waiting for the WAN.
+  std::array<DeepSlots, 2> local_slots_{DeepSlots{4}, DeepSlots{8}};
+  std::array<DeepSlots, 2> remote_slots_{DeepSlots{16}, DeepSlots{16}};
   std::vector<ExchangeResult> ended_;
 };
 

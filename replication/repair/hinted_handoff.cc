@@ -11,6 +11,10 @@ namespace {
 
 constexpr uint32_t kHintPageEntriesMax = 64;
 constexpr uint32_t kHintPageBytesMax = 1U << 20;
+// The number of lanes is prime, so that the partitions of any shard spread over all of them.
+constexpr uint8_t kRemoteLanes = 13;
+constexpr uint32_t kRemotePageEntriesMax = 128;
+constexpr uint32_t kRemotePageBytesMax = 128U << 10;
 constexpr uint64_t kBackoffFirstUs = 100'000;
 constexpr uint64_t kBackoffMaxUs = 10'000'000;
 constexpr double kUsPerSecond = 1e6;
@@ -32,12 +36,31 @@ bool HintedHandoff::active() const {
   return has_work_ || (core_.hints.pending_count() != 0 && has_new_data);
 }
 
+uint8_t HintedHandoff::lane_count(NodeId target) const {
+  return core_.topology.sites().is_local(target) || !core_.topology.is_up(target) ? 1
+                                                                                  : kRemoteLanes;
+}
+
+uint8_t HintedHandoff::lane_of(NodeId target, uint16_t partition) const {
+  return static_cast<uint8_t>(core_.topology.partitions().first_layer(partition) %
+                              lane_count(target));
+}
+
+bool HintedHandoff::is_sending_to_site(uint16_t partition) const {
+  return std::ranges::any_of(core_.hints.targets_in(partition), [&](NodeId node) {
+    const auto target = targets_.find({node, lane_of(node, partition)});
+    return !core_.topology.sites().is_local(node) && core_.topology.is_up(node) &&
+           core_.topology.cluster().holds(partition, node) &&
+           (target == targets_.end() || target->second.backoff_us <= kBackoffFirstUs);
+  });
+}
+
 void HintedHandoff::on_peer_up(NodeId peer) {
   must_rescan_ = true;
-  if (auto it = targets_.find(peer); it != targets_.end()) {
-    it->second.next_us = 0;
-    it->second.next_pass_us = 0;
-    it->second.backoff_us = 0;
+  for (auto& [id, target] : targets_) {
+    if (id.first == peer) {
+      target.next_us = target.next_pass_us = target.backoff_us = 0;
+    }
   }
 }
 
@@ -58,7 +81,7 @@ void HintedHandoff::on_peer_down(NodeId peer, Now now) {
 }
 
 uint64_t HintedHandoff::page_timeout_us() const {
-  return 4 * uint64_t{core_.config.request_timeout_ms} * core::kUsPerMs;
+  return 4 * (core_.config.request_timeout_ms * core::kUsPerMs + core_.topology.farthest_us());
 }
 
 void HintedHandoff::tick(Now now) {
@@ -76,13 +99,16 @@ void HintedHandoff::tick(Now now) {
   must_rescan_ = false;
   has_work_ = false;
   std::erase_if(targets_, [this](const auto& one) {
-    return !one.second.has_page && core_.hints.oldest_ms(one.first) == 0;
+    const auto [node, lane] = one.first;
+    return !one.second.has_page && (core_.hints.oldest_ms(node) == 0 || lane >= lane_count(node));
   });
   for (const NodeId target : core_.hints.targets()) {
-    targets_.try_emplace(target);
+    for (uint8_t lane = 0; lane < lane_count(target); ++lane) {
+      targets_[{target, lane}].lane = lane;
+    }
   }
-  for (auto& [target_id, target] : targets_) {
-    resume(target_id, target, now);
+  for (auto& [id, target] : targets_) {
+    resume(id.first, target, now);
   }
 }
 
@@ -140,6 +166,9 @@ bool HintedHandoff::choose_partition(NodeId target_id, Target& target, Now now) 
       std::lower_bound(partitions.begin(), partitions.end(), target.partition) - partitions.begin();
   for (size_t i = 0; i < partitions.size(); ++i) {
     const uint16_t partition = partitions[(static_cast<size_t>(begin) + i) % partitions.size()];
+    if (lane_of(target_id, partition) != target.lane) {
+      continue;
+    }
     const Destination destination = destination_in_any_layer(target_id, partition, now);
     if (destination == Destination::kNone) {
       continue;
@@ -159,12 +188,14 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
   if (target.has_page) {
     has_work_ = true;
     if (now.mono_us > target.page_deadline_us && !is_being_read(target, now) &&
-        !is_transferring(target_id, now)) {
+        !is_transferring(target_id, target, now)) {
       drop_page(target_id, target, now);
     }
     return;
   }
-  if (now.mono_us < target.next_us) {
+  // Only one batch for another site starts in each tick, so that the lanes do not delay clients.
+  if (now.mono_us < target.next_us ||
+      (lane_count(target_id) > 1 && remote_page_us_ == now.mono_us)) {
     has_work_ = true;
     return;
   }
@@ -191,11 +222,16 @@ bool HintedHandoff::is_being_read(const Target& target, Now now) const {
 
 /// Returns whether the transfer of a large hint is still making progress. Timing it out would not
 /// help, because a retry would take just as long.
-bool HintedHandoff::is_transferring(NodeId target_id, Now now) {
+bool HintedHandoff::is_transferring(NodeId target_id, const Target& target, Now now) {
+  const uint64_t congested_us = std::min(core_.busy.reported_us(target_id),
+                                         target.page_deadline_us + core::LargeWork::kKeyWorkUsMax);
+  if (!core_.topology.sites().is_local(target_id) &&
+      now.mono_us < congested_us + page_timeout_us()) {
+    return true;
+  }
   for (const uint64_t id : items_.ids()) {
     const KeyRef hint = items_.find(id)->hint.ref();
-    const uint64_t key_until_us =
-        targets_[target_id].page_deadline_us + core::LargeWork::kKeyWorkUsMax;
+    const uint64_t key_until_us = target.page_deadline_us + core::LargeWork::kKeyWorkUsMax;
     const uint64_t progress_us =
         hint.hint_for == target_id ? core_.large_work.progress_us(id, hint.hash, key_until_us) : 0;
     if (progress_us != 0 && now.mono_us < progress_us + page_timeout_us()) {
@@ -210,6 +246,11 @@ void HintedHandoff::read_page(NodeId target_id, Target& target, Now now) {
   range.hint_for = target_id;
   range.entries_max = kHintPageEntriesMax;
   range.bytes_max = kHintPageBytesMax;
+  if (!core_.topology.sites().is_local(target_id)) {
+    range.entries_max = kRemotePageEntriesMax;
+    range.bytes_max = kRemotePageBytesMax;
+    remote_page_us_ = now.mono_us;
+  }
   target.request = range.id;
   target.has_page = true;
   target.has_failed = false;
@@ -270,17 +311,15 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
     return;
   }
   const std::vector<NodeId> nodes = receivers(entry.key.hint_for, entry.key.partition, destination);
-  const core::QuorumDefaults quorums =
-      core_.topology.quorum_of(core_.topology.keyspace_of(entry.key.key));
-  const uint8_t quorum =
-      std::min(quorums.write, core_.topology.replica_count_of(entry.key.partition));
-  const size_t needed = destination == Destination::kExpiring ? quorum : nodes.size();
+  const size_t needed =
+      destination == Destination::kExpiring ? write_quorum(entry.key) : nodes.size();
   if (nodes.empty() || nodes.size() < needed) {
     target.has_skipped = true;  // A backoff would delay the partitions that have enough replicas.
     return;
   }
   Item& item = items_.make();
   item.hint.assign(entry.key);
+  item.lane = target.lane;
   item.digest = raw;
   item.clean = clean;
   item.destination = destination;
@@ -301,14 +340,40 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   message.durability = core_.config.durability;
   message.is_repair = true;
   item.waiting.assign(nodes.begin(), nodes.end());
-  for (const NodeId node : nodes) {
-    if (node != core_.self) {
-      core_.ports.send(node, message);
-    }
-  }
+  send(item, message, now);
   if (std::ranges::find(nodes, core_.self) != nodes.end()) {
     store_here(message, now);
   }
+}
+
+/// Returns the W with which this site's clients write the key.
+size_t HintedHandoff::write_quorum(const KeyRef& key) const {
+  const core::Topology& topology = core_.topology;
+  const bool is_global = topology.scope_of(key) == QuorumScope::kGlobal;
+  const auto replicas =
+      static_cast<uint8_t>(std::ranges::count_if(topology.owners(key.partition), [&](NodeId node) {
+        return is_global || topology.sites().is_local(node);
+      }));
+  return core::resolve_quorum({}, topology.quorum_of(topology.keyspace_of(key.key)), replicas,
+                              replicas)
+      .write.needed;
+}
+
+/// With local quorums, one hint stands for all replicas of a remote site. They all receive it, but
+/// only the target must acknowledge it.
+void HintedHandoff::send(const Item& item, const Replicate& message, Now now) {
+  const core::Topology& topology = core_.topology;
+  const core::SiteId site = topology.sites().of(item.hint.ref().hint_for);
+  const bool is_for_site = item.destination == Destination::kToTarget && site != core::kLocalSite &&
+                           topology.scope_of(message.key) == QuorumScope::kLocal;
+  std::vector<NodeId> nodes(item.waiting.begin(), item.waiting.end());
+  std::erase(nodes, core_.self);
+  for (const NodeId node : topology.write_targets(message.key.partition)) {
+    if (is_for_site && topology.sites().of(node) == site && node != item.waiting.front()) {
+      nodes.push_back(node);
+    }
+  }
+  core_.relay.send(nodes, message, now);
 }
 
 /// Delivers a hint to the local replica, and acknowledges it if the key then includes it.
@@ -353,7 +418,7 @@ void HintedHandoff::check_stored(const KeyRef& key, const core::LocalKeyState& l
 
 void HintedHandoff::on_local_ack(const ReplicateAck& ack, Now now) {
   if (const Item* item = items_.find(ack.id); item != nullptr && ack.status == AckStatus::kFailed) {
-    targets_[item->hint.ref().hint_for].has_skipped = true;
+    targets_[{item->hint.ref().hint_for, item->lane}].has_skipped = true;
   }
   on_ack(core_.self, ack, now);
 }
@@ -452,7 +517,7 @@ void HintedHandoff::relabel(Item& item, const State& state, Now now) {
 }
 
 void HintedHandoff::finish_item(Item& item, bool has_failed, Now now) {
-  const auto it = targets_.find(item.hint.ref().hint_for);
+  const auto it = targets_.find({item.hint.ref().hint_for, item.lane});
   items_.free(item);
   if (it == targets_.end() || it->second.items_left == 0) {
     return;
@@ -485,7 +550,7 @@ void HintedHandoff::finish_page(Target& target, Now now) {
 void HintedHandoff::drop_page(NodeId target_id, Target& target, Now now) {
   for (const uint64_t id : items_.ids()) {
     Item* item = items_.find(id);
-    if (item != nullptr && item->hint.ref().hint_for == target_id) {
+    if (item != nullptr && item->hint.ref().hint_for == target_id && item->lane == target.lane) {
       items_.free(*item);
     }
   }

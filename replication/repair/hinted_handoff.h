@@ -22,7 +22,8 @@ namespace kindred::repair {
 /// it, unless it changed in the meantime.
 ///
 /// Hints are read and sent in batches (pages). Delivery is rate-limited, and backs off after
-/// failures. This class keeps no persistent state.
+/// failures. The hints for a node in another site are sent in several lanes at once, each for a
+/// share of the partitions. This class keeps no persistent state.
 class HintedHandoff {
  public:
   /// `core` and `replica` must outlive this object.
@@ -38,11 +39,14 @@ class HintedHandoff {
   void on_peer_down(NodeId peer, Now now);
   /// Returns whether tick() may have hints to deliver.
   bool active() const;
+  /// Returns true if hints of the partition are being delivered to another site without failures.
+  bool is_sending_to_site(uint16_t partition) const;
 
  private:
   enum class Destination : uint8_t { kToTarget, kToHolders, kExpiring, kNone };
-  /// The delivery state for one target node.
+  /// The delivery state for one lane to a target node.
   struct Target {
+    uint8_t lane = 0;
     uint64_t next_us = 0;  // The earliest time for the next batch of hints.
     uint64_t backoff_us = 0;
     uint64_t next_pass_us = 0;  // The earliest time to start again at the first partition.
@@ -62,6 +66,7 @@ class HintedHandoff {
   struct Item {
     uint64_t id = 0;
     KeyHolder hint;
+    uint8_t lane = 0;
     Digest digest = 0;  // The digest of the hint as stored.
     Round clean = 0;    // The latest tombstone cleanup whose deletions the hint reflects.
     /// If a recipient rejected the hint because it predates a tombstone cleanup, the number of that
@@ -79,6 +84,10 @@ class HintedHandoff {
     }
   };
 
+  uint8_t lane_count(NodeId target) const;
+  uint8_t lane_of(NodeId target, uint16_t partition) const;
+  size_t write_quorum(const KeyRef& key) const;
+  void send(const Item& item, const Replicate& message, Now now);
   Destination destination_in_any_layer(NodeId target, uint16_t partition, Now now) const;
   bool is_old(uint64_t since_ms, Now now) const;
   Destination destination_of(NodeId target, uint16_t partition, Now now) const;
@@ -86,7 +95,7 @@ class HintedHandoff {
   bool choose_partition(NodeId target_id, Target& target, Now now) const;
   void resume(NodeId target_id, Target& target, Now now);
   bool is_being_read(const Target& target, Now now) const;
-  bool is_transferring(NodeId target_id, Now now);
+  bool is_transferring(NodeId target_id, const Target& target, Now now);
   void read_page(NodeId target_id, Target& target, Now now);
   void deliver(Target& target, const RangeEntry& entry, Now now);
   void store_here(const Replicate& message, Now now);
@@ -104,7 +113,8 @@ class HintedHandoff {
   core::ShardCore& core_;
   replica::Replica& replica_;
   core::OpTable<Item> items_;
-  std::map<NodeId, Target> targets_;
+  std::map<std::pair<NodeId, uint8_t>, Target> targets_;  // The key is the node and the lane.
+  uint64_t remote_page_us_ = 0;  // When the last batch for another site was started.
   uint64_t last_read_;
   /// The sum of the hints' and the configuration's change counters at the last tick. If it differs
   /// now, there may be new hints to deliver.

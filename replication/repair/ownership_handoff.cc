@@ -44,6 +44,11 @@ void OwnershipHandoff::on_new_cluster() {
   }
 }
 
+/// Across a WAN, each batch waits for a round trip, so more partitions must run at once.
+size_t OwnershipHandoff::handoffs_max() const {
+  return core_.topology.sites().has_remote() ? 8 * kPartitionsMax : kPartitionsMax;
+}
+
 void OwnershipHandoff::start_pending_handoffs() {
   pending_scan_ = false;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
@@ -52,7 +57,7 @@ void OwnershipHandoff::start_pending_handoffs() {
         handoffs_.contains(partition)) {
       continue;
     }
-    if (handoffs_.size() >= kPartitionsMax) {
+    if (handoffs_.size() >= handoffs_max()) {
       pending_scan_ = true;
       return;
     }
@@ -64,7 +69,7 @@ void OwnershipHandoff::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  if (pending_scan_ && handoffs_.size() < kPartitionsMax) {
+  if (pending_scan_ && handoffs_.size() < handoffs_max()) {
     start_pending_handoffs();
   }
   std::vector<uint16_t> partitions;
@@ -81,7 +86,8 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
     rewind(partition,
            handoff);  // The partition may have new replicas that lack the keys sent so far.
   }
-  const bool is_late = handoff.has_page && now.mono_us > handoff.page_deadline_us;
+  const bool is_late = handoff.has_page && now.mono_us > handoff.page_deadline_us &&
+                       !is_transferring(partition, now);
   if (is_late || handoff.page_failed) {
     drop_items(partition);
     handoff.has_page = false;
@@ -103,6 +109,14 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
   if (may_continue && core_.budget.may_begin(entropy::BackgroundWork::kTransfers, now.mono_us)) {
     read_page(partition, handoff, now);
   }
+}
+
+/// Returns true if a large value of the current batch is still on its way to a replica.
+bool OwnershipHandoff::is_transferring(uint16_t partition, Now now) {
+  return std::ranges::any_of(items_.ids(), [&](uint64_t id) {
+    return items_.find(id)->partition == partition &&
+           now.mono_us < core_.large_work.extended_deadline_us(id);
+  });
 }
 
 void OwnershipHandoff::rewind(uint16_t partition, Handoff& handoff) {

@@ -76,6 +76,7 @@ class OwnershipHandoff {
     }
   };
 
+  size_t handoffs_max() const;
   void start_pending_handoffs();
   void resume(uint16_t partition, Handoff& handoff, Now now);
   void read_page(uint16_t partition, Handoff& handoff, Now now);
@@ -85,6 +86,7 @@ class OwnershipHandoff {
   void fail_page(uint16_t partition);
   void drop_items(uint16_t partition);
   void page_done(uint16_t partition, Handoff& handoff);
+  bool is_transferring(uint16_t partition, Now now);
   void rewind(uint16_t partition, Handoff& handoff);
   bool holders_are_up(uint16_t partition) const;
   void end(uint16_t partition);

@@ -39,11 +39,22 @@ NodeId Resync::next_peer(uint16_t partition, const Progress& progress) const {
   const uint8_t sources = core::bootstrap_sources_needed(
       topology.quorum_of_any(), static_cast<uint8_t>(topology.cluster().max_replicas_of(partition)),
       topology.replica_count_of(partition), /*is_member=*/false);
+  std::vector<NodeId> peers(topology.others_up(partition).begin(),
+                            topology.others_up(partition).end());
+  // A write with a local quorum may exist only in this site, so all of its replicas come first.
+  const auto is_local_source = [&](NodeId node) {
+    return topology.sites().is_local(node) && !progress.compared.contains(node);
+  };
+  const bool needs_local =
+      topology.sites().has_remote() && std::ranges::any_of(peers, is_local_source);
+  if (needs_local) {
+    std::erase_if(peers, std::not_fn(is_local_source));
+  }
   // The local replica is one of the sources, because it has kept all that it acknowledged.
-  if (progress.compared.size() + 1 >= sources || progress.failures >= kResyncFailuresMax) {
+  if ((progress.compared.size() + 1 >= sources && !needs_local) ||
+      progress.failures >= kResyncFailuresMax) {
     return 0;
   }
-  const std::span<const NodeId> peers = topology.others_up(partition);
   for (size_t i = 0; i < peers.size(); ++i) {
     if (const NodeId peer = peers[(progress.failures + i) % peers.size()];
         !progress.compared.contains(peer)) {

@@ -75,6 +75,12 @@ bool CatchUps::may_merge(const Run& run) const {
              Replica::Agreement::kSame;
 }
 
+bool CatchUps::has_seen(const KeyRef& key, const State& head) {
+  core::LocalKeyState held;
+  return core_.store.peek(key, &held) && held.state.floor >= head.floor &&
+         includes_context(held.state.context, head.context);
+}
+
 void CatchUps::begin(Run& run, Now now) {
   by_id_.erase(run.id);
   run.id = core::counted_id(core_.config.shard_index, core::IdKind::kCatchUp, ++counter_);
@@ -157,7 +163,8 @@ void CatchUps::ask_or_queue(Run& run, Now now) {
 }
 
 bool CatchUps::try_become_long(Run& run) {
-  run.is_long = long_runs_ < kLongCatchUpsMax;
+  // Transfers from other sites leave one slot free, because a local read may be waiting for it.
+  run.is_long = long_runs_ + (core_.topology.sites().is_local(run.peer) ? 0 : 1) < kLongCatchUpsMax;
   long_runs_ += run.is_long ? 1 : 0;
   return run.is_long;
 }
@@ -169,11 +176,11 @@ void CatchUps::ask(Run& run, Now now) {
       key,      run.kind == Kind::kInvite ? DifferenceStep::kInvite : DifferenceStep::kPage,
       run.page, core_.topology.dead().up_to(key)};
   fetch.query = run.query;
-  if (run.kind == Kind::kPull && !run.walk->own().head().never_written()) {
+  if (run.kind != Kind::kInvite && !run.walk->own().head().never_written()) {
     fetch.known = core_.ports.encode(key, run.walk->own().head());
   }
   run.phase = Run::Phase::kAsking;
-  run.due_us = now.mono_us + kAskAgainUs;
+  run.due_us = now.mono_us + kAskAgainUs + 2 * core_.topology.distance_us(run.peer);
   run.result.bytes += key.key.size() + fetch.known.size() + run.query.size();
   core_.ports.send(run.peer, fetch);
 }
@@ -237,9 +244,13 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   run.result.head.context = page.listed.context;
   run.result.head.floor = page.listed.floor;
   core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());
+  if (run.kind == Kind::kPullUnlessSeen && has_seen(key, run.result.head)) {
+    return end(run, /*ok=*/true, now);
+  }
   if (++run.page > kFewPages) {
     core_.large.note_progress(key.hash);
-    core_.replicas.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
+    core_.replicas.at(key.partition).pulls_until_us =
+        now.mono_us + 2 * (kAskAgainUs + core_.topology.distance_us(run.peer));
   }
   if (core_.round_marks.is_reaped(key, reply.digest)) {
     // Ignore the peer's state, which all replicas have already agreed to remove.
@@ -339,7 +350,7 @@ void CatchUps::end(Run& run, bool ok, Now now) {
   long_runs_ -= std::exchange(run.is_long, false) ? 1 : 0;
   CaughtUp result = std::exchange(run.result, {});
   result.ok = ok;
-  core_.metrics.catch_ups += ok && run.kind == Kind::kPull ? 1 : 0;
+  core_.metrics.catch_ups += ok && run.kind != Kind::kInvite ? 1 : 0;
   core_.metrics.catch_up_bytes += result.bytes;
   const std::vector<Callback> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
   if (run.waiting.empty()) {

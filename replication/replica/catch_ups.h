@@ -42,6 +42,10 @@ class CatchUps {
   void pull(const KeyRef& key, NodeId peer, Now now, Callback then) {
     add(key, peer, Kind::kPull, now, std::move(then));
   }
+  /// Like pull(), but ends as soon as the local replica has seen the peer's writes by any route.
+  void pull_unless_seen(const KeyRef& key, NodeId peer, Now now, Callback then) {
+    add(key, peer, Kind::kPullUnlessSeen, now, std::move(then));
+  }
   /// Asks the peer to pull the key from this node. Only `ok` is meaningful in the result.
   void invite(const KeyRef& key, NodeId peer, Now now, Callback then) {
     add(key, peer, Kind::kInvite, now, std::move(then));
@@ -57,7 +61,7 @@ class CatchUps {
   bool active() const { return !runs_.empty(); }
 
  private:
-  enum class Kind : uint8_t { kPull, kInvite };
+  enum class Kind : uint8_t { kPull, kPullUnlessSeen, kInvite };
   /// Identifies a catch-up by key, peer and direction.
   using Name = std::tuple<std::string, NodeId, Kind>;
   /// The local replica's status when a catch-up started. If it changes, data has been lost, flushed
@@ -122,6 +126,7 @@ class CatchUps {
   Run* find(uint64_t id);
   KeyRef key_of(const Run& run) const { return core_.topology.with_partition(run.key.ref()); }
   Preconditions preconditions_of(const KeyRef& key) const;
+  bool has_seen(const KeyRef& key, const State& head);
   bool may_merge(const Run& run) const;
 
   core::ShardCore& core_;

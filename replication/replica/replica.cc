@@ -20,8 +20,20 @@ FetchStatus Replica::fetch_status(Agreement agreed) {
                                         : FetchStatus::kNotOwner;
 }
 
-Replica::Replica(core::ShardCore& core)
-    : core_(core), table_(core.config.shard_index, core::IdKind::kReplica, core.config.id_seed) {}
+Replica::Replica(core::ShardCore& core, CatchUps& catch_ups)
+    : core_(core),
+      table_(core.config.shard_index, core::IdKind::kReplica, core.config.id_seed),
+      early_deltas_(core, catch_ups, std::bind_front(&Replica::on_replicate, this)) {}
+
+void Replica::Task::keep(const Replicate& message) {
+  key.assign(message.key);
+  record = Value::kept(message.record);
+  locators = Value::kept(message.delta.locators);
+  replicate = message;
+  replicate.key = key.ref();
+  replicate.record = record.bytes();
+  replicate.delta.locators = locators.bytes();
+}
 
 /// A replica that is being added to a partition (kArriving) lacks older data but has not lost any
 /// write that it acknowledged, so it counts towards write quorums.
@@ -134,11 +146,7 @@ void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
     return refuse(from, message, AckStatus::kBehind);  // The sender retries if it has to.
   }
   Task& task = make_task(Task::Kind::kReplicate, from);
-  task.key.assign(message.key);
-  task.record = Value::kept(message.record);
-  task.replicate = message;
-  task.replicate.key = task.key.ref();
-  task.replicate.record = task.record.bytes();
+  task.keep(message);
   loading_bytes_ += loading_bytes_of(task);
   load(task);
 }
@@ -222,6 +230,11 @@ void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& 
   if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
   }
+  // If the key is busy, the delta's predecessors may be among its deferred updates.
+  if (message.delta.is_set() && !core_.updates.is_busy(message.key) &&
+      EarlyDeltas::is_early(message.delta, incoming.state, held.state)) {
+    return early_deltas_.hold(from, message, now);
+  }
   Task& task = make_task(Task::Kind::kStoring, from);
   task.key.assign(message.key);
   task.ack = ack_of(message, {});
@@ -230,22 +243,34 @@ void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& 
   describe_key(task, held);
   const auto updated = core_.updates.merge(
       message.key, held,
-      {incoming.state, incoming.is_changed ? std::string_view() : message.record},
+      {incoming.state, incoming.is_changed ? std::string_view() : message.record,
+       message.delta.locators, message.delta.through},
       {.durability = durability_of(message.durability),
        .token = task.id,
        // An acknowledgement guarantees durability, even if the state has nothing new.
        .skips_unchanged = message.id == 0,
        .may_store =
            [this, &task](const core::LocalKeyState& current) {
-             describe_key(task, current);
-             return true;
+             return may_store_deferred(task, current);
            },
        .then = [this, &task](const core::Updated& result,
                              Now later) { on_merged(task, result, later); }},
       now);
   if (updated) {
-    on_merged(task, *updated, now);
+    return on_merged(task, *updated, now);
   }
+  task.keep(message);
+  task.is_early = false;
+}
+
+bool Replica::may_store_deferred(Task& task, const core::LocalKeyState& held) const {
+  const Replicate& message = task.replicate;
+  if (State delta;
+      message.delta.is_set() && core_.ports.decode(message.key, message.record, &delta)) {
+    task.is_early = EarlyDeltas::is_early(message.delta, delta, held.state);
+  }
+  describe_key(task, held);
+  return !task.is_early;
 }
 
 /// Fills in the part of an acknowledgement that describes the key just before the write.
@@ -256,6 +281,10 @@ void Replica::describe_key(Task& task, const core::LocalKeyState& held) const {
 }
 
 void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
+  if (updated.is_outdated && task.is_early) {
+    early_deltas_.hold(task.from, task.replicate, now);
+    return table_.free(task);
+  }
   if (updated.is_outdated) {
     // The sender retries, and then learns what has changed.
     return end_store(task, StoreStatus::kDone, {.id = task.ack.id, .status = AckStatus::kBehind});
@@ -343,7 +372,7 @@ void Replica::on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held
     } else if (status == LoadStatus::kLoaded) {
       // A store that failed during the load may have undone a committed entry. Wait for it again.
       if (core::TableId::kind_of(task.fetch.id) == core::IdKind::kCoordinated &&
-          !task.fetch.is_undecided && core_.storage.accepts_writes() &&
+          !task.fetch.is_local && !task.fetch.is_undecided && core_.storage.accepts_writes() &&
           core_.logs->pending(task.fetch.key).through != 0 &&
           core_.logs->merge_stranded(task.fetch.key, nullptr)) {
         return on_fetch(task.from, task.fetch, now);
@@ -430,8 +459,9 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
   }
   // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
-  // only the stored state, and a leader already has the entries.
-  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated) {
+  // only the stored state, and a leader already has the entries. A local read must not, because
+  // committing an entry takes other sites.
+  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated && !message.is_local) {
     if (const auto entries =
             core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
         entries) {
@@ -656,7 +686,7 @@ void Replica::read_range(Task& task) {
   // Wait for unapplied log entries, unless this replica has yet to learn the latest tombstone
   // cleanup round. It cannot apply entries until then and may need the requester to report that
   // round, so waiting could deadlock.
-  if (!entries || !core_.replicas.at(partition).knows_round) {
+  if (!entries || task.range.is_local || !core_.replicas.at(partition).knows_round) {
     return core_.ports.read_range(task.range, task.id);
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {

@@ -5,6 +5,7 @@
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
+#include "replication/replica/early_deltas.h"
 
 namespace kindred::replica {
 
@@ -12,7 +13,8 @@ namespace kindred::replica {
 /// local read repair.
 class Replica {
  public:
-  explicit Replica(core::ShardCore& core);
+  /// `catch_ups` may be constructed later.
+  Replica(core::ShardCore& core, CatchUps& catch_ups);
 
   void on_replicate(NodeId from, const Replicate& message, Now now);
   void on_fetch(NodeId from, const Fetch& message, Now now);
@@ -56,6 +58,7 @@ class Replica {
     NodeId from = 0;
     KeyHolder key;
     Value record;
+    Value locators;
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
@@ -64,8 +67,14 @@ class Replica {
     ReplicateAck ack;
     Stamp written = 0;  // For a write, its highest timestamp.
     bool is_repair = false;
+    bool is_early = false;  // True if a deferred delta turned out to lack its predecessors.
 
-    void release_buffers() { record = Value{}; }
+    /// Copies the message into `replicate`.
+    void keep(const Replicate& message);
+    void release_buffers() {
+      record = Value{};
+      locators = Value{};
+    }
   };
 
   static AckStatus ack_status(Agreement agreed);
@@ -78,6 +87,7 @@ class Replica {
   void load(Task& task);
   void on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held, Now now);
   void describe_key(Task& task, const core::LocalKeyState& held) const;
+  bool may_store_deferred(Task& task, const core::LocalKeyState& held) const;
   void on_merged(Task& task, const core::Updated& updated, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
   static size_t loading_bytes_of(const Task& task);
@@ -105,6 +115,7 @@ class Replica {
 
   core::ShardCore& core_;
   core::OpTable<Task> table_;
+  EarlyDeltas early_deltas_;
   size_t loading_bytes_ = 0;  // The sum of loading_bytes_of() over all tasks.
 };
 

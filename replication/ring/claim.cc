@@ -1,6 +1,7 @@
 #include "replication/ring/claim.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <tuple>
@@ -21,17 +22,135 @@ using ring_detail::MinCostFlow;
 // replica (2^14 partitions times 2^6 replicas), so balance always takes priority.
 constexpr std::int32_t kUnevenness = 1 << 21;
 
+// The flow graph's fixed vertices; zone vertices follow as they are needed.
+constexpr MinCostFlow::Vertex kSource = 0;
+constexpr MinCostFlow::Vertex kSink = 1;
+
+MinCostFlow::Vertex partition_vertex(PartitionIndex partition) {
+  return 2 + static_cast<MinCostFlow::Vertex>(partition);
+}
+
+struct Candidate {
+  MinCostFlow::Arc arc;
+  std::uint32_t member;
+};
+
+// Each partition's replicas, as unordered indexes of members.
+using Holders = std::vector<std::vector<std::uint32_t>>;
+
+// Chooses `list_length` members for each partition, by zone and weight. It ignores data centres.
+class HolderChoice {
+ public:
+  using HeldBefore = std::function<bool(PartitionIndex partition, std::uint32_t member)>;
+
+  HolderChoice(std::span<const ClaimMember> members, std::uint32_t partition_count,
+               std::uint32_t list_length, HeldBefore held_before);
+  Holders make() const;
+
+ private:
+  std::uint32_t member_count() const { return static_cast<std::uint32_t>(members_.size()); }
+  void add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
+                          std::vector<Candidate>& candidates) const;
+
+  const std::span<const ClaimMember> members_;
+  const std::uint32_t partition_count_;
+  const std::uint32_t list_length_;
+  const HeldBefore held_before_;
+  std::vector<std::uint32_t> zone_of_;     // The zone index of each member.
+  std::vector<std::uint32_t> zone_sizes_;  // The number of members in each zone.
+};
+
+HolderChoice::HolderChoice(std::span<const ClaimMember> members, std::uint32_t partition_count,
+                           std::uint32_t list_length, HeldBefore held_before)
+    : members_(members),
+      partition_count_(partition_count),
+      list_length_(list_length),
+      held_before_(std::move(held_before)) {
+  std::map<std::string_view, std::uint32_t> zones;
+  for (const ClaimMember& member : members_) {
+    const auto [zone, is_new] =
+        zones.try_emplace(member.zone, static_cast<std::uint32_t>(zones.size()));
+    zone_of_.push_back(zone->second);
+    zone_sizes_.resize(zones.size(), 0);
+    ++zone_sizes_[zone->second];
+  }
+}
+
+// Assigns replicas to nodes by solving a min-cost flow problem along source -> partition -> zone ->
+// node -> sink. One unit of flow is one replica.
+// A solution always exists: spreading each node's ideal share evenly over all partitions is a valid
+// fractional flow, and with integer capacities that implies an integer flow.
+// The solver has no lower bounds, so a node's minimum share is a zero-cost arc and the remainder is
+// an expensive parallel arc. The cheapest flow fills all the zero-cost arcs first.
+Holders HolderChoice::make() const {
+  const std::uint32_t partitions = partition_count_;
+  const auto first_node = partition_vertex(partitions);
+  MinCostFlow graph(first_node + static_cast<MinCostFlow::Vertex>(member_count()));
+  graph.reserve_arcs(std::size_t{partitions} * (member_count() + zone_sizes_.size()));
+  const auto shares = replica_shares(members_, partitions, list_length_);
+  for (std::uint32_t m = 0; m < member_count(); ++m) {
+    const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
+    graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].low), 0);
+    graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].high - shares[m].low),
+                  kUnevenness);
+  }
+  std::vector<std::vector<Candidate>> candidates(partitions);
+  for (PartitionIndex p = 0; p < partitions; ++p) {
+    graph.add_arc(kSource, partition_vertex(p), static_cast<std::int32_t>(list_length_), 0);
+    add_partition_arcs(graph, p, candidates[p]);
+  }
+  const std::int64_t placed = graph.run(kSource, kSink);
+  KINDRED_ASSERT(placed == std::int64_t{partitions} * list_length_, "Every replica has a node.");
+  Holders held(partitions);
+  for (PartitionIndex p = 0; p < partitions; ++p) {
+    for (const Candidate& candidate : candidates[p]) {
+      if (graph.flow(candidate.arc) > 0) {
+        held[p].push_back(candidate.member);
+      }
+    }
+  }
+  return held;
+}
+
+// Adds the flow graph's arcs from one partition to all nodes. Each partition uses a different
+// pseudo-random node order, so that the solver breaks ties differently. A node then shares
+// partitions with many other nodes, which spreads its load if it fails.
+void HolderChoice::add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
+                                      std::vector<Candidate>& candidates) const {
+  const auto zone_count = static_cast<std::uint32_t>(zone_sizes_.size());
+  const auto first_node = partition_vertex(partition_count_);
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> order;
+  for (std::uint32_t m = 0; m < member_count(); ++m) {
+    order.emplace_back(ring_detail::mix(members_[m].id, partition), m);
+  }
+  std::sort(order.begin(), order.end());
+  std::vector<MinCostFlow::Vertex> zone_vertices(zone_count, -1);
+  for (const auto& [unused, m] : order) {
+    const std::uint32_t zone = zone_of_[m];
+    MinCostFlow::Vertex from = partition_vertex(partition);
+    // No zone vertex is needed if there is only one zone, or the zone has only one node.
+    if (zone_count > 1 && zone_sizes_[zone] > 1) {
+      if (zone_vertices[zone] < 0) {
+        zone_vertices[zone] = graph.add_vertex();
+        const ZoneBounds bounds = zone_bounds(zone_sizes_[zone], zone_count, list_length_);
+        graph.add_arc(from, zone_vertices[zone], 1, 0);
+        graph.add_arc(from, zone_vertices[zone], static_cast<std::int32_t>(bounds.most - 1),
+                      kUnevenness);
+      }
+      from = zone_vertices[zone];
+    }
+    const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
+    const std::int32_t cost = held_before_(partition, m) ? 0 : 1;
+    candidates.push_back({graph.add_arc(from, node, 1, cost), m});
+  }
+}
+
 class BalancedPlan {
  public:
   BalancedPlan(const Ring* previous, std::span<const ClaimMember> members, PlacementParams params);
   Ring make();
 
  private:
-  struct Candidate {
-    MinCostFlow::Arc arc;
-    std::uint32_t member;
-  };
-
   std::uint32_t member_count() const { return static_cast<std::uint32_t>(members_.size()); }
   std::span<const NodeId> previous_owners(PartitionIndex partition) const;
   bool held_before(PartitionIndex partition, std::uint32_t member) const;
@@ -40,28 +159,21 @@ class BalancedPlan {
   }
 
   void choose_holders();
-  void add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
-                          std::vector<Candidate>& candidates) const;
+  std::vector<std::vector<std::string_view>> assign_remainder() const;
+  void place_in_site(std::span<const std::uint32_t> site,
+                     std::span<const PartitionIndex> partitions, std::uint32_t replicas);
   void choose_first_places();
   std::vector<std::uint32_t> preference_list(PartitionIndex partition) const;
 
   const Ring* previous_;
   const PlacementParams params_;
-  std::vector<ClaimMember> members_;       // Sorted by id.
-  std::vector<std::uint32_t> zone_of_;     // The zone index of each member.
-  std::vector<std::uint32_t> zone_sizes_;  // The number of members in each zone.
+  std::vector<ClaimMember> members_;  // Sorted by id.
+  SiteShares sites_;
+  std::map<std::string_view, std::vector<std::uint32_t>> site_members_;
   std::uint32_t list_length_ = 0;
-  std::vector<std::vector<std::uint32_t>> held_;  // Each partition's replicas, unordered.
+  Holders held_;
   std::vector<std::uint32_t> first_;  // The first member of each partition's preference list.
 };
-
-// The flow graph's fixed vertices; zone vertices follow as they are needed.
-constexpr MinCostFlow::Vertex kSource = 0;
-constexpr MinCostFlow::Vertex kSink = 1;
-
-MinCostFlow::Vertex partition_vertex(PartitionIndex partition) {
-  return 2 + static_cast<MinCostFlow::Vertex>(partition);
-}
 
 BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> members,
                            PlacementParams params)
@@ -75,15 +187,11 @@ BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> me
   std::ranges::copy_if(members, std::back_inserter(members_),
                        [](const ClaimMember& member) { return member.weight > 0; });
   std::ranges::sort(members_, {}, &ClaimMember::id);
-  std::map<std::string_view, std::uint32_t> zones;
-  for (std::size_t i = 0; i < members_.size(); ++i) {
+  for (std::uint32_t i = 0; i < member_count(); ++i) {
     KINDRED_ASSERT(i == 0 || members_[i - 1].id != members_[i].id, "Member ids are unique.");
-    const auto [zone, is_new] =
-        zones.try_emplace(members_[i].zone, static_cast<std::uint32_t>(zones.size()));
-    zone_of_.push_back(zone->second);
-    zone_sizes_.resize(zones.size(), 0);
-    ++zone_sizes_[zone->second];
+    site_members_[members_[i].datacenter].push_back(i);
   }
+  sites_ = site_shares(members_, params.replicas);
   list_length_ = std::min(params.replicas, member_count());
 }
 
@@ -113,71 +221,76 @@ Ring BalancedPlan::make() {
   return *std::move(ring);
 }
 
-// Assigns replicas to nodes by solving a min-cost flow problem along source -> partition -> zone ->
-// node -> sink. One unit of flow is one replica.
-// A solution always exists: spreading each node's ideal share evenly over all partitions is a valid
-// fractional flow, and with integer capacities that implies an integer flow.
-// The solver has no lower bounds, so a node's minimum share is a zero-cost arc and the remainder is
-// an expensive parallel arc. The cheapest flow fills all the zero-cost arcs first.
-void BalancedPlan::choose_holders() {
-  const std::uint32_t partitions = params_.partition_count;
-  const auto first_node = partition_vertex(partitions);
-  MinCostFlow graph(first_node + static_cast<MinCostFlow::Vertex>(member_count()));
-  graph.reserve_arcs(std::size_t{partitions} * (member_count() + zone_sizes_.size()));
-  const auto shares = replica_shares(members_, partitions, list_length_);
-  for (std::uint32_t m = 0; m < member_count(); ++m) {
-    const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
-    graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].low), 0);
-    graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].high - shares[m].low),
-                  kUnevenness);
-  }
-  std::vector<std::vector<Candidate>> candidates(partitions);
-  for (PartitionIndex p = 0; p < partitions; ++p) {
-    graph.add_arc(kSource, partition_vertex(p), static_cast<std::int32_t>(list_length_), 0);
-    add_partition_arcs(graph, p, candidates[p]);
-  }
-  const std::int64_t placed = graph.run(kSource, kSink);
-  KINDRED_ASSERT(placed == std::int64_t{partitions} * list_length_, "Every replica has a node.");
-  held_.resize(partitions);
-  for (PartitionIndex p = 0; p < partitions; ++p) {
-    for (const Candidate& candidate : candidates[p]) {
-      if (graph.flow(candidate.arc) > 0) {
-        held_[p].push_back(candidate.member);
+// Returns the data centres that take the replicas left over when N does not divide evenly. Such
+// sites are treated as nodes that claim those replicas, so they take turns by weight.
+std::vector<std::vector<std::string_view>> BalancedPlan::assign_remainder() const {
+  std::vector<ClaimMember> takers;
+  std::vector<SiteShares::const_iterator> shares;
+  std::uint32_t remainder = list_length_;
+  for (auto site = sites_.begin(); site != sites_.end(); ++site) {
+    remainder -= site->second.least;
+    if (site->second.most > site->second.least) {
+      std::uint32_t weight = 0;
+      for (const std::uint32_t m : site_members_.at(site->first)) {
+        weight = std::min(weight + members_[m].weight, kWeightMax);
       }
+      takers.push_back({takers.size() + 1, weight, ""});
+      shares.push_back(site);
     }
+  }
+  std::vector<std::vector<std::string_view>> names(params_.partition_count);
+  if (remainder == 0) {
+    return names;
+  }
+  const auto took_before = [&](PartitionIndex partition, std::uint32_t taker) {
+    const auto held = [&](std::uint32_t m) { return held_before(partition, m); };
+    return std::ranges::count_if(site_members_.at(shares[taker]->first), held) >
+           shares[taker]->second.least;
+  };
+  const Holders chosen =
+      HolderChoice(takers, params_.partition_count, remainder, took_before).make();
+  for (PartitionIndex p = 0; p < params_.partition_count; ++p) {
+    for (const std::uint32_t taker : chosen[p]) {
+      names[p].push_back(shares[taker]->first);
+    }
+  }
+  return names;
+}
+
+// Each data centre places its share independently, so a change in one moves no data in another.
+void BalancedPlan::choose_holders() {
+  held_.resize(params_.partition_count);
+  const auto remainder = assign_remainder();
+  for (const auto& [name, share] : sites_) {
+    std::vector<PartitionIndex> with_least;
+    std::vector<PartitionIndex> with_most;
+    for (PartitionIndex p = 0; p < params_.partition_count; ++p) {
+      (std::ranges::count(remainder[p], name) == 0 ? with_least : with_most).push_back(p);
+    }
+    place_in_site(site_members_.at(name), with_least, share.least);
+    place_in_site(site_members_.at(name), with_most, share.most);
   }
 }
 
-// Adds the flow graph's arcs from one partition to all nodes. Each partition uses a different
-// pseudo-random node order, so that the solver breaks ties differently. A node then shares
-// partitions with many other nodes, which spreads its load if it fails.
-void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
-                                      std::vector<Candidate>& candidates) const {
-  const auto zone_count = static_cast<std::uint32_t>(zone_sizes_.size());
-  const auto first_node = partition_vertex(params_.partition_count);
-  std::vector<std::pair<std::uint64_t, std::uint32_t>> order;
-  for (std::uint32_t m = 0; m < member_count(); ++m) {
-    order.emplace_back(rank(partition, m), m);
+void BalancedPlan::place_in_site(std::span<const std::uint32_t> site,
+                                 std::span<const PartitionIndex> partitions,
+                                 std::uint32_t replicas) {
+  if (partitions.empty() || replicas == 0) {
+    return;
   }
-  std::sort(order.begin(), order.end());
-  std::vector<MinCostFlow::Vertex> zone_vertices(zone_count, -1);
-  for (const auto& [unused, m] : order) {
-    const std::uint32_t zone = zone_of_[m];
-    MinCostFlow::Vertex from = partition_vertex(partition);
-    // No zone vertex is needed if there is only one zone, or the zone has only one node.
-    if (zone_count > 1 && zone_sizes_[zone] > 1) {
-      if (zone_vertices[zone] < 0) {
-        zone_vertices[zone] = graph.add_vertex();
-        const ZoneBounds bounds = zone_bounds(zone_sizes_[zone], zone_count, list_length_);
-        graph.add_arc(from, zone_vertices[zone], 1, 0);
-        graph.add_arc(from, zone_vertices[zone], static_cast<std::int32_t>(bounds.most - 1),
-                      kUnevenness);
-      }
-      from = zone_vertices[zone];
+  std::vector<ClaimMember> nodes;
+  for (const std::uint32_t m : site) {
+    nodes.push_back(members_[m]);
+  }
+  const auto held = [&](PartitionIndex i, std::uint32_t node) {
+    return held_before(partitions[i], site[node]);
+  };
+  const Holders chosen =
+      HolderChoice(nodes, static_cast<std::uint32_t>(partitions.size()), replicas, held).make();
+  for (std::size_t i = 0; i < partitions.size(); ++i) {
+    for (const std::uint32_t node : chosen[i]) {
+      held_[partitions[i]].push_back(site[node]);
     }
-    const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
-    const std::int32_t cost = held_before(partition, m) ? 0 : 1;
-    candidates.push_back({graph.add_arc(from, node, 1, cost), m});
   }
 }
 
@@ -223,7 +336,8 @@ void BalancedPlan::choose_first_places() {
 }
 
 // Orders a partition's replicas: the chosen first node, the remaining old replicas in their
-// previous order, and then the new ones. Each position prefers the zone used least so far.
+// previous order, and then the new ones. Each position prefers the data centre, and then the zone,
+// used least so far. Every prefix of the list is therefore spread evenly too.
 std::vector<std::uint32_t> BalancedPlan::preference_list(PartitionIndex partition) const {
   const auto before = previous_owners(partition);
   const auto sort_key = [&](std::uint32_t m) {
@@ -233,11 +347,17 @@ std::vector<std::uint32_t> BalancedPlan::preference_list(PartitionIndex partitio
   std::vector<std::uint32_t> list = held_[partition];
   std::ranges::sort(list, {}, sort_key);
   for (auto next = list.begin(); next != list.end(); ++next) {
-    const auto replicas_in_zone = [&](std::uint32_t m) {
-      return std::count_if(list.begin(), next,
-                           [&](std::uint32_t placed) { return zone_of_[placed] == zone_of_[m]; });
+    const auto crowding = [&](std::uint32_t m) {
+      std::pair<int, int> in_site_and_zone;
+      for (const std::uint32_t placed : std::span(list.begin(), next)) {
+        if (members_[placed].datacenter == members_[m].datacenter) {
+          ++in_site_and_zone.first;
+          in_site_and_zone.second += members_[placed].zone == members_[m].zone ? 1 : 0;
+        }
+      }
+      return in_site_and_zone;
     };
-    const auto best = std::ranges::min_element(next, list.end(), {}, replicas_in_zone);
+    const auto best = std::ranges::min_element(next, list.end(), {}, crowding);
     std::rotate(next, best, best + 1);
   }
   return list;

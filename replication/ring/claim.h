@@ -29,9 +29,10 @@ class Placement {
 
 /// Distributes equal-sized partitions evenly (Dynamo paper, section 6.2, strategy 3).
 ///
-/// Each preference list has distinct nodes in as many zones as possible, and each node gets its
-/// weighted share of replicas, rounded up or down. Within those constraints, the fewest replicas
-/// move. First positions in the lists are also balanced by weight. See docs/design/claim.md.
+/// Each preference list has distinct nodes, which are spread evenly over the data centres and then
+/// over as many zones as possible. Each node gets its weighted share of its data centre's replicas.
+/// Within those constraints, the fewest replicas move. First positions in the lists are also
+/// balanced by weight. See docs/design/claim.md.
 class BalancedClaim final : public Placement {
  public:
   Ring place(const Ring* previous, std::span<const ClaimMember> members,

@@ -17,6 +17,7 @@ struct ClaimMember {
   NodeId id = 0;
   std::uint32_t weight = 1;  // From 0 to kWeightMax. Weight 0 means no partitions.
   std::string zone;
+  std::string datacenter = {};
 };
 
 inline constexpr std::uint32_t kWeightMax = 1'000'000;

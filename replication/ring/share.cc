@@ -127,6 +127,26 @@ ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count,
   return {1, std::min(zone_size, list_length - zone_count + 1)};
 }
 
+SiteShares site_shares(std::span<const ClaimMember> members, std::uint32_t replicas) {
+  SiteShares sites;
+  for (const ClaimMember& member : members) {
+    if (member.weight > 0) {
+      ++sites[member.datacenter].nodes;
+    }
+  }
+  // Each round gives one replica to every site that has a node left.
+  for (std::uint32_t round = 1, left = replicas; left > 0 && round <= replicas; ++round) {
+    const auto has_room = [round](const auto& site) { return site.second.nodes >= round; };
+    const auto takers = static_cast<std::uint32_t>(std::ranges::count_if(sites, has_room));
+    for (auto& [name, share] : sites) {
+      share.most = std::min(round, share.nodes);
+      share.least = takers <= left ? share.most : share.least;
+    }
+    left -= std::min(takers, left);
+  }
+  return sites;
+}
+
 std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
                                        std::uint32_t partition_count, std::uint32_t list_length) {
   KINDRED_ASSERT(list_length <= members.size(), "There are at least as many members as replicas.");

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "replication/ring/ring.h"
@@ -24,6 +26,18 @@ struct ZoneBounds {
 /// zone if there are enough zones, and otherwise at least one.
 ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count,
                        std::uint32_t list_length);
+
+/// A data centre's part of each partition's replicas.
+struct SiteShare {
+  std::uint32_t nodes = 0;
+  std::uint32_t least = 0;
+  std::uint32_t most = 0;  // This is `least` + 1 if the site takes part of the remainder.
+};
+using SiteShares = std::map<std::string, SiteShare>;
+
+/// Divides `replicas` evenly among the data centres of the members with a nonzero weight. A site
+/// with too few nodes passes the rest of its share to the others.
+SiteShares site_shares(std::span<const ClaimMember> members, std::uint32_t replicas);
 
 /// Returns each member's ideal number of replicas, in the order of `members`. Shares are
 /// proportional to weight, subject to zone_bounds() and to one replica per node and partition; any

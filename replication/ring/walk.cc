@@ -47,22 +47,40 @@ std::vector<const ClaimMember*> walk_order(const Ring& ring, MembersById left,
   return order;
 }
 
+using SiteCounts = std::map<std::string_view, std::size_t>;
+
+// Takes each next node from the data centre used least so far, keeping the order within each.
+std::vector<NodeId> alternate_sites(std::span<const ClaimMember* const> nodes, SiteCounts used) {
+  std::multimap<std::size_t, NodeId> rounds;
+  for (const ClaimMember* node : nodes) {
+    rounds.emplace(used[node->datacenter]++, node->id);
+  }
+  std::vector<NodeId> ordered;
+  ordered.reserve(nodes.size());
+  for (const auto& [round, node] : rounds) {
+    ordered.push_back(node);
+  }
+  return ordered;
+}
+
 }  // namespace
 
 std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> members,
                               PartitionIndex partition) {
-  std::map<std::string_view, ZoneQueue> zones;
+  std::map<std::pair<std::string_view, std::string_view>, ZoneQueue> zones;
+  SiteCounts replicas;
   MembersById others;
   for (const ClaimMember& member : members) {
     if (ring.owns(partition, member.id)) {
-      ++zones[member.zone].chosen;
+      ++zones[{member.datacenter, member.zone}].chosen;
+      ++replicas[member.datacenter];
     } else if (member.weight > 0) {
       others.emplace(member.id, &member);
     }
   }
   const auto order = walk_order(ring, std::move(others), partition);
   for (std::size_t position = 0; position < order.size(); ++position) {
-    zones[order[position]->zone].candidates.push_back(position);
+    zones[{order[position]->datacenter, order[position]->zone}].candidates.push_back(position);
   }
 
   // Entries sort by the number of nodes already chosen from the zone, and then by walk order.
@@ -76,17 +94,17 @@ std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> mem
   for (auto& [name, zone] : zones) {
     offer(zone);
   }
-  std::vector<NodeId> fallbacks;
+  std::vector<const ClaimMember*> fallbacks;
   fallbacks.reserve(order.size());
   while (!nearest.empty()) {
     const auto [chosen, position, zone] = nearest.top();
     nearest.pop();
-    fallbacks.push_back(order[position]->id);
+    fallbacks.push_back(order[position]);
     ++zone->chosen;
     ++zone->next;
     offer(*zone);
   }
-  return fallbacks;
+  return alternate_sites(fallbacks, std::move(replicas));
 }
 
 }  // namespace kindred

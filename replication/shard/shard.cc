@@ -23,12 +23,12 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
-      replica_(core_),
+      replica_(core_, catch_ups_),
       catch_ups_(core_, replica_, core_.loads),
       difference_responder_(core_, replica_, core_.loads, catch_ups_),
       leadership_(core_, core_.loads, replica_, catch_ups_,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
-                    anti_entropy_.exchange(partition, peer, now, std::move(done));
+                    site_repair_.exchange(partition, peer, now, std::move(done));
                   }),
       coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_),
       bootstrap_(core_, catch_ups_),
@@ -76,6 +76,9 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
   bootstrap_.on_new_cluster();
   ownership_handoff_.on_new_cluster();
   tree_keeper_.on_new_cluster();
+  if (is_first) {
+    site_repair_.on_startup(now);
+  }
   if (flushed) {
     core_.replicas.may_need_tree_rebuild = true;
     core_.clock.observe(stamp_unix_ms(core_.topology.cluster().flush_stamp),
@@ -126,7 +129,11 @@ void Shard::split_replicas(uint32_t known_before) {
 }
 
 void Shard::set_alive(NodeId peer, bool alive, Now now) {
+  const bool was_alive = core_.topology.is_up(peer);
   core_.topology.set_up(peer, alive);
+  if (alive != was_alive) {
+    site_repair_.on_liveness_changed(peer, now);
+  }
   leadership_.on_liveness_changed(peer, now);
   if (!alive && core_.topology.has_cluster()) {
     coordinator_.on_peer_down(peer, now);
@@ -357,6 +364,7 @@ void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> en
 void Shard::tick(Now now) {
   core_.now_ms = now.cluster_ms;
   core_.budget.tick(now.mono_us);
+  core_.relay.tick(now);
   core_.page_work.tick(now);
   core_.updates.tick(now);
   catch_ups_.tick(now);
@@ -379,6 +387,7 @@ void Shard::tick(Now now) {
     anti_entropy_.tick(now);
   }
   resync_.tick(now);
+  site_repair_.tick(now);
   reaper_.tick(now);
   waits_.tick(now);
   const bool is_ready = core_.topology.has_cluster() && is_ready_to_leave();
@@ -387,8 +396,19 @@ void Shard::tick(Now now) {
   }
 }
 
+bool Shard::is_sending_to_site(uint16_t partition) const {
+  return hinted_handoff_.is_sending_to_site(partition) ||
+         coordinator_.write_hints().is_sending_large_value(partition);
+}
+
+core::SiteBacklogs Shard::site_backlogs() const {
+  core::SiteBacklogs sites = site_repair_.backlogs();
+  coordinator_.write_hints().add_writes_in_flight(&sites);
+  return sites;
+}
+
 bool Shard::has_late_writes() const {
-  if (core_.hints.pending_count() != 0) {
+  if (core_.hints.pending_count() != 0 || site_repair_.has_missed_writes()) {
     return true;
   }
   const auto moves =
@@ -403,11 +423,11 @@ bool Shard::is_ready_to_leave() const {
 }
 
 bool Shard::needs_tick() const {
-  return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() ||
-         bootstrap_.active() || ownership_handoff_.active() || sweep_.active() ||
-         hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
-         resync_.active() || waits_.active() || catch_ups_.active() ||
-         difference_responder_.active() || core_.page_work.active() ||
+  return leadership_.needs_tick() || core_.relay.needs_tick() || !coordinator_.idle() ||
+         !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() ||
+         sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
+         anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
+         catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
          core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
 }
 
@@ -499,17 +519,22 @@ std::vector<Transfer> Shard::transfers() const {
 
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
+  from = pass_on(from, message, now);
   leadership_.monitor().on_message(from, now);
   const MessageHandlers handlers{
       [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
       [&](const Fetch& body) { replica_.on_fetch(from, body, now); },
       [&](const ForwardReply& body) { coordinator_.on_forward_reply(from, body, now); },
       [&](const FetchRange& body) { replica_.on_fetch_range(from, body, now); },
-      [&](const TreeFetch& body) { tree_responder_.on_tree_fetch(from, body); },
+      [&](const TreeFetch& body) {
+        body.is_probe ? site_repair_.on_probe(from, body)
+                      : tree_responder_.on_tree_fetch(from, body);
+      },
       [&](const KeyDigestsFetch& body) { tree_responder_.on_key_digests_fetch(from, body); },
       [&](const RoundReply& body) { reaper_.on_reply(from, body, now); },
       [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
       [&](const Await& body) { waits_.on_await(from, body, now); },
+      [&](const RelayReceipt& body) { core_.relay.on_receipt(from, body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
       [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
       [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },
@@ -573,8 +598,10 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
     // kBehind so that it retries.
     return refuse(core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
   }
-  const coordinator::Origin origin{
-      .forwarding_node = from, .forwarded_id = message.id, .as_fallback = message.as_fallback};
+  const coordinator::Origin origin{.forwarding_node = from,
+                                   .forwarded_id = message.id,
+                                   .as_fallback = message.as_fallback,
+                                   .is_local = message.is_local};
   // The sender has the same configuration version, so the key's partition need not be recomputed.
   coordinator_.submit(origin, *message.operation, now);
 }

@@ -25,6 +25,7 @@
 #include "replication/repair/ownership_handoff.h"
 #include "replication/repair/reaping/reaper.h"
 #include "replication/repair/resync.h"
+#include "replication/repair/site_repair.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
 #include "replication/replica/difference_responder.h"
@@ -70,6 +71,15 @@ class Shard {
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
+  /// Reports the network's round-trip time to a peer, or 0 for a peer on the same LAN. Call it only
+  /// when the value has changed noticeably, because it recomputes the routes of all partitions.
+  void set_distance(NodeId peer, uint64_t distance_us) {
+    const bool was_near = core_.topology.distance_us(peer) == 0;
+    core_.topology.set_distance(peer, distance_us);
+    if (was_near) {
+      leadership_.on_distance_changed();
+    }
+  }
   /// Reports that a node, which may be this one, is working through a backlog. This restarts the
   /// timeouts of the requests that wait for it.
   void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
@@ -194,13 +204,21 @@ class Shard {
   }
   /// Starts a cycle that compares this shard's replicas with their peers and repairs the
   /// differences, unless one is already running. Call it every `anti-entropy-interval-ms`.
-  void start_anti_entropy(Now now) { anti_entropy_.start_cycle(now); }
+  void start_anti_entropy(Now now) {
+    anti_entropy_.start_cycle(now);
+    site_repair_.start_cycle();
+  }
   /// Runs anti-entropy immediately between one local partition and all its other replicas. The
   /// result goes to ShardPorts::reply_repair(), possibly before this returns.
   void repair(uint16_t partition, RepairToken token, Now now) {
     anti_entropy_.repair(partition, token, now);
   }
   void receive(NodeId from, const Message& message, Now now);
+  /// Call this instead of receive() for a message that this node refuses, because other nodes may
+  /// depend on it to relay the message. Returns the node to reply to.
+  NodeId pass_on(NodeId from, const Message& message, Now now) {
+    return core_.relay.receive(from, message, now);
+  }
   void stored(StoreToken token, bool ok, Now now);
   /// Reports that the storage engine failed to persist a write that was already visible to loads.
   /// `lost` is the state that was not written. `shown` is the state that loads return now, or null
@@ -258,6 +276,8 @@ class Shard {
   const entropy::BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
   core::LocalReplicas& replicas() { return core_.replicas; }
   const core::HintTracker& hints() const { return core_.hints; }
+  /// Returns what each remote site has not acknowledged of this shard's writes.
+  core::SiteBacklogs site_backlogs() const;
   /// Returns the largest keys. If some of the top `count` may be missing, it also starts a
   /// background scan that finds them.
   const core::SizeRanking& largest_keys(size_t count, Now now);
@@ -284,6 +304,7 @@ class Shard {
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   void split_replicas(uint32_t known_before);
+  bool is_sending_to_site(uint16_t partition) const;
   core::LocalReplica& note_found(uint16_t partition);
 
   core::ShardCore core_;
@@ -301,6 +322,8 @@ class Shard {
   replica::TreeResponder tree_responder_;
   repair::AntiEntropy anti_entropy_;
   repair::Resync resync_{core_, anti_entropy_};
+  repair::SiteRepair site_repair_{
+      core_, anti_entropy_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
   repair::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;

@@ -12,12 +12,9 @@ constexpr uint64_t kCaptureLeases = 5;
 
 }  // namespace
 
-BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan, uint8_t write_quorum,
-                                     uint64_t now_ms)
-    : ports_(ports),
-      cluster_(ports.cluster_config()),
-      write_quorum_(write_quorum),
-      plan_(std::move(plan)) {
+BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan,
+                                     const core::QuorumDefaults& quorum, uint64_t now_ms)
+    : ports_(ports), cluster_(ports.cluster_config()), quorum_(quorum), plan_(std::move(plan)) {
   if (cluster_->key_migration.is_under_way()) {
     fail("keys are being moved after a KEYSPACE TOGETHER change; retry when that has finished");
     return;
@@ -28,6 +25,7 @@ BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan, uint8_t wri
     if (ports_.is_up(member.id)) {
       plan_.participants.push_back(member.id);
       nodes_[member.id] = {};
+      sites_.insert(member.datacenter);
     }
   }
   if (nodes_.empty()) {
@@ -92,22 +90,49 @@ void BackupCoordinator::end_step(uint64_t now_ms) {
   }
 }
 
-/// Checks that every write quorum and every majority of each partition includes a participant that
-/// has not lost data. The old replicas of a moving partition receive all its writes.
+size_t BackupCoordinator::count_missing(std::span<const NodeId> replicas) const {
+  return static_cast<size_t>(std::ranges::count_if(replicas, [this](NodeId node) {
+    return !nodes_.contains(node) || nodes_.at(node).is_bootstrapping;
+  }));
+}
+
+/// The local writes of a data centre without participants are outside the backup's guarantee.
+bool BackupCoordinator::covers_writes(PartitionIndex partition,
+                                      const core::QuorumDefaults& quorum) const {
+  const auto owners = cluster_->ring.owners(partition);
+  if (quorum.scope == QuorumScope::kGlobal) {
+    return count_missing(owners) < quorum_size(quorum.write, owners.size());
+  }
+  return std::ranges::all_of(sites_, [&](const std::string& site) {
+    const std::vector<NodeId> local = nodes_in(*cluster_, site, owners);
+    return local.empty() || count_missing(local) < quorum_size(quorum.write, local.size());
+  });
+}
+
+/// Returns whether every write quorum and every majority includes a participant that has not lost
+/// data. The old replicas of a moving partition receive all its writes.
+bool BackupCoordinator::covers(PartitionIndex partition) const {
+  const auto owners = cluster_->ring.owners(partition);
+  const bool lacks_site = std::ranges::any_of(owners, [this](NodeId node) {
+    return !sites_.contains(cluster_->find_member(node)->datacenter);
+  });
+  // One of two equal sites is enough. Its logs hold every committed entry, and nothing can commit.
+  const size_t missing_max = (lacks_site ? owners.size() : owners.size() - 1) / 2;
+  return count_missing(owners) <= missing_max && covers_writes(partition, quorum_) &&
+         std::ranges::all_of(cluster_->keyspaces, [&](const Keyspace& keyspace) {
+           return covers_writes(partition, core::with_keyspace(quorum_, &keyspace));
+         });
+}
+
 std::string BackupCoordinator::check_coverage() const {
-  const size_t write_quorum = write_range(cluster_->keyspaces, write_quorum_).least;
-  for (uint32_t partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
-    const auto owners = cluster_->ring.owners(static_cast<PartitionIndex>(partition));
+  for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
     std::string down;
-    size_t missing = 0;
-    for (const NodeId owner : owners) {
-      const auto found = nodes_.find(owner);
-      if (found == nodes_.end()) {
+    for (const NodeId owner : cluster_->ring.owners(partition)) {
+      if (!nodes_.contains(owner)) {
         down += (down.empty() ? "" : ", ") + cluster_->find_member(owner)->name;
       }
-      missing += found == nodes_.end() || found->second.is_bootstrapping ? 1 : 0;
     }
-    if (!down.empty() && (missing >= write_quorum || 2 * missing >= owners.size())) {
+    if (!down.empty() && !covers(partition)) {
       return "acknowledged writes of partition " + std::to_string(partition) +
              " may exist only on nodes that are down (" + down +
              "); start those nodes, or remove them with RING REMOVE, and retry";

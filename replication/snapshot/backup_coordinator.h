@@ -1,8 +1,10 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
+#include "replication/core/quorum.h"
 #include "replication/snapshot/ports.h"
 
 namespace kindred::snapshot {
@@ -12,8 +14,9 @@ namespace kindred::snapshot {
 class BackupCoordinator {
  public:
   /// Starts the backup, and fills in the participants and configuration version of `plan`.
-  /// `write_quorum` is the default W. `ports` must outlive this object.
-  BackupCoordinator(ClusterPorts& ports, Plan plan, uint8_t write_quorum, uint64_t now_ms);
+  /// `ports` must outlive this object.
+  BackupCoordinator(ClusterPorts& ports, Plan plan, const core::QuorumDefaults& quorum,
+                    uint64_t now_ms);
 
   void receive(NodeId from, const Reply& reply, uint64_t now_ms);
   /// Repeats requests and detects timeouts. Call it every few milliseconds until has_ended().
@@ -38,15 +41,19 @@ class BackupCoordinator {
   void end_step(uint64_t now_ms);
   void broadcast(Step step);
   std::string check_coverage() const;
+  bool covers(PartitionIndex partition) const;
+  bool covers_writes(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
+  size_t count_missing(std::span<const NodeId> replicas) const;
   std::string check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;
   void fail_at(NodeId node, const std::string& error);
   void fail(std::string error);
 
   ClusterPorts& ports_;
   const std::shared_ptr<const membership::ClusterConfig> cluster_;
-  const uint8_t write_quorum_;
+  const core::QuorumDefaults quorum_;
   Plan plan_;
   std::map<NodeId, Progress> nodes_;
+  std::set<std::string> sites_;  // The data centres that have a participant.
   Step step_ = Step::kPrepare;
   uint64_t step_began_ms_ = 0;
   uint64_t sent_ms_ = 0;

@@ -42,10 +42,14 @@ struct OmittedElements {
   uint8_t type = kTypeString;
 };
 
+/// Whether other sites accept writes of the key independently, as they do with local quorums.
+enum class OtherSites : uint8_t { kNone, kReachable, kUnreachable };
+
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   OmittedElements omitted = {};
+  OtherSites other_sites = OtherSites::kNone;
 };
 
 /// Returns whether the operation replies with the current value or computes the new one from it.

@@ -26,6 +26,9 @@ constexpr uint8_t kSiblings = 64;
 constexpr uint8_t kValue = 128;
 }  // namespace outcome_section
 
+/// No outcome begins like this, because none has both a short and a long integer.
+constexpr std::string_view kReplyWithVersions = "\xff\xff";
+
 uint8_t outcome_flags_of(const Outcome& outcome) {
   return static_cast<uint8_t>((outcome.strict ? 0 : outcome_flag::kSloppy) |
                               (outcome.has_value ? outcome_flag::kHasValue : 0) |
@@ -55,11 +58,18 @@ void take_causal_head(PackedDecoder& decoder, CausalContext* context, Dot* floor
   }
 }
 
+constexpr uint8_t kSiblingIsRegister = 1;
+constexpr uint8_t kSiblingHasTtlStamp = 2;
+
 void put_outcome_siblings(std::string* out, const Siblings& siblings) {
   put(out, static_cast<uint32_t>(siblings.size()));
   for (const Sibling& sibling : siblings) {
     put(out, sibling.dot, sibling.expire_at_ms, sibling.type,
-        static_cast<uint8_t>(sibling.is_register));
+        static_cast<uint8_t>((sibling.is_register ? kSiblingIsRegister : 0) |
+                             (sibling.ttl_stamp != 0 ? kSiblingHasTtlStamp : 0)));
+    if (sibling.ttl_stamp != 0) {
+      put(out, sibling.ttl_stamp);
+    }
     put_bytes(out, sibling.value.bytes());
   }
 }
@@ -68,7 +78,9 @@ void take_outcome_siblings(PackedDecoder& decoder, State* state) {
   for (auto left = decoder.take<uint32_t>(); left > 0 && decoder.ok(); --left) {
     Sibling& sibling = state->siblings.emplace_back();
     decoder.read(&sibling.dot, &sibling.expire_at_ms, &sibling.type);
-    sibling.is_register = decoder.take<uint8_t>() != 0;
+    const auto flags = decoder.take<uint8_t>();
+    sibling.is_register = (flags & kSiblingIsRegister) != 0;
+    sibling.ttl_stamp = (flags & kSiblingHasTtlStamp) != 0 ? decoder.take<Stamp>() : 0;
     sibling.value = Value::borrowed(decoder.take_bytes());
   }
   state->own();
@@ -158,6 +170,40 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
     outcome->value = Value::copied(decoder.take_bytes());
   }
   return decoder.ok() && decoder.at_end();
+}
+
+std::string encode_logged_reply(const Outcome& outcome, std::span<const KeyVersion> versions) {
+  if (versions.empty()) {
+    return encode_outcome(outcome);
+  }
+  std::string out(kReplyWithVersions);
+  put_bytes(&out, encode_outcome(outcome));
+  for (const KeyVersion& version : versions) {
+    const KeyRef key = version.key.ref();
+    put(&out, key.hash, key.slot);
+    put_bytes(&out, key.key);
+    put_causal_head(&out, version.context, Dot{});
+  }
+  return out;
+}
+
+bool decode_logged_reply(std::string_view bytes, Outcome* outcome,
+                         std::vector<KeyVersion>* versions) {
+  if (!bytes.starts_with(kReplyWithVersions)) {
+    return decode_outcome(bytes, outcome);
+  }
+  PackedDecoder decoder(bytes.substr(kReplyWithVersions.size()));
+  decoder.expect(decode_outcome(decoder.take_bytes(), outcome));
+  while (decoder.ok() && !decoder.at_end()) {
+    KeyRef key;
+    decoder.read(&key.hash, &key.slot);
+    key.key = decoder.take_bytes();
+    decoder.expect(key.slot < kSlotCount);
+    versions->push_back({KeyHolder(key)});
+    Dot floor;
+    take_causal_head(decoder, &versions->back().context, &floor);
+  }
+  return decoder.ok();
 }
 
 }  // namespace kindred::types

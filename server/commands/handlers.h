@@ -62,6 +62,7 @@ void run_ring_leave(Call& call);
 void run_ring_plan(Call& call);
 void run_ring_remove(Call& call);
 void run_ring_replace(Call& call);
+void run_ring_replicas(Call& call);
 void run_ring_report(Call& call);
 void run_ring_history(Call& call);
 void run_ring_slowlog(Call& call);

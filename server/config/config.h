@@ -77,6 +77,7 @@ struct Config {
   uint32_t backup_keep = 7;
   std::string node_name;
   std::string zone = "default";
+  std::string datacenter;
   uint32_t weight = 1;
   bool auto_join = true;
   std::vector<SeedAddress> seeds;
@@ -89,8 +90,9 @@ struct Config {
   std::map<std::string, Secret> engine_secrets;
   uint32_t ring_partitions = 256;
   uint32_t replicas = 3;
-  uint32_t read_quorum = 2;
-  uint32_t write_quorum = 2;
+  uint32_t read_quorum = kMajorityQuorum;
+  uint32_t write_quorum = kMajorityQuorum;
+  QuorumScope quorum_scope = QuorumScope::kGlobal;
   uint32_t durable_quorum = 0;
   DurabilityDirective durability = DurabilityDirective::kGroup;
   bool strict_pipeline_order = false;

@@ -23,6 +23,8 @@ using namespace directive_setters;  // NOLINT: the table reads better
 constexpr Choice<DurabilityDirective> kDurabilities[] = {{"none", DurabilityDirective::kNone},
                                                          {"async", DurabilityDirective::kAsync},
                                                          {"group", DurabilityDirective::kGroup}};
+constexpr Choice<QuorumScope> kQuorumScopes[] = {{"global", QuorumScope::kGlobal},
+                                                 {"local", QuorumScope::kLocal}};
 constexpr Choice<bool> kYesOrNo[] = {{"yes", true}, {"no", false}};
 constexpr Choice<bool> kPipelineOrders[] = {{"partition", false}, {"strict", true}};
 constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
@@ -96,6 +98,21 @@ std::string add_plugin(Config& config, Words words) {
   }
   config.plugins.push_back(words[0]);
   return "";
+}
+
+template <auto Member>
+std::string set_quorum(Config& config, Words words) {
+  if (words.size() == 1 && resp::lower_case(words[0]) == "majority") {
+    config.*Member = kMajorityQuorum;
+    return "";
+  }
+  const bool is_number = set_number<Member, 1, 16>(config, words).empty();
+  return is_number ? "" : must_be("majority or a number from 1 to 16", words);
+}
+
+template <auto Member>
+std::string print_quorum(const Config& config) {
+  return config.*Member == kMajorityQuorum ? "majority" : print_number<Member>(config);
 }
 
 std::string add_keyspace(Config& config, Words words) {
@@ -279,6 +296,10 @@ constexpr Directive kDirectives[] = {
     {"node-name", "NAME", "", kStart, kOnce,
      "Unique name of the node. An empty node replaces the stopped member of that name. By default a random name is generated and stored in dir.",
      {set_name<&Config::node_name>, print_text<&Config::node_name>}},
+    {"datacenter", "NAME", "", kStart, kOnce,
+     "Data centre of the node. Replicas of a key are spread evenly over data centres, and then over zones. The first "
+     "member of an existing cluster that restarts with a name gives it to all members that have none.",
+     {set_name<&Config::datacenter>, print_text<&Config::datacenter>}},
     {"zone", "NAME", "default", kStart, kOnce,
      "Failure zone of the node, such as a rack. Replicas of a key are placed in different zones if possible. A "
      "change takes effect at the next start.",
@@ -322,14 +343,18 @@ constexpr Directive kDirectives[] = {
     {"ring-partitions", "NUMBER", "256", kStart, kOnce,
      "Number of partitions (Q), a power of two from 16 to 16384. It cannot be changed after the cluster is formed.", {set_partitions, print_number<&Config::ring_partitions>}},
     {"replicas", "NUMBER", "3", kStart, kOnce,
-     "Number of replicas of each key (N). It cannot be changed after the cluster is formed.",
-     kNumber<&Config::replicas, 1, 16>},
-    {"read-quorum", "NUMBER", "2", kRuntime, kOnce,
-     "Number of replicas that must answer a read (R), capped at the number of members.",
-     kNumber<&Config::read_quorum, 1, 16>},
-    {"write-quorum", "NUMBER", "2", kRuntime, kOnce,
-     "Number of replicas that must acknowledge a write (W), capped at the number of members.",
-     kNumber<&Config::write_quorum, 1, 16>},
+     "Number of replicas of each key (N), in all data centres together. After the cluster is formed, change it with "
+     "RING REPLICAS.",
+     kNumber<&Config::replicas, 1, 64>},
+    {"read-quorum", "NUMBER|majority", "majority", kRuntime, kOnce,
+     "Number of replicas that must answer a read (R), capped at the number of replicas in quorum-scope.",
+     {set_quorum<&Config::read_quorum>, print_quorum<&Config::read_quorum>}},
+    {"write-quorum", "NUMBER|majority", "majority", kRuntime, kOnce,
+     "Number of replicas that must acknowledge a write (W), capped at the number of replicas in quorum-scope.",
+     {set_quorum<&Config::write_quorum>, print_quorum<&Config::write_quorum>}},
+    {"quorum-scope", "global|local", "global", kRuntime, kOnce,
+     "Whether R and W count all replicas, or only those in this node's data centre. Atomic commands always need a "
+     "majority of all replicas. Use the same value on all nodes.", kChoice<&Config::quorum_scope, kQuorumScopes>},
     {"durable-quorum", "NUMBER", "0", kRuntime, kOnce,
      "Number of replicas that must sync a write to disk before it succeeds (DW).",
      kNumber<&Config::durable_quorum, 0, 16>},
@@ -534,7 +559,7 @@ QuorumConfigError quorum_above_replicas(const Config& config) {
   for (const auto& [quorum, name] : {std::pair(config.read_quorum, "read-quorum"),
                                      std::pair(config.write_quorum, "write-quorum"),
                                      std::pair(config.durable_quorum, "durable-quorum")}) {
-    if (quorum > config.replicas) {
+    if (quorum != kMajorityQuorum && quorum > config.replicas) {
       return {name, "is " + std::to_string(quorum) + ", more than the " +
                         std::to_string(config.replicas) + " replicas configured"};
     }

@@ -52,6 +52,33 @@ Table state_table(const Json& report) {
   return table;
 }
 
+std::string format_lag(uint64_t milliseconds) {
+  return milliseconds < 1000 ? fmt::format("{} ms", milliseconds)
+                             : format_duration(milliseconds / 1000);
+}
+
+Table site_table(const Json& report) {
+  using enum Table::Kind;
+  Table table({{"DATA CENTRE", kName},
+               {"UP"},
+               {"ROUND TRIP"},
+               {"LAG"},
+               {"BACKLOG"},
+               {"HINTS"},
+               {"TO REPAIR"},
+               {"SENT"}});
+  for (const Json& site : report.value("datacenters", Json::array())) {
+    table.add({text_at(site, "name"),
+               fmt::format("{}/{}", number_at(site, "nodes_up"), number_at(site, "nodes")),
+               cell_at(site, "round_trip_us", format_latency), cell_at(site, "lag_ms", format_lag),
+               cell_at(site, "backlog_writes", format_count),
+               cell_at(site, "backlog_bytes", format_bytes),
+               cell_at(site, "repair_pending", format_count),
+               cell_at(site, "bytes_sent", format_bytes)});
+  }
+  return table;
+}
+
 Table hint_table(const Json& report) {
   using enum Table::Kind;
   Table table({{"WAITING FOR", kName}, {"HINTS"}, {"SIZE"}, {"OLDEST"}, {"HELD BY", kName}});
@@ -109,6 +136,13 @@ void print_totals(Output& out, const Json& report) {
                 "Last backup: ");
 }
 
+/// Returns the node's zone, preceded by its data centre if it has one.
+std::string location_of(const Json& node) {
+  const std::string site = node.value("datacenter", "");
+  const std::string zone = text_at(node, "zone");
+  return site.empty() || zone.empty() ? site + zone : site + "/" + zone;
+}
+
 Table resource_table(const Json& report) {
   using enum Table::Kind;
   Table table({{"NODE", kName},
@@ -122,7 +156,7 @@ Table resource_table(const Json& report) {
                {"CPU%"}});
   for (const Json& node : report.at("nodes")) {
     table.add(
-        {text_at(node, "name"), text_at(node, "zone"), text_at(node, "state"),
+        {text_at(node, "name"), location_of(node), text_at(node, "state"),
          cell_at(node, "partitions", format_count), cell_at(node, "leaders", format_count),
          cell_at(node, "data_bytes", format_bytes), cell_at(node, "disk_free_bytes", format_bytes),
          cell_at(node, "memory_bytes", format_bytes), cell_at(node, "cpu_percent", format_count)});
@@ -159,6 +193,7 @@ ExitCode run_status(NodeClient& node, Output& out) {
   print_problems(out, *report);
   if (number_at(*report, "member") != 0) {
     out.table(state_table(*report));
+    out.table(site_table(*report));
     out.table(hint_table(*report));
     out.table(transfer_table(*report));
     print_totals(out, *report);
@@ -173,10 +208,12 @@ ExitCode run_ring(NodeClient& node, Output& out, bool with_partitions) {
   if (!report) {
     return out.fail(node.failure());
   }
-  out.paragraph(fmt::format("Cluster {}, epoch {}: {} partitions, N={} R={} W={}",
-                            text_at(*report, "cluster_id"), number_at(*report, "epoch"),
-                            number_at(*report, "partition_count"), number_at(*report, "replicas"),
-                            number_at(*report, "read_quorum"), number_at(*report, "write_quorum")));
+  out.paragraph(
+      fmt::format("Cluster {}, epoch {}: {} partitions, N={} R={} W={}, protocol version {}",
+                  text_at(*report, "cluster_id"), number_at(*report, "epoch"),
+                  number_at(*report, "partition_count"), number_at(*report, "replicas"),
+                  number_at(*report, "read_quorum"), number_at(*report, "write_quorum"),
+                  number_at(*report, "protocol_version")));
   out.table(resource_table(*report));
   out.paragraph("HOLDS and LEADS count partitions. FREE is the free disk space.");
   out.table(hint_table(*report));

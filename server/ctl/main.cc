@@ -51,7 +51,6 @@ class CommandLine {
     add_change("join", "Add nodes, and wait until they have their data.", run_join)
         ->description("Names or peer addresses (default: all waiting).");
     add_change("leave", "Move the data off nodes, and remove them.", run_leave)
-        ->required()
         ->description("Names or addresses.");
     add_maintenance();
     add_restore();
@@ -239,6 +238,9 @@ class CommandLine {
       if (is_json_ && !change_.is_confirmed && !change_.is_dry_run) {
         return refuse("--json cannot ask for confirmation; add --yes or --dry-run");
       }
+      if (change == run_leave && change_.nodes.empty() && change_.datacenter.empty()) {
+        return refuse("NODE or --datacenter is required");
+      }
       return change(node, out_, change_);
     });
     command->add_flag("-y,--yes", change_.is_confirmed, "Commit the plan without asking.");
@@ -246,7 +248,12 @@ class CommandLine {
     command->add_flag("--no-wait", change_.skips_waiting, "Do not wait for the data to move.");
     option(command, "--stall-timeout", "SECONDS", change_.stall_timeout_s,
            "Stop waiting for a stalled move (default: 60).");
-    return command->add_option("NODE", change_.nodes)->check(check_node_name);
+    option(command, "--replicas", "N", change_.replicas, "Also change the number of replicas.");
+    option(command, "--datacenter", "NAME", change_.datacenter,
+           "A whole data centre. N changes to match.");
+    return command->add_option("NODE", change_.nodes)
+        ->check(check_node_name)
+        ->excludes("--datacenter");
   }
 
   void add_maintenance() {

@@ -15,6 +15,22 @@ namespace kindred::ctl {
 
 namespace {
 
+void print_sites(Output& out, const Json& plan) {
+  const Json& sites = plan.at("datacenters");
+  if (sites.size() == 1 && text_at(sites.front(), "name").empty()) {
+    return;
+  }
+  out.paragraph(fmt::format("Each key will have N={} replicas.", number_at(plan, "replicas")));
+  terminal::Table table({{"DATA CENTRE", terminal::Table::Kind::kName}, {"NODES"}, {"REPLICAS"}});
+  for (const Json& site : sites) {
+    const uint64_t least = number_at(site, "replicas_min");
+    const uint64_t most = number_at(site, "replicas_max");
+    table.add({text_at(site, "name"), cell_at(site, "nodes", terminal::format_count),
+               least == most ? std::to_string(least) : fmt::format("{}-{}", least, most)});
+  }
+  out.table(table);
+}
+
 void print_plan(Output& out, const Json& plan) {
   out.paragraph(list_at(plan, "changes"), "Plan: ");
   out.paragraph(report::count_text(number_at(plan, "partitions_that_move"), "partition") +
@@ -26,6 +42,10 @@ void print_plan(Output& out, const Json& plan) {
                cell_at(transfer, "bytes", terminal::format_bytes)});
   }
   out.table(table);
+  print_sites(out, plan);
+  if (!text_at(plan, "warning").empty()) {
+    out.verdict("warning", text_at(plan, "warning") + ".");
+  }
   if (!plan.at("crowded").empty()) {
     out.verdict("warning", report::count_text(plan.at("crowded").size(), "partition") +
                                " will have too few nodes or zones for the configured replicas, so "
@@ -69,7 +89,7 @@ class MembershipChange {
       out_.verdict(text_at(report, "severity"), text_at(report, "summary"));
     }
     epoch_ = number_at(report, "epoch");
-    is_committed_ = targets_.empty();
+    is_committed_ = targets_.empty() && options_.replicas == 0;
     const bool succeeded = (is_committed_ || plan_and_commit()) &&
                            (options_.is_dry_run || options_.skips_waiting || wait(report));
     if (!succeeded && verb_ == "join" && failure_->advice.empty()) {
@@ -87,6 +107,10 @@ class MembershipChange {
   }
 
   bool is_own(const std::string& change) const {
+    if (change == fmt::format("set replicas to {}", options_.replicas) ||
+        (!options_.datacenter.empty() && change.starts_with("match replicas"))) {
+      return true;
+    }
     return change.starts_with(verb_) &&
            std::ranges::any_of(targets_, [&](const std::string& target) {
              return change.starts_with(fmt::format("{} {} (", verb_, target)) ||
@@ -110,17 +134,27 @@ class MembershipChange {
     return true;
   }
 
+  bool send_changes() {
+    const auto send_node = [this](const std::string& target) {
+      return node_.call_slow({"RING", verb_, target}).has_value();
+    };
+    const bool is_sent =
+        options_.datacenter.empty() || targets_.empty()
+            ? std::ranges::all_of(targets_, send_node)
+            : node_.call_slow({"RING", verb_, "DATACENTER", options_.datacenter}).has_value();
+    return is_sent && (options_.replicas == 0 ||
+                       node_.call_slow({"RING", "REPLICAS", std::to_string(options_.replicas)}));
+  }
+
   bool stage() {
     if (!read_plan()) {
       return false;
     }
     was_staged_ = !plan_.is_null();
-    for (const std::string& target : targets_) {
-      if (!node_.call_slow({"RING", verb_, target})) {
-        fail(node_.failure());
-        unstage();
-        return false;
-      }
+    if (!send_changes()) {
+      fail(node_.failure());
+      unstage();
+      return false;
     }
     return read_plan() && (!plan_.is_null() || fail_as_changed());
   }
@@ -221,9 +255,12 @@ ExitCode run_join(NodeClient& node, Output& out, const ChangeOptions& options) {
   }
   if (options.nodes.empty()) {
     for (const Json& waiting : report->at("waiting")) {
-      targets.push_back(text_at(waiting, "peer_address"));
+      if (options.datacenter.empty() || text_at(waiting, "datacenter") == options.datacenter) {
+        targets.push_back(text_at(waiting, "peer_address"));
+      }
     }
-    if (targets.empty() && number_at(report->at("transfers"), "active") == 0) {
+    if (targets.empty() && options.replicas == 0 &&
+        number_at(report->at("transfers"), "active") == 0) {
       return out.fail(
           {ExitCode::kFailed, "no node is waiting to join",
            "Start one with `--auto-join no`, and with a member's peer address as its `--seed`."});
@@ -237,8 +274,18 @@ ExitCode run_leave(NodeClient& node, Output& out, const ChangeOptions& options) 
   if (!report) {
     return out.fail(node.failure());
   }
+  std::vector<std::string> names = options.nodes;
+  for (const Json& member : report->at("nodes")) {
+    if (!options.datacenter.empty() && text_at(member, "datacenter") == options.datacenter) {
+      names.push_back(text_at(member, "name"));
+    }
+  }
+  if (names.empty()) {
+    return out.fail({ExitCode::kFailed, "no member is in data centre " + options.datacenter,
+                     "`kindred-ctl ring` lists the members."});
+  }
   std::vector<std::string> targets;
-  for (const std::string& name : options.nodes) {
+  for (const std::string& name : names) {
     const Json* member = find_member(*report, name);
     if (member == nullptr) {
       targets.push_back(name);  // The server's error lists the members.

@@ -10,6 +10,8 @@ namespace kindred::ctl {
 
 struct ChangeOptions {
   std::vector<std::string> nodes;  // Names or addresses.
+  std::string datacenter;          // If set, the change applies to all nodes of this data centre.
+  unsigned replicas = 0;           // The new N, or 0 to let the cluster decide.
   bool is_confirmed = false;
   bool is_dry_run = false;
   bool skips_waiting = false;

@@ -1,3 +1,4 @@
+#include <fmt/core.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include <system_error>
 
 #include "protocol/resp/ascii.h"
+#include "replication/membership/protocol_version.h"
 #include "server/io/allocator.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/process_metrics.h"
@@ -366,6 +368,9 @@ void kindred_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "node_id", session::hex(metrics.node_id));
   line(out, "actor", session::hex(metrics.sum.actor));
   line(out, "cluster_id", session::hex(metrics.cluster_id));
+  line(out, "protocol_version", metrics.protocol_version);
+  line(out, "protocol_version_min", uint64_t{membership::kSupportedProtocols.oldest});
+  line(out, "protocol_version_max", uint64_t{membership::kSupportedProtocols.newest});
   line(out, "ring_epoch", metrics.ring_epoch);
   line(out, "ring_hash", session::hex(metrics.ring_hash));
   line(out, "members_up", metrics.members_up);
@@ -384,6 +389,22 @@ void kindred_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "gossip_suspicions", metrics.swim.suspicions);
   line(out, "gossip_refutations", metrics.swim.refutations);
   line(out, "gossip_rejected", metrics.swim.rejected);
+}
+
+void datacenters_section(const NodeMetrics& metrics, std::string* out) {
+  line(out, "datacenter", metrics.sites.empty() ? "" : metrics.sites.front().name);
+  line(out, "datacenters", metrics.sites.size());
+  for (size_t i = 0; i < metrics.sites.size(); ++i) {
+    const report::SiteStatus& site = metrics.sites[i];
+    line(
+        out, "datacenter" + std::to_string(i),
+        fmt::format("name={},local={:d},nodes={},nodes_up={},round_trip_ms={},lag_ms={},"
+                    "backlog_writes={},backlog_bytes={},repair_pending={},bytes_sent={},"
+                    "bytes_received={}",
+                    site.name, site.is_local, site.nodes, site.nodes_up,
+                    ratio(site.round_trip_us, 1000), site.lag_ms, site.backlog_writes,
+                    site.backlog_bytes, site.repair_pending, site.bytes_sent, site.bytes_received));
+  }
 }
 
 std::string histogram_text(const core::LiveCount::SiblingHistogram& histogram) {
@@ -473,6 +494,7 @@ constexpr Section kSections[] = {
     {"Cluster", true, cluster_section},
     {"Keyspace", true, keyspace_section},
     {"Kindred", true, kindred_section},
+    {"Datacenters", true, datacenters_section},
     {"Versions", true, versions_section},
     {"AntiEntropy", true, anti_entropy_section},
     {"Background", true, background_section},

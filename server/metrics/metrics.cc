@@ -60,6 +60,7 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.fallback_coordinated += other.shard.fallback_coordinated;
   hint_counts.add(other.hint_counts);
   hints_pending += other.hints_pending;
+  core::add_backlogs(other.site_backlogs, &site_backlogs);
   clients += other.clients;
   waiting_clients += other.waiting_clients;
   operations_in_flight += other.operations_in_flight;

@@ -13,6 +13,7 @@
 #include "server/config/resources.h"
 #include "server/metrics/gossip_count.h"
 #include "server/metrics/peer_link_metrics.h"
+#include "server/report/site_status.h"
 #include "server/session/diagnostics/stats.h"
 #include "server/session/pubsub/channels.h"
 #include "server/session/pubsub/tracking.h"
@@ -57,6 +58,7 @@ struct WorkerMetrics {
   entropy::BudgetMetrics background;
   core::HintCounts hint_counts;
   uint64_t hints_pending = 0;
+  core::SiteBacklogs site_backlogs;
   uint64_t clients = 0;
   uint64_t waiting_clients = 0;  // Clients blocked on keys, for example in BLPOP.
   uint64_t operations_in_flight = 0;
@@ -122,6 +124,7 @@ struct BackupMetrics {
 struct NodeMetrics {
   WorkerMetrics sum;
   PeerLinkMetrics links;
+  std::vector<report::SiteStatus> sites;  // The node's own data centre comes first.
   GossipCount gossip;
   membership::SwimMetrics swim;
   std::string version;
@@ -132,6 +135,7 @@ struct NodeMetrics {
   uint64_t node_id = 0;
   uint64_t cluster_id = 0;
   uint64_t ring_epoch = 0;
+  uint64_t protocol_version = 0;  // The cluster's version, or 0 without a cluster.
   uint64_t ring_hash = 0;
   uint64_t members_up = 0;
   uint64_t members_down = 0;

@@ -17,4 +17,10 @@ struct PeerLinkMetrics {
   uint64_t unproven_links = 0;
 };
 
+/// The bytes exchanged with a node in another data centre, after compression.
+struct WanTraffic {
+  uint64_t bytes_sent = 0;
+  uint64_t bytes_received = 0;
+};
+
 }  // namespace kindred::metrics

@@ -85,6 +85,47 @@ void write_background(const NodeMetrics& metrics, std::string* out) {
   }
 }
 
+struct SiteMetric {
+  std::string_view name;
+  std::string_view help;
+  uint64_t report::SiteStatus::*field;
+  double divisor = 1;
+};
+
+constexpr SiteMetric kSiteMetrics[] = {
+    {"kindred_datacenter_nodes", "Members in the data centre.", &report::SiteStatus::nodes},
+    {"kindred_datacenter_nodes_up", "Members in the data centre that are up.",
+     &report::SiteStatus::nodes_up},
+    {"kindred_datacenter_round_trip_seconds", "The round-trip time to the data centre.",
+     &report::SiteStatus::round_trip_us, 1e6},
+    {"kindred_datacenter_lag_seconds",
+     "The age of the oldest write that the data centre has not acknowledged.",
+     &report::SiteStatus::lag_ms, 1e3},
+    {"kindred_datacenter_backlog_writes", "Writes that wait for the data centre.",
+     &report::SiteStatus::backlog_writes},
+    {"kindred_datacenter_backlog_bytes", "The size of the hints for the data centre.",
+     &report::SiteStatus::backlog_bytes},
+    {"kindred_datacenter_repair_pending",
+     "Partitions that must still be compared with the data centre.",
+     &report::SiteStatus::repair_pending},
+    {"kindred_datacenter_sent_bytes_total", "Bytes sent over the WAN to the data centre.",
+     &report::SiteStatus::bytes_sent},
+    {"kindred_datacenter_received_bytes_total", "Bytes received over the WAN from the data centre.",
+     &report::SiteStatus::bytes_received},
+};
+
+/// The label is not called "datacenter", because scrape configurations commonly use that name for
+/// the location of the scraped node.
+void write_sites(const NodeMetrics& metrics, std::string* out) {
+  for (const SiteMetric& metric : kSiteMetrics) {
+    head(metric.name, metric.name.ends_with("_total") ? "counter" : "gauge", metric.help, out);
+    for (const report::SiteStatus& site : metrics.sites) {
+      sample(metric.name, label("peer_datacenter", site.name),
+             static_cast<double>(site.*metric.field) / metric.divisor, out);
+    }
+  }
+}
+
 void write_errors(const NodeMetrics& metrics, std::string* out) {
   constexpr std::string_view kName = "kindred_errors_total";
   head(kName, "counter", "Error replies, by error prefix.", out);
@@ -158,6 +199,7 @@ std::string metrics_text(const NodeMetrics& metrics) {
                     "Keys on this node, by number of version vector entries.", metrics.sum.by_clock,
                     &out);
   write_background(metrics, &out);
+  write_sites(metrics, &out);
   write_errors(metrics, &out);
   write_commands(metrics, &out);
   return out;

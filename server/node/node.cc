@@ -121,9 +121,9 @@ void Node::make_components() {
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
   queries_.emplace(context_, channel_, views_, *backups_);
-  local_reporter_.emplace(
-      context_, *queries_,
-      LocalReporter::Sources{version_, started_us_, membership_.state(), health_, *backups_});
+  local_reporter_.emplace(context_, *queries_,
+                          LocalReporter::Sources{version_, started_us_, membership_.state(),
+                                                 health_, *backups_, channel_});
   cluster_reporter_.emplace(context_, *queries_, membership_.state(), health_.state());
   dispatcher_.emplace(context_, channel_,
                       PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
@@ -356,6 +356,15 @@ void Node::alive_changed(NodeId member, bool is_up) {
   workers_.run_on_all([member, is_up](worker::Worker& worker) { worker.set_alive(member, is_up); });
 }
 
+void Node::distance_changed(NodeId member, uint64_t distance_us) {
+  channel_.set_distance(member, distance_us);
+  workers_.run_on_all([member, distance_us](worker::Worker& worker) {
+    if (worker.driver() != nullptr) {
+      worker.driver()->shard().set_distance(member, distance_us);
+    }
+  });
+}
+
 void Node::membership_stepped() {
   if (scans_missing_ == 0) {
     membership_.set_bootstrapped(workers_.all_replicas_bootstrapped());
@@ -388,9 +397,10 @@ void Node::fatal(std::string_view text) {
 void Node::refresh_notifications_peers() {
   std::vector<notifications::NotificationPeer> peers;
   for (const membership::MemberView& member : membership_.state().others()) {
-    peers.push_back({member.id, member.is_up});
+    peers.push_back({member.id, member.is_up, member.distance.is_remote()});
   }
   notifications_.set_peers(std::move(peers));
+  notifications_.set_distance(membership_.state().farthest_us());
 }
 
 /// Compares libraries and scripts with a random peer, to recover updates that were missed while a

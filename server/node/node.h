@@ -88,6 +88,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void cluster_changed(const membership::ClusterConfig* before,
                        bool replicas_bootstrapping) override;
   void alive_changed(NodeId member, bool is_up) override;
+  void distance_changed(NodeId member, uint64_t distance_us) override;
   void membership_stepped() override;
   void left(std::string_view why, bool restarts_empty) override;
   void fatal(std::string_view text) override;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/resp/ascii.h"
+#include "server/node/report/site_statuses.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/worker/reports.h"
 #include "server/worker/settings.h"
@@ -63,6 +64,7 @@ std::string NodeStatus::ring_status(const session::RingMetrics& sum) const {
   session::write_ring_status(reply, view,
                              {.read_quorum = context_.config->read_quorum,
                               .write_quorum = context_.config->write_quorum,
+                              .scope = context_.config->quorum_scope,
                               .sloppy_quorum = context_.config->sloppy_quorum,
                               .hints = session::hint_count(sum)});
   return std::string(reply.view());
@@ -79,6 +81,8 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
     metrics.disk_total_bytes = disk.capacity;
   }
   metrics.sum = sum;
+  metrics.sites = site_statuses(membership, channel_, sum.site_backlogs,
+                                context_.workers.main().state().refresh_now().cluster_ms);
   metrics.links = channel_.links().metrics();
   metrics.gossip = sources_.membership.gossip();
   metrics.swim = membership.gossip_metrics();
@@ -91,6 +95,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   if (cluster != nullptr) {
     metrics.cluster_id = cluster->cluster_id;
     metrics.ring_epoch = cluster->epoch;
+    metrics.protocol_version = membership::protocol_of(*cluster);
     metrics.ring_hash = ring_hash(cluster->ring);
     metrics.members_up = membership.members_up();
     metrics.members_down = cluster->members.size() - metrics.members_up;

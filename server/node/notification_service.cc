@@ -17,9 +17,9 @@ NotificationService::NotificationService(worker::WorkerPool& workers, worker::No
       tick_(workers.main_loop(), [this] { tick(); }) {}
 
 void NotificationService::set_config(const config::Config& config, bool sets_events_for_all) {
-  notifier_.configure(
-      {config.is_pubsub_of_cluster, config.notify_events, config.request_timeout_ms / 2},
-      sets_events_for_all, now());
+  notifier_.configure({config.is_pubsub_of_cluster, config.notify_events,
+                       config.request_timeout_ms / 2, config.quorum_scope == QuorumScope::kLocal},
+                      sets_events_for_all, now());
   keep_ticking();
 }
 
@@ -112,8 +112,7 @@ bool NotificationService::is_advertised_here(uint8_t database, std::string_view 
   worker::Worker& worker = workers_.main();
   const uint16_t partition = worker.hub().gateway().layout().client_key(database, key).partition;
   const worker::ClusterView& view = *worker.state().view;
-  return partition < view.first_live_holders.size() &&
-         view.first_live_holders[partition] == view.self;
+  return partition < view.advertised_nodes.size() && view.advertised_nodes[partition] == view.self;
 }
 
 void NotificationService::tick() {

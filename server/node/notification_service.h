@@ -28,6 +28,7 @@ class NotificationService final : private notifications::NotificationPorts {
   /// which then spreads to all nodes.
   void set_config(const config::Config& config, bool sets_events_for_all);
   void set_peers(std::vector<notifications::NotificationPeer> peers);
+  void set_distance(uint64_t distance_us) { notifier_.set_distance(distance_us); }
   /// Sends a query to all members.
   void poll(notifications::PollQuery query, notifications::Polls::Done done);
   /// Sends a query on behalf of a client, and delivers the summed answers to the client's worker.

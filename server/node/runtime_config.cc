@@ -83,6 +83,10 @@ std::string make_room_for_clients(const config::Config& changed) {
 
 void RuntimeConfig::set(worker::Requester requester, Settings settings) {
   config::Config changed = *config_;
+  if (const auto cluster = parts_.channel.cluster_config()) {
+    // Quorums are checked against N, which RING REPLICAS may have raised.
+    changed.replicas = std::max(changed.replicas, cluster->replicas);
+  }
   std::string error = config::set_at_runtime(changed, settings);
   const Durability durability =
       worker::effective_durability(changed.durability, parts_.storage.capabilities());

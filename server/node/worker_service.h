@@ -135,7 +135,7 @@ class WorkerService final : public session::NodeService {
   }
   NodeId self() override { return view().self; }
   bool ready() override { return view().ready; }
-  std::vector<NodeId> first_live_holders() override { return view().first_live_holders; }
+  std::vector<NodeId> advertised_nodes() override { return view().advertised_nodes; }
   std::vector<PartitionIndex> unavailable_partitions() override {
     return view().unavailable_partitions;
   }

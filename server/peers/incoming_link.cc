@@ -32,11 +32,17 @@ std::span<char> IncomingLink::read_buffer() {
 void IncomingLink::received(size_t bytes) {
   context_.metrics.bytes_received += bytes;
   reader_.commit(bytes);
-  if (reader_.knows_length()) {
+  if (reader_.knows_length() || reader_.reads_batches()) {
     stalled_checks_ = 0;
   }
   if (!handle_frames()) {
     return;
+  }
+  if (reader_.reads_batches()) {
+    if (RemotePeer* remote = context_.find_remote(from_.peer_address)) {
+      remote->traffic.bytes_received += bytes;
+    }
+    return_credits();
   }
   if (reader_.buffered_bytes() > 0) {
     ports_.watch_for_stalls();
@@ -50,13 +56,22 @@ void IncomingLink::received(size_t bytes) {
   }
 }
 
+void IncomingLink::return_credits() {
+  if (const uint64_t owed = reader_.batch_bytes() / peer::kCreditBytes - credits_returned_;
+      owed != 0) {
+    credits_returned_ += connection_->send(std::string(owed, peer::kCredit));
+  }
+}
+
 bool IncomingLink::has_stalled() {
   if (reader_.buffered_bytes() == 0) {
     return false;
   }
-  // Wait longer during a large frame, because retransmitting it is expensive.
-  const uint64_t max_wait_ms =
-      large_.has_begun() ? LinkContext::kStuckUsMax / 1000 : LinkContext::kStallMsMax;
+  // Wait longer during a large frame, because retransmitting it is expensive, and on a WAN, where
+  // TCP needs longer to recover from packet loss.
+  const uint64_t max_wait_ms = large_.has_begun() || reader_.reads_batches()
+                                   ? LinkContext::kStuckUsMax / 1000
+                                   : LinkContext::kStallMsMax;
   return ++stalled_checks_ > max_wait_ms / LinkContext::kStallCheckMs;
 }
 
@@ -96,6 +111,10 @@ bool IncomingLink::handle_frames() {
     }
     if (!handle_frame(frame)) {
       reject("malformed content");
+      return false;
+    }
+    if (from_.newest_protocol < membership::kSupportedProtocols.oldest) {
+      reject(peer::version_mismatch_text(from_.newest_protocol));
       return false;
     }
   }
@@ -208,6 +227,10 @@ bool IncomingLink::handle_frame(const peer::Frame& frame) {
   if (frame.header.kind == peer::FrameKind::kPartsKept ||
       frame.header.kind == peer::FrameKind::kPartsSkipped) {
     return is_identified_ && handle_resume_offset(frame);
+  }
+  if (frame.header.kind == peer::FrameKind::kBatchesFollow && is_identified_) {
+    reader_.expect_batches();
+    return true;
   }
   if (frame.header.kind != peer::FrameKind::kHello) {
     return is_identified_ && context_.events.frame_arrived(from_, frame);

@@ -24,8 +24,8 @@ class IncomingLinkPorts {
   virtual void destroy(const IncomingLink& link) = 0;
 };
 
-/// A link opened by another node. It only receives frames, except during the cluster-secret
-/// handshake.
+/// A link opened by another node. It sends only the cluster-secret handshake and credits for
+/// batches.
 class IncomingLink final : public io::TcpHandler {
  public:
   IncomingLink(LinkContext& context, IncomingLinkPorts& ports)
@@ -52,7 +52,7 @@ class IncomingLink final : public io::TcpHandler {
 
   // The TLS handshake is complete, so continue as on a plain connection.
   void connected() override;
-  void drained() override {}
+  void drained() override { return_credits(); }
   void closed(std::string_view reason) override;
 
  private:
@@ -63,6 +63,7 @@ class IncomingLink final : public io::TcpHandler {
   /// object.
   bool handle_frames();
   bool handle_part(std::string_view part);
+  void return_credits();
   void offer_kept_parts();
   bool handle_resume_offset(const peer::Frame& frame);
   void reject_for(peer::FrameError error, std::string_view why);
@@ -86,6 +87,7 @@ class IncomingLink final : public io::TcpHandler {
   std::optional<peer::LinkHandshake> handshake_;  // Present if there is a cluster secret.
   bool is_authenticated_ = false;
   bool is_identified_ = false;
+  uint64_t credits_returned_ = 0;
   /// The number of has_stalled() checks since the link last made progress. Progress means
   /// completing a frame, or receiving more bytes of a frame whose length is already known.
   uint64_t stalled_checks_ = 0;

@@ -50,6 +50,12 @@ class PeerLinkEvents {
   virtual void frame_rejected(const std::string& from, std::string_view why) = 0;
 };
 
+/// A member in another data centre.
+struct RemotePeer {
+  uint64_t distance_us = 0;
+  metrics::WanTraffic traffic{};
+};
+
 /// The limits, settings and counters that all links of a node share.
 struct LinkContext {
   /// The queue limits for a slow peer, beyond which frames are dropped. Frames above kPartBytes
@@ -93,6 +99,12 @@ struct LinkContext {
     }
   }
 
+  /// Returns the member at an address if it is in another data centre, and otherwise null.
+  RemotePeer* find_remote(const membership::Address& address) {
+    const auto found = remote_peers.find(address);
+    return found != remote_peers.end() ? &found->second : nullptr;
+  }
+
   io::Loop& loop;
   const std::string local_host;
   const uint64_t stuck_us_max;
@@ -104,6 +116,7 @@ struct LinkContext {
   std::shared_ptr<const tls::TlsContext> tls{};
   peer::LinkHello hello{};
   std::map<membership::Address, InterruptedFrame> interrupted{};
+  std::map<membership::Address, RemotePeer> remote_peers{};
   metrics::PeerLinkMetrics metrics{};
   /// The time at which each pair of host and rejection reason was last logged.
   std::map<std::pair<std::string, std::string>, uint64_t> logged_us{};

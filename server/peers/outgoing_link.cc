@@ -8,6 +8,15 @@
 #include "server/tls/tls_connection.h"
 
 namespace kindred::peers {
+namespace {
+
+peer::FrameKind kind_of_frame(std::string_view frame) {
+  peer::FrameHeader header;
+  static_cast<void>(peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header));
+  return header.kind;
+}
+
+}  // namespace
 
 void OutgoingLink::send(std::string_view frame, bool is_urgent) {
   const size_t queued = queue_.size() - queue_sent_;
@@ -15,6 +24,9 @@ void OutgoingLink::send(std::string_view frame, bool is_urgent) {
              std::min(LinkContext::kQueuedBytesMax, context_.queue_budget_bytes),
              is_essential(frame))) {
     return;
+  }
+  if (wan_) {
+    return send_batched(frame, is_urgent);
   }
   if (up_ && (queued >= peer::kPartBytes || !backlog_.empty()) && !is_urgent &&
       !is_membership(frame)) {
@@ -28,6 +40,76 @@ void OutgoingLink::send(std::string_view frame, bool is_urgent) {
   append(frame);
   if (mac_ && is_first) {
     drained();
+  }
+}
+
+void OutgoingLink::send_batched(std::string_view frame, bool is_urgent) {
+  const uint64_t now_us = io::Loop::mono_us();
+  if (wan_->window.stalled_us(now_us) > context_.stuck_us_max) {
+    return fail();
+  }
+  // Control frames overtake too, so that the cluster can still be monitored over a saturated WAN.
+  const peer::FrameKind kind = kind_of_frame(frame);
+  is_urgent = is_urgent || kind == peer::FrameKind::kMembership ||
+              (kind == peer::FrameKind::kControl && is_essential(frame));
+  if (!is_urgent && (!queue_.empty() || !backlog_.empty() || is_window_closed())) {
+    backlog_bytes_ += backlog_.emplace_back(frame).size();
+    return;
+  }
+  append(frame);
+  const uint64_t delay_us = wan_->window.batch_delay_us(now_us);
+  if (is_urgent || delay_us == 0 || wan_->batches.pending_bytes() >= peer::kBatchPlainBytesMax) {
+    drained();
+  } else if (!batch_timer_.active()) {
+    batch_timer_.start((delay_us + 999) / 1000);
+  }
+}
+
+void OutgoingLink::adapt_to_site() {
+  const RemotePeer* remote = context_.find_remote(address_);
+  if (remote == nullptr || !up_) {
+    return;
+  }
+  if (!wan_) {
+    std::string frame;
+    peer::encode_frame(peer::FrameKind::kBatchesFollow, {}, {}, &frame);
+    append(frame);
+    wan_.emplace(Wan{peer::BatchWriter(std::exchange(mac_, std::nullopt))});
+    batch_timer_.start(0);
+  }
+  wan_->window.set_distance(remote->distance_us);
+}
+
+void OutgoingLink::finish_batch() {
+  if (!wan_ || wan_->batches.pending_bytes() == 0) {
+    return;
+  }
+  batch_timer_.stop();
+  const size_t before = queue_.size();
+  wan_->batches.flush(&queue_);
+  const size_t bytes = queue_.size() - before;
+  wan_->window.note_sent(bytes, io::Loop::mono_us());
+  context_.metrics.bytes_sent += bytes;
+  if (RemotePeer* remote = context_.find_remote(address_)) {
+    remote->traffic.bytes_sent += bytes;
+  }
+}
+
+bool OutgoingLink::is_window_closed() const {
+  return wan_ && (wan_->window.is_full() || (renew_timer_.active() && large_.empty()));
+}
+
+void OutgoingLink::take_credits(std::string_view credits) {
+  progress_us_ = io::Loop::mono_us();
+  for (const char credit : credits) {
+    if (credit != peer::kCredit || !wan_->window.awaits_credit()) {
+      return fail();
+    }
+    wan_->window.note_credit(progress_us_);
+    drained();  // The window grows only while it is in use.
+  }
+  if (wan_->window.is_congested() || is_window_closed()) {
+    report_busy();
   }
 }
 
@@ -98,11 +180,17 @@ void OutgoingLink::connected() {
 }
 
 std::span<char> OutgoingLink::read_buffer() {
-  return reader_ ? reader_->writable(LinkContext::kHandshakeReadBytes)
-                 : std::span<char>(unexpected_);
+  return reader_ && !wan_ ? reader_->writable(LinkContext::kHandshakeReadBytes)
+                          : std::span<char>(credits_);
 }
 
 void OutgoingLink::received(size_t bytes) {
+  if (wan_ && credits_[0] == peer::kCredit) {
+    return take_credits({credits_, bytes});
+  }
+  if (wan_ && reader_) {
+    return fail();
+  }
   if (!reader_) {
     fail_authentication("the peer requires a cluster-secret, but this node has none");
     return;
@@ -126,6 +214,7 @@ void OutgoingLink::drained() {
     return;
   }
   for (int parts = 0; up_;) {
+    finish_batch();
     while (queue_sent_ < queue_.size()) {
       const size_t taken = connection_->send(std::string_view(queue_).substr(queue_sent_));
       if (taken == 0) {
@@ -134,6 +223,9 @@ void OutgoingLink::drained() {
       note_sent(taken);
     }
     clear_queue();
+    if (is_window_closed()) {
+      return;
+    }
     if (!backlog_.empty()) {
       append_backlog();
       continue;
@@ -151,15 +243,26 @@ void OutgoingLink::drained() {
 void OutgoingLink::note_sent(size_t bytes) {
   queue_sent_ += bytes;
   progress_us_ = io::Loop::mono_us();
+  if (!wan_) {
+    report_busy();  // On a WAN, only credits show that the queue is moving.
+  }
+}
+
+void OutgoingLink::report_busy() {
   if (progress_us_ > busy_since_us_ + kBusyReportUs && recipient_ != 0) {
     busy_since_us_ = progress_us_;
     context_.events.link_busy(recipient_);
+    if (wan_) {
+      report_large_progress();
+    }
   }
 }
 
 void OutgoingLink::append_backlog() {
-  for (; !backlog_.empty() && queue_.size() < peer::kPartBytes; backlog_.pop_front()) {
+  const size_t bytes_max = wan_ ? peer::kBatchPlainBytesMax : peer::kPartBytes;
+  for (size_t bytes = 0; !backlog_.empty() && bytes < bytes_max; backlog_.pop_front()) {
     append(backlog_.front());
+    bytes += backlog_.front().size();
     backlog_bytes_ -= backlog_.front().size();
   }
 }
@@ -180,18 +283,13 @@ void OutgoingLink::closed(std::string_view reason) {
 
 bool OutgoingLink::is_essential(std::string_view frame) {
   constexpr size_t kEssentialBytesMax = 64 * 1024;
-  peer::FrameHeader header;
-  return frame.size() <= kEssentialBytesMax &&
-         peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header) ==
-             peer::FrameError::kNone &&
-         header.kind != peer::FrameKind::kData && header.kind != peer::FrameKind::kPublication;
+  const peer::FrameKind kind = kind_of_frame(frame);
+  return frame.size() <= kEssentialBytesMax && kind != peer::FrameKind::kData &&
+         kind != peer::FrameKind::kPublication;
 }
 
 bool OutgoingLink::is_membership(std::string_view frame) {
-  peer::FrameHeader header;
-  return peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header) ==
-             peer::FrameError::kNone &&
-         header.kind == peer::FrameKind::kMembership;
+  return kind_of_frame(frame) == peer::FrameKind::kMembership;
 }
 
 bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit) {
@@ -200,8 +298,9 @@ bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool 
     ++context_.metrics.frames_dropped;
     return false;
   }
-  if (queue_.size() == queue_sent_ && large_.empty()) {
-    progress_us_ = busy_since_us_ = used_us_;
+  if (queue_.size() == queue_sent_ && large_.empty() && backlog_.empty()) {
+    progress_us_ = used_us_;
+    busy_since_us_ = wan_ ? busy_since_us_ : used_us_;
   } else if (waiting != 0 && waiting + bytes > waiting_max && !ignores_limit) {
     ++context_.metrics.frames_dropped;
     if (used_us_ > progress_us_ + context_.stuck_us_max) {
@@ -210,7 +309,7 @@ bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool 
     return false;
   }
   ++context_.metrics.frames_sent;
-  context_.metrics.bytes_sent += bytes;
+  context_.metrics.bytes_sent += wan_ ? 0 : bytes;  // Batches are counted after compression.
   return true;
 }
 
@@ -226,6 +325,11 @@ void OutgoingLink::dial() {
   }
   if (connection_ == nullptr) {
     redial_later();
+  } else if (const RemotePeer* member = context_.find_remote(address_)) {
+    // A new attempt finds a healed WAN sooner than TCP's retransmissions would.
+    constexpr uint64_t kHandshakeRoundTrips = 4;
+    connect_timer_.start((is_reconnecting_ ? kReconnectMsMax : kHandshakeMsMax) +
+                         kHandshakeRoundTrips * member->distance_us / 1000);
   }
 }
 
@@ -257,13 +361,18 @@ void OutgoingLink::begin() {
   busy_since_us_ = io::Loop::mono_us();
   pause_ms_ = kFirstPauseMs;
   connect_timer_.stop();
-  std::string gathered = hello_frame() + queue_;
-  queue_.clear();
+  const std::string gathered = std::exchange(queue_, {});
+  append(hello_frame());
+  adapt_to_site();
   for (std::string_view rest = gathered; !rest.empty();) {
     peer::FrameHeader header;
     static_cast<void>(peer::read_frame_header(rest, peer::kFramePayloadBytesMax, &header));
     const size_t size = peer::kFrameHeaderBytes + header.payload_bytes;
-    append(rest.substr(0, size));
+    if (wan_ && header.kind != peer::FrameKind::kMembership) {
+      backlog_bytes_ += backlog_.emplace_back(rest.substr(0, size)).size();
+    } else {
+      append(rest.substr(0, size));
+    }
     rest.remove_prefix(std::min(size, rest.size()));
   }
   if (!std::exchange(is_reconnecting_, false)) {
@@ -272,22 +381,30 @@ void OutgoingLink::begin() {
   drained();
 }
 
-void OutgoingLink::append_part() {
-  bool may_pause = true;
+void OutgoingLink::report_large_progress() {
   for (const peer::LargeFrame& frame : large_.frames()) {
     context_.events.note_frame_progress(frame.id);
     context_.events.note_key_progress(frame.key_hash);
+    if (frame.is_relayed) {
+      context_.events.note_key_progress(frame.id);
+    }
     if (frame.size() >= LargeValueThrottle::kValueBytesMin) {
       context_.events.note_key_progress(atomic::kVeryLargeProgressId);
     }
-    may_pause = may_pause && frame.size() >= LargeValueThrottle::kValueBytesMin &&
-                core::TableId::kind_of(frame.id) != core::IdKind::kLog;
   }
+}
+
+void OutgoingLink::append_part() {
+  report_large_progress();
+  const bool may_pause = std::ranges::all_of(large_.frames(), [](const peer::LargeFrame& frame) {
+    return frame.size() >= LargeValueThrottle::kValueBytesMin &&
+           core::TableId::kind_of(frame.id) != core::IdKind::kLog;
+  });
   size_t bytes = peer::kPartBytes / LargeValueThrottle::kChecksumCostDivisor;
   if (large_.is_ready()) {
     std::string part;
-    large_.next_part(
-        &part, may_pause && is_throttled_ ? LargeValueThrottle::kChunkBytes : peer::kPartBytes);
+    large_.next_part(&part, wan_ || (may_pause && is_throttled_) ? LargeValueThrottle::kChunkBytes
+                                                                 : peer::kPartBytes);
     append(part);
     bytes = part.size();
   }
@@ -302,6 +419,9 @@ void OutgoingLink::append(std::string_view frame) {
   if (queue_sent_ > queue_.size() / 2) {
     // The queue of a busy link may never become empty, so discard the sent part here.
     queue_.erase(0, std::exchange(queue_sent_, 0));
+  }
+  if (wan_) {
+    return wan_->batches.add(frame);
   }
   queue_.append(frame);
   if (mac_) {
@@ -346,6 +466,7 @@ void OutgoingLink::disconnect() {
   connect_timer_.stop();
   handshake_.reset();
   mac_.reset();
+  wan_.reset();
   reader_.reset();
   up_ = false;
   clear_queue();
@@ -357,14 +478,21 @@ void OutgoingLink::renew() {
   if (connection_ == nullptr) {
     return reconnect_now();
   }
-  if (!up_ || !queue_.empty() || !large_.empty() || connection_->draining()) {
+  // A credit that arrived after the socket was closed would reset the connection and discard data.
+  const bool has_batches =
+      wan_ && (wan_->batches.pending_bytes() != 0 || wan_->window.awaits_credit());
+  if (!up_ || !queue_.empty() || !large_.empty() || connection_->draining() || has_batches) {
     return renew_timer_.start(kRenewCheckMs);
   }
   // The kernel still delivers what it has accepted, and new frames are queued during the handshake.
+  const std::deque<std::string> waiting = std::exchange(backlog_, {});
   disconnect();
+  for (const std::string& frame : waiting) {
+    append(frame);
+  }
   is_reconnecting_ = true;
-  connect_timer_.start(kHandshakeMsMax);
   dial();
+  connect_timer_.start(kHandshakeMsMax);
 }
 
 void OutgoingLink::redial_later() {

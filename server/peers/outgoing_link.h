@@ -10,10 +10,12 @@
 
 #include "server/peers/link_context.h"
 #include "server/peers/part_queue.h"
+#include "server/peers/send_window.h"
 
 namespace kindred::peers {
 
-/// A link opened by this node. It only sends frames, except during the cluster-secret handshake.
+/// A link opened by this node. It receives only the cluster-secret handshake and credits for
+/// batches.
 class OutgoingLink final : public io::TcpHandler {
  public:
   OutgoingLink(LinkContext& context, membership::Address address)
@@ -32,6 +34,9 @@ class OutgoingLink final : public io::TcpHandler {
   /// Declares for which node the following frames are meant. Returns false if they must be dropped,
   /// because large frames for another node are still queued.
   [[nodiscard]] bool set_recipient(NodeId recipient);
+  /// If the link is established and leads to another data centre, switches it to compressed batches
+  /// and updates its round-trip time.
+  void adapt_to_site();
   /// Repeats the hello frame, if the link is established.
   void send_hello();
   void skip_to(const peer::ResumeOffset& offset) { large_.skip_to(offset); }
@@ -60,11 +65,25 @@ class OutgoingLink final : public io::TcpHandler {
   /// loop.
   static constexpr int kPartsPerIteration = 4;
 
+  /// The state of a connection to another data centre.
+  struct Wan {
+    peer::BatchWriter batches;
+    SendWindow window{};
+  };
+
   /// Returns true for small membership and control frames. They are rare and essential, so they are
   /// sent even if the queue is full.
   static bool is_essential(std::string_view frame);
   static bool is_membership(std::string_view frame);
   void note_sent(size_t bytes);
+  void report_busy();
+  void report_large_progress();
+  void send_batched(std::string_view frame, bool is_urgent);
+  /// Moves the frames that were collected for a batch to `queue_`.
+  void finish_batch();
+  /// Returns true if only urgent frames may be sent until credits arrive or the link is renewed.
+  bool is_window_closed() const;
+  void take_credits(std::string_view credits);
   /// Moves the next frames from `backlog_` to `queue_`.
   void append_backlog();
   /// Decides whether a frame can be queued and updates the metrics. Returns false if it must be
@@ -117,14 +136,16 @@ class OutgoingLink final : public io::TcpHandler {
   /// True if the throttle required a pause after the most recently sent part of a large frame.
   bool is_throttled_ = false;
   uint64_t progress_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
-  char unexpected_[16];
+  std::optional<Wan> wan_;
+  io::Timer batch_timer_{context_.loop, [this] { drained(); }};
+  char credits_[256];
   // The members below hold the state of the cluster-secret handshake.
-  io::Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
+  io::Timer connect_timer_;  // Limits the duration of a connection attempt.
   io::Timer renew_timer_{context_.loop, [this] { renew(); }};
   std::optional<peer::LinkHandshake> handshake_;
   std::optional<peer::FrameReader> reader_;
   /// Computes the authentication tags of outgoing frames. It is present once the peer has
-  /// authenticated.
+  /// authenticated, until `wan_` takes it over.
   std::optional<peer::FrameMac> mac_;
 };
 

@@ -38,6 +38,17 @@ void PeerLinks::set_cluster(membership::ClusterId cluster_id) {
   }
 }
 
+void PeerLinks::set_remote_peers(const std::map<membership::Address, uint64_t>& distances_us) {
+  std::erase_if(context_.remote_peers,
+                [&](const auto& one) { return !distances_us.contains(one.first); });
+  for (const auto& [address, distance_us] : distances_us) {
+    context_.remote_peers[address].distance_us = distance_us;
+    if (OutgoingLink* link = find_link_to(address)) {
+      link->adapt_to_site();
+    }
+  }
+}
+
 OutgoingLink* PeerLinks::find_link_to(const membership::Address& to) {
   const auto found = outgoing_.find(to);
   return found != outgoing_.end() ? &found->second : nullptr;

@@ -35,6 +35,9 @@ class PeerLinks final : private IncomingLinkPorts {
   void set_hello(const peer::LinkHello& hello);
   /// Rejects data frames from any other cluster from now on.
   void set_cluster(membership::ClusterId cluster_id);
+  /// Lists the addresses of the members in other data centres, each with its round-trip time. Links
+  /// to them carry compressed batches.
+  void set_remote_peers(const std::map<membership::Address, uint64_t>& distances_us);
   /// Declares for which node the next frames to an address are meant, so that any other node there
   /// ignores them. Returns false if they must not be sent.
   [[nodiscard]] bool set_recipient(const membership::Address& to, NodeId recipient) {
@@ -62,6 +65,10 @@ class PeerLinks final : private IncomingLinkPorts {
   void forget_unused();
 
   const metrics::PeerLinkMetrics& metrics() const { return context_.metrics; }
+  metrics::WanTraffic wan_traffic(const membership::Address& address) const {
+    const auto found = context_.remote_peers.find(address);
+    return found != context_.remote_peers.end() ? found->second.traffic : metrics::WanTraffic{};
+  }
 
  private:
   static constexpr uint64_t kGreetingUsMax = 5'000'000;

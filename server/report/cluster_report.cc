@@ -1,6 +1,7 @@
 #include "server/report/cluster_report.h"
 
 #include <cstring>
+#include <set>
 #include <utility>
 
 #include "replication/health/stop_check.h"
@@ -49,6 +50,7 @@ ClusterReport::ClusterReport(Observation observation, const ClusterReport* previ
     return;
   }
   list_nodes();
+  list_sites();
   for (const NodeSummary& node : nodes_) {
     if (node.report == nullptr) {
       continue;
@@ -109,6 +111,47 @@ void ClusterReport::list_nodes() {
   std::ranges::sort(nodes_, [](const NodeSummary& a, const NodeSummary& b) {
     return ::strverscmp(a.member->name.c_str(), b.member->name.c_str()) < 0;
   });
+}
+
+void ClusterReport::list_sites() {
+  std::set<std::string> names;
+  for (const membership::Member& member : cluster().members) {
+    names.insert(member.datacenter);
+  }
+  if (names.size() > 1) {
+    for (const std::string& name : names) {
+      sites_.push_back(summarize_site(name));
+    }
+  }
+}
+
+SiteSummary ClusterReport::summarize_site(const std::string& name) const {
+  SiteSummary site;
+  site.name = name;
+  for (const NodeSummary& node : nodes_) {
+    const bool is_reporter = node.member->name == observed_.own_name;
+    if (node.member->datacenter == name) {
+      site.is_local |= is_reporter;
+      ++site.nodes;
+      site.nodes_up += node.state != NodeState::kDown ? 1 : 0;
+    }
+    if (node.report == nullptr) {
+      continue;
+    }
+    const auto seen = std::ranges::find(node.report->sites, name, &SiteStatus::name);
+    if (seen == node.report->sites.end()) {
+      continue;
+    }
+    site.round_trip_us = is_reporter ? seen->round_trip_us : site.round_trip_us;
+    site.is_backlog_known |= !seen->is_local;
+    site.lag_ms = std::max(site.lag_ms, seen->lag_ms);
+    site.backlog_writes += seen->backlog_writes;
+    site.backlog_bytes += seen->backlog_bytes;
+    site.repair_pending += seen->repair_pending;
+    site.bytes_sent += seen->bytes_sent;
+    site.bytes_received += seen->bytes_received;
+  }
+  return site;
 }
 
 // A node that is merely slow to answer still counts as available. As in RING CANSTOP, however, it

@@ -14,6 +14,7 @@ namespace kindred::report {
 /// What the reporting node knows after it has surveyed the members.
 struct Observation {
   std::shared_ptr<const membership::ClusterConfig> cluster;  // Null if the node is not a member.
+  NodeId self = 0;
   std::string own_name;
   std::string why_not_member;
   std::string why_no_majority;  // Advice on how to regain a majority, or empty if there is one.
@@ -47,6 +48,12 @@ struct NodeSummary {
   std::string why_cannot_stop;  // Empty if the node can stop safely.
   TransferProgress transfer;
   bool is_stalled = false;
+};
+
+/// A data centre, with the backlog that the nodes of the other ones hold for it. The round trip is
+/// that of the reporting node.
+struct SiteSummary : SiteStatus {
+  bool is_backlog_known = false;  // False if no node of another data centre answered.
 };
 
 /// The sums over the nodes that answered.
@@ -87,6 +94,8 @@ class ClusterReport {
 
   /// Returns the members in the natural order of their names, in which "n2" precedes "n10".
   const std::vector<NodeSummary>& nodes() const { return nodes_; }
+  /// Returns the data centres in the order of their names, or nothing if there is only one.
+  const std::vector<SiteSummary>& sites() const { return sites_; }
   const std::vector<PartitionIndex>& unavailable_partitions() const { return unavailable_; }
   const Totals& totals() const { return totals_; }
   const TransferTotals& transfers() const { return transfers_; }
@@ -96,6 +105,8 @@ class ClusterReport {
 
  private:
   void list_nodes();
+  void list_sites();
+  SiteSummary summarize_site(const std::string& name) const;
   void check_quorums(const ClusterReport* previous);
   void add_to_totals(const NodeReport& report);
   void add_hints(const NodeReport& report);
@@ -108,6 +119,7 @@ class ClusterReport {
   health::Reports answered_;        // The conditions of the members that answered.
   std::vector<NodeSummary> nodes_;  // The elements point into `observed_`.
   std::vector<PartitionIndex> unavailable_;
+  std::vector<SiteSummary> sites_;
   Totals totals_;
   TransferTotals transfers_;
   std::vector<WaitingNode> waiting_;

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 #include <set>
 
+#include "replication/membership/changes/site_plan.h"
 #include "server/report/wording.h"
 
 namespace kindred::report {
@@ -14,6 +15,7 @@ using Finding = std::optional<Problem>;
 
 constexpr int64_t kClockSkewMs = 1000;
 constexpr uint64_t kOldHintMs = 600'000;
+constexpr uint64_t kSiteLagMs = 60'000;
 constexpr uint64_t kSpareDiskBytes = uint64_t{1} << 30;
 constexpr uint64_t kFailuresMin = 5;
 constexpr uint64_t kBackupGraceS = 60;
@@ -213,6 +215,23 @@ Finding check_membership(const ClusterReport& report) {
       .nodes = {observed.own_name}};
 }
 
+bool has_several_sites(const ClusterReport& report) {
+  return membership::datacenters_of(report.cluster().members).size() > 1;
+}
+
+Finding check_placement(const ClusterReport& report) {
+  const std::string warning = has_several_sites(report) ? placement_warning(report.cluster()) : "";
+  if (warning.empty()) {
+    return std::nullopt;
+  }
+  return Problem{.code = "replicas-uneven",
+                 .severity = Severity::kInfo,
+                 .title = "The number of replicas does not match the data centres.",
+                 .effect = "The cluster tolerates fewer failures than its nodes would allow.",
+                 .remedy = warning + ".",
+                 .nodes = {}};
+}
+
 Finding check_partitions(const ClusterReport& report) {
   const std::vector<PartitionIndex>& lost = report.unavailable_partitions();
   if (lost.empty()) {
@@ -232,9 +251,12 @@ Finding check_partitions(const ClusterReport& report) {
       .title =
           fmt::format("{} of {} partitions {} no quorum.", lost.size(),
                       report.cluster().ring.partition_count(), lost.size() == 1 ? "has" : "have"),
-      .effect =
-          "Requests for their keys can fail with NOREPLICAS or NOQUORUM. Where fallback nodes "
-          "stand in, GET and SET work, but may return old values.",
+      .effect = report.observed().quorum.scope == QuorumScope::kLocal && has_several_sites(report)
+                    ? "Atomic commands on their keys fail with NOREPLICAS or NOQUORUM. Reads and "
+                      "mergeable writes continue in each data centre that has a local quorum."
+                    : "Requests for their keys can fail with NOREPLICAS or NOQUORUM. Where "
+                      "fallback nodes "
+                      "stand in, GET and SET work, but may return old values.",
       .remedy = causes.empty()
                     ? "Add nodes, or review N, R and W in `RING STATUS` and `KEYSPACE LIST`."
                     : fmt::format("Return {} to service, and do not stop any other node.",
@@ -266,6 +288,60 @@ Finding check_down_nodes(const ClusterReport& report) {
               : "Clients must use the remaining nodes, which cannot serve every request.",
       .remedy = remedy,
       .nodes = down};
+}
+
+Names sites_where(const ClusterReport& report, auto applies) {
+  Names names;
+  for (const SiteSummary& site : report.sites()) {
+    if (applies(site)) {
+      names.push_back(site.name);
+    }
+  }
+  return names;
+}
+
+std::string sites_sentence(const Names& names, std::string_view condition) {
+  return names.size() == 1 ? fmt::format("Data centre {} is {}.", names.front(), condition)
+                           : fmt::format("Data centres {} are {}.", list_text(names), condition);
+}
+
+Finding check_down_sites(const ClusterReport& report) {
+  const Names down =
+      sites_where(report, [](const SiteSummary& site) { return site.nodes_up == 0; });
+  if (down.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "datacenter-unreachable",
+      .severity = Severity::kWarning,
+      .title = sites_sentence(down, "unreachable"),
+      .effect =
+          "Requests with local quorums continue, and their writes are delivered later. Atomic "
+          "commands and global quorums fail unless a majority of the replicas remains.",
+      .remedy = fmt::format("Check the WAN, and whether the nodes there are running. Only if they "
+                            "are lost for good, run `RING REMOVE DATACENTER {} FORCE`.",
+                            down.size() == 1 ? down.front() : "NAME"),
+      .nodes = names_where(report, [&](const NodeSummary& node) {
+        return std::ranges::count(down, node.member->datacenter) != 0;
+      })};
+}
+
+Finding check_site_lag(const ClusterReport& report) {
+  const Names behind = sites_where(report, [](const SiteSummary& site) {
+    return site.nodes_up != 0 && site.lag_ms > kSiteLagMs;
+  });
+  if (behind.empty()) {
+    return std::nullopt;
+  }
+  return Problem{.code = "datacenter-lagging",
+                 .severity = Severity::kWarning,
+                 .title = sites_sentence(behind, "more than a minute behind"),
+                 .effect =
+                     "Local reads there can return old values, and recent writes may exist in only "
+                     "one data centre.",
+                 .remedy =
+                     "This is normal just after an outage. If the backlog does not fall, check the "
+                     "WAN's bandwidth, the disks there, `hint-rate` and `background-rate`."};
 }
 
 Finding check_majority(const ClusterReport& report) {
@@ -470,15 +546,16 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
       problems.push_back(std::move(*finding));
     }
   };
-  for (const auto check : {check_membership, check_partitions, check_down_nodes, check_majority}) {
+  for (const auto check : {check_membership, check_partitions, check_down_sites, check_down_nodes,
+                           check_majority, check_placement}) {
     add(check(report));
   }
   for (const NodeRule& rule : kNodeRules) {
     add(check_nodes(report, rule));
   }
   for (const auto check :
-       {check_links, check_failures, check_stalls, check_backup_error, check_backup_age,
-        check_transfers, check_hints, check_staged, check_waiting}) {
+       {check_links, check_failures, check_site_lag, check_stalls, check_backup_error,
+        check_backup_age, check_transfers, check_hints, check_staged, check_waiting}) {
     add(check(report));
   }
   std::ranges::stable_sort(problems, std::greater(), &Problem::severity);
@@ -499,13 +576,13 @@ std::string summary_of(const ClusterReport& report, const std::vector<Problem>& 
     return std::ranges::find(problems, code, &Problem::code);
   };
   const Problem& worst = problems.front();
-  if (const auto down = find("node-down");
+  if (const auto down = std::min(find("datacenter-unreachable"), find("node-down"));
       down != problems.end() && worst.severity == Severity::kCritical) {
     return fmt::format("{}, and {}", clause_of(*down), worst.title);
   }
   // These problems can fail requests although every partition appears to have its quorums.
-  for (const auto code :
-       {"requests-failing", "node-unresponsive", "links-broken", "transactions-in-doubt"}) {
+  for (const auto code : {"requests-failing", "node-unresponsive", "links-broken",
+                          "transactions-in-doubt", "datacenter-unreachable"}) {
     if (find(code) != problems.end()) {
       return worst.title;
     }

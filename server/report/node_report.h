@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/health/report.h"
+#include "server/report/site_status.h"
 #include "server/report/traffic.h"
 
 namespace kindred::report {
@@ -40,8 +41,11 @@ struct WaitingNode {
   std::string name;
   std::string peer_address;
   std::string zone;
+  std::string datacenter = {};
 
-  static void fields(auto& io, auto& self) { io(self.name, self.peer_address, self.zone); }
+  static void fields(auto& io, auto& self) {
+    io(self.name, self.peer_address, self.zone, self.datacenter);
+  }
 };
 
 struct BackupState {
@@ -98,6 +102,7 @@ struct NodeReport {
   TransferProgress transfer;
   std::vector<WaitingNode> waiting;
   BackupState backup;
+  std::vector<SiteStatus> sites;
 
   static void fields(auto& io, auto& self) {
     io(self.condition, self.is_joining, self.version, self.uptime_s, self.clock_offset_ms);
@@ -105,7 +110,7 @@ struct NodeReport {
        self.led_partitions);
     io(self.data_bytes, self.disk_free_bytes, self.disk_total_bytes, self.memory_bytes,
        self.memory_limit_bytes, self.clients, self.clients_max);
-    io(self.load, self.hints, self.transfer, self.waiting, self.backup);
+    io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites);
   }
 };
 

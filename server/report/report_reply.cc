@@ -1,6 +1,8 @@
 #include "server/report/report_reply.h"
 
+#include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/changes/site_plan.h"
 #include "server/report/diagnosis.h"
 #include "server/report/map_writer.h"
 #include "server/report/transfer_meter.h"
@@ -32,12 +34,15 @@ void write_overview(MapWriter& map, const ClusterReport& report) {
   map.number("member", report.is_member());
   map.text("cluster_id", report.is_member() ? membership::id_text(cluster.cluster_id) : "");
   map.number("epoch", cluster.epoch);
+  map.number("protocol_version", report.is_member() ? membership::protocol_of(cluster) : 0);
   map.number("time_ms", observed.time_ms);
   map.number("partition_count", cluster.ring.partition_count());
   map.number("partitions_unavailable", report.unavailable_partitions().size());
   map.number("replicas", report.is_member() ? cluster.replicas : 0);
-  map.number("read_quorum", observed.quorum.read);
-  map.number("write_quorum", observed.quorum.write);
+  const core::QuorumDefaults& quorum = observed.quorum;
+  map.number("read_quorum", nominal_quorum(cluster, observed.self, quorum.scope, quorum.read));
+  map.number("write_quorum", nominal_quorum(cluster, observed.self, quorum.scope, quorum.write));
+  map.text("quorum_scope", scope_name(quorum.scope));
   map.number("nodes_up", totals.nodes_up);
   map.number("keys", totals.keys);
   map.number("keys_with_siblings", totals.keys_with_siblings);
@@ -77,6 +82,7 @@ void write_node(MapWriter& map, const NodeSummary& node) {
   map.text("id", membership::id_text(member.id));
   map.text("address", membership::address_text(member.client_address));
   map.text("peer_address", membership::address_text(member.peer_address));
+  map.text("datacenter", member.datacenter);
   map.text("zone", member.zone);
   map.number("weight", member.weight);
   map.text("state", kStateNames[static_cast<size_t>(node.state)]);
@@ -86,6 +92,20 @@ void write_node(MapWriter& map, const NodeSummary& node) {
   map.text("can_stop_reason", node.why_cannot_stop);
   map.number("hints_waiting", node.hints_waiting);
   write_measurements(map, node.report != nullptr ? *node.report : kUnknown, node.report != nullptr);
+}
+
+void write_site(MapWriter& map, const SiteSummary& site) {
+  map.text("name", site.name);
+  map.number("local", site.is_local);
+  map.number("nodes", site.nodes);
+  map.number("nodes_up", site.nodes_up);
+  map.number("round_trip_us", site.round_trip_us, site.round_trip_us != 0);
+  map.number("lag_ms", site.lag_ms, site.is_backlog_known);
+  map.number("backlog_writes", site.backlog_writes, site.is_backlog_known);
+  map.number("backlog_bytes", site.backlog_bytes, site.is_backlog_known);
+  map.number("repair_pending", site.repair_pending, site.is_backlog_known);
+  map.number("bytes_sent", site.bytes_sent, site.is_backlog_known);
+  map.number("bytes_received", site.bytes_received, site.is_backlog_known);
 }
 
 void write_hints(resp::ReplyWriter& reply, const ClusterReport& report) {
@@ -141,6 +161,7 @@ void write_waiting(MapWriter& map, const WaitingNode& node) {
   map.text("name", node.name);
   map.text("peer_address", node.peer_address);
   map.text("zone", node.zone);
+  map.text("datacenter", node.datacenter);
 }
 
 void write_backup(resp::ReplyWriter& reply, const ClusterReport& report) {
@@ -192,6 +213,7 @@ void write_report(resp::ReplyWriter& reply, const ClusterReport& report, bool wi
   map.maps("problems", diagnosis.problems, write_problem);
   write_overview(map, report);
   map.maps("nodes", report.nodes(), write_node);
+  map.maps("datacenters", report.sites(), write_site);
   write_hints(map.field("hints"), report);
   write_transfers(map.field("transfers"), report);
   map.texts("staged", report.cluster().staged, [&](const membership::StagedChange& change) {

@@ -105,12 +105,12 @@ bool Call::stall_until_first() {
   return stalled_;
 }
 
-void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
+void Call::ask(const Operation& operation, uint32_t part, bool is_recorded) {
   if (session_.internal().is_in_procedure) {
     return session_.internal_.owner->execute(operation, part);
   }
-  if (is_write(operation.kind) && is_last_write) {
-    session_.last_write().note_submitted(operation.key, parts(part));
+  if (is_write(operation.kind) && is_recorded) {
+    session_.write_history().note_submitted(operation.key, parts(part));
   }
   send(operation, part);
 }

@@ -84,9 +84,9 @@ class Call {
   bool stalled() const { return stalled_; }
 
   /// Submits one of the command's operations. `part` is passed back to Task::operation_done() to
-  /// identify the operation. If the operation is a write and `is_last_write` is set, it becomes the
-  /// write that a later WAIT waits for.
-  void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
+  /// identify the operation. If the operation is a write and `is_recorded` is set, a later WAIT
+  /// waits for it.
+  void ask(const Operation& operation, uint32_t part, bool is_recorded = true);
   /// Returns the token that routes a response back to this command. `part` tells the command's
   /// requests apart, and occupies the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "protocol/command/introspection.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
 #include "server/session/transactions/footprint.h"
 #include "server/session/transactions/procedure_call.h"
+#include "server/session/transactions/queue_plan.h"
 
 namespace kindred::session {
 
@@ -40,15 +42,31 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
     footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
   } else if (session.watches().empty() && session.transaction().is_self_contained() &&
              session.transaction().queued_bytes() < kLargeValueBytes) {
-    session.transaction().for_each(
-        [&](const commands::CommandSpec& queued, std::span<const std::string_view> words) {
-          footprint.add(session.hub().gateway().layout(), session.database(), queued, words);
-        });
+    QueuePlan plan = plan_segment(session, 0);
+    if (plan.runs_key_by_key) {
+      return false;
+    }
+    footprint = std::move(plan.footprint);
   }
   return !is_observed(session) && may_pipeline(session, footprint);
 }
 
 }  // namespace
+
+bool stays_in_site(Session& session, uint8_t database, const commands::CommandSpec& spec,
+                   std::span<const std::string_view> args) {
+  const StoreGateway& gateway = session.hub().gateway();
+  if (!gateway.has_several_sites() ||
+      !(is_pure_read(spec, args) || is_mergeable_write(spec, args))) {
+    return false;
+  }
+  bool are_local = true;
+  commands::for_each_key(spec, args, [&](size_t index) {
+    are_local =
+        are_local && gateway.has_local_scope(gateway.layout().client_key(database, args[index]));
+  });
+  return are_local;
+}
 
 commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
                                        std::span<const std::string_view> args) {
@@ -76,7 +94,7 @@ commands::CommandHandler route_command(Session& session, const commands::Command
       is_per_key(spec) &&
       (footprint.spans_partitions() || !fits_procedure(footprint, Transaction::bytes_of(args)));
   if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
-      !stays_parallel) {
+      !stays_parallel && !stays_in_site(session, session.database(), spec, args)) {
     return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;
   }
   const bool may_overlap = session.order().empty() || spec.id == commands::CommandId::kMulti ||

@@ -13,4 +13,9 @@ namespace kindred::session {
 commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
                                        std::span<const std::string_view> args);
 
+/// Returns whether the command is a read or a mergeable write whose keys all have the local scope.
+/// It must then not go to a leader, which would have to wait for other sites.
+bool stays_in_site(Session& session, uint8_t database, const commands::CommandSpec& spec,
+                   std::span<const std::string_view> args);
+
 }  // namespace kindred::session

@@ -69,7 +69,7 @@ void Session::reset() {
   info_.name.clear();
   replies_.set_enabled(true);
   replies_.set_skips_next(false);
-  last_write_.clear();
+  write_history_.clear();
   set_user(hub_.users().find(access::kDefaultUser), !hub_.users().login_needed());
 }
 
@@ -166,6 +166,7 @@ void Session::process() {
   if (config_changes_ != hub_.gateway().config_changes()) [[unlikely]] {
     // The keys of requests that are already parsed may now belong to other partitions.
     config_changes_ = hub_.gateway().config_changes();
+    write_history_.set_keeps_earlier(hub_.gateway().has_several_sites());
     select(database_);
     order_.set_stale_routes(!slots().empty());
   }
@@ -178,7 +179,6 @@ void Session::process() {
   if (lifecycle_.has_input_ended() && !stalled_) {
     start_close("");
   }
-  last_write_.copy_key();
   const auto spent = std::chrono::steady_clock::now() - begin;
   hub_.metrics().distribute_time(
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(spent).count()));
@@ -214,7 +214,6 @@ bool Session::reserve_input() {
   constexpr size_t kUnreservedBytesMax = 16 * 1024;
   if (window_share_.next_bytes == 0 &&
       hub_.counters().client_memory.bytes() > hub_.settings().request_bytes_max) {
-    last_write_.copy_key();
     reader_.trim();
   }
   const size_t bytes = std::max(reader_.parser().announced_bytes(), reader_.buffered_bytes());
@@ -468,7 +467,6 @@ bool Session::run_transaction() {
     return false;
   }
   reader_.spend_budget();
-  last_write_.copy_key();
   transaction_.advance();
   return true;
 }
@@ -531,7 +529,6 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
     if (slots().at(sequence).ready) {
       note_latency(*this, slots().at(sequence), {});
     }
-    last_write_.copy_key();
     flush_ready();
     if (stalled_) {
       hub_.scheduler().note_stall_ended(*this);
@@ -549,7 +546,7 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
     watches_.add(hub_.gateway().layout().client_key(first.database, first.name),
                  first.version_fingerprint + 1);
   }
-  last_write_.note_outcome(token, outcome.dot);
+  write_history_.note_outcome(token, outcome.dot);
   continue_command(token, [&](Call& call, ReplySlot& slot) {
     if (slot.procedure.bytes == 0 || slot.replaced_task != nullptr) {
       call.note_lookup(outcome);
@@ -610,9 +607,6 @@ void Session::flush_ready() {
   KINDRED_ASSERT(depth_ == 0, "A reply slot must not be freed while a handler runs.");
   while (!slots().empty() && replies_.first().ready) {
     if (replies_.first().task != nullptr) {
-      // Copy the last written key's name now, because it may point into the task that is about to
-      // be destroyed.
-      last_write_.copy_key();
       if (waiter_ != nullptr) {
         std::exchange(waiter_, nullptr)->replied();
         hub_.blocked_clients().set_timer(id_, 0);
@@ -620,7 +614,6 @@ void Session::flush_ready() {
       keeps_reading_ = false;
     }
     if (ReplySlot& slot = replies_.first(); slot.procedure.bytes != 0) [[unlikely]] {
-      last_write_.copy_key();
       order_.remove(slot.procedure);
       slot.task.reset();
       slot.replaced_task.reset();
@@ -731,8 +724,8 @@ void Session::disconnect() {
 
 size_t Session::memory_bytes() const {
   return sizeof(*this) + reader_.memory_bytes() + replies_.memory_bytes() +
-         limiter_.copied_bytes() + order_.bytes() + transaction_.queued_bytes() +
-         subscriber_.subscriptions().memory_bytes() +
+         limiter_.copied_bytes() + order_.bytes() + write_history_.memory_bytes() +
+         transaction_.queued_bytes() + subscriber_.subscriptions().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 

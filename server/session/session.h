@@ -13,11 +13,11 @@
 #include "server/session/clients/waiter.h"
 #include "server/session/connection/authentication.h"
 #include "server/session/connection/client_info.h"
-#include "server/session/connection/last_write.h"
 #include "server/session/connection/lifecycle.h"
 #include "server/session/connection/output_limiter.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
+#include "server/session/connection/write_history.h"
 #include "server/session/pubsub/subscriber.h"
 #include "server/session/service/token.h"
 #include "server/session/transactions/transaction.h"
@@ -122,7 +122,7 @@ class Session final : private resp::LargeBulkSender {
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
   Watches& watches() { return watches_; }
-  LastWrite& last_write() { return last_write_; }
+  WriteHistory& write_history() { return write_history_; }
   PipelineOrder& order() { return order_; }
   const RequestReader& reader() const { return reader_; }
   ReplyQueue& replies() { return replies_; }
@@ -244,7 +244,7 @@ class Session final : private resp::LargeBulkSender {
   FlowShare flow_share_;
   InternalMode internal_;
   PipelineOrder order_;
-  LastWrite last_write_;
+  WriteHistory write_history_;
   ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   Waiter* waiter_ = nullptr;
   Tracker* tracker_ = nullptr;

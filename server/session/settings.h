@@ -5,6 +5,8 @@
 
 #include "protocol/resp/parser.h"
 
+#include "replication/keyspace/keyspace.h"
+
 namespace kindred::session {
 
 /// One class of client-output-buffer-limit. A client is disconnected if its unsent output exceeds
@@ -52,6 +54,7 @@ struct SessionSettings {
   uint8_t read_quorum = 2;
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;
+  QuorumScope quorum_scope = QuorumScope::kGlobal;
   bool sloppy_quorum = true;
   bool strict_pipeline_order = false;
   int64_t slow_log_us = 10'000;  // The SLOWLOG threshold. A negative value disables the log.

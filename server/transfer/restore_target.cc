@@ -51,6 +51,11 @@ bool RestoreTarget::is_cluster(const std::string& cluster_id) {
   return info != nullptr && info->text.find("\ncluster_id:" + cluster_id) != std::string_view::npos;
 }
 
+bool RestoreTarget::has_datacenter(const std::string& name) {
+  const client::Reply info = call({"INFO", "datacenters"});
+  return info != nullptr && info->text.find(":name=" + name + ",") != std::string_view::npos;
+}
+
 // DBSIZE would be cheaper, but it reports too few keys while a node rebuilds its counts.
 bool RestoreTarget::has_keys() {
   bool found = false;
@@ -99,7 +104,10 @@ void RestoreTarget::add_keyspaces(const membership::ClusterConfig& config, bool 
   std::ranges::stable_sort(keyspaces, {}, [](const Keyspace& keyspace) {
     return std::pair(!keyspace.pattern.ends_with('*'), keyspace.pattern.size());
   });
-  for (const Keyspace& keyspace : keyspaces) {
+  for (Keyspace& keyspace : keyspaces) {
+    if (!keyspace.leader_datacenter.empty() && !has_datacenter(keyspace.leader_datacenter)) {
+      keyspace.leader_datacenter.clear();
+    }
     const std::string pattern(key_name(keyspace.pattern));
     call({"SELECT", std::to_string(config.database(database_of(keyspace.pattern)).number)});
     if (!keeps_existing || returns_nil({"KEYSPACE", "GET", pattern})) {

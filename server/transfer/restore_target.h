@@ -42,6 +42,7 @@ class RestoreTarget {
   /// error reply ends with `tolerated`.
   client::Reply call(const Command& command, std::string_view tolerated = {});
   bool returns_nil(const Command& command);
+  bool has_datacenter(const std::string& name);
 
   std::string error_;
   client::Connection connection_;

@@ -21,6 +21,8 @@ struct ClusterView {
   bool ready = false;
   std::vector<PartitionIndex> unavailable_partitions = {};
   bool serves_any_key = false;
+  /// The node to which cluster clients are directed for each partition, or 0 if there is none.
+  std::vector<NodeId> advertised_nodes = {};
 };
 
 /// The thread-safe state shared by all workers of a node.

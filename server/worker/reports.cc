@@ -75,6 +75,7 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   metrics.background = shard.background();
   metrics.hint_counts = shard.hints().counts();
   metrics.hints_pending = shard.hints().pending_count();
+  metrics.site_backlogs = shard.site_backlogs();
   metrics.operations_in_flight = shard.operations_in_flight();
   core::LocalReplicas& replicas = shard.replicas();
   metrics.filling_copies = replicas.count(core::ReplicaState::kBootstrapping);

@@ -49,6 +49,7 @@ session::SessionSettings session_settings(const config::Config& config, uint8_t 
   settings.read_quorum = static_cast<uint8_t>(config.read_quorum);
   settings.durable_quorum = static_cast<uint8_t>(config.durable_quorum);
   settings.write_quorum = static_cast<uint8_t>(config.write_quorum);
+  settings.quorum_scope = config.quorum_scope;
   settings.slow_log_us = config.slowlog_log_slower_than_us;
   settings.slow_log_length_max = config.slowlog_max_len;
   settings.tracks_hot_keys = config.hotkeys_tracking;
@@ -64,7 +65,8 @@ core::QuorumDefaults quorum_defaults(const config::Config& config) {
   return {.read = static_cast<uint8_t>(config.read_quorum),
           .write = static_cast<uint8_t>(config.write_quorum),
           .durable = static_cast<uint8_t>(config.durable_quorum),
-          .is_sloppy = config.sloppy_quorum};
+          .is_sloppy = config.sloppy_quorum,
+          .scope = config.quorum_scope};
 }
 
 core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,

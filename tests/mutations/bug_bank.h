@@ -19,12 +19,16 @@
   X(bootstrap_from_one, "a bootstrap ends after merging from only one replica")                    \
   X(bootstrap_trusts_unstored, "a bootstrap treats a pending write as durable")                    \
   X(bootstrapping_source_trusted, "a bootstrap relies on sources that are bootstrapping too")      \
+  X(failed_relay_not_bypassed, "the messages that a failed relay held are not sent again")         \
+  X(protocol_raised_early, "the protocol version rises although a member is down")                 \
   X(coordinated_twice, "a forwarded write is coordinated by two nodes")                            \
   X(reads_show_later_writes, "a pipelined read sees a later write of its client")                  \
   X(repeated_set_overtakes_queued, "a repeated SET overtakes later SETs from its node")            \
   X(reads_and_writes_overlap, "pipelined reads and writes of one key run concurrently")            \
   X(separate_writes_overlap, "pipelined writes overlap although sent separately")                  \
   X(overtaken_write_runs, "a refused pipelined write is retried after its successor ran")          \
+  X(remote_ack_counts, "a replica in another site counts towards a local write quorum")            \
+  X(scan_ignores_keyspaces, "SCAN uses the default quorum and scope for all keyspaces")            \
   X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \
   X(set_not_repeated, "an acknowledgement with a higher dot is ignored")                           \
   X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
@@ -63,6 +67,8 @@
   X(actor_kept_on_regain, "a replica that returns to a node reuses its old actor")                 \
   X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")                \
   X(hint_in_the_partition, "a fallback stores a hint as if it were a replica's record")            \
+  X(bootstrap_ignores_sites, "a bootstrap's sources need not overlap local write quorums")         \
+  X(site_source_incomplete, "a new site's replica copies from a peer that is still copying")       \
   X(hint_dropped_unstored, "a hint is erased before its target has stored it")                     \
   X(fallback_actor_kept, "a fallback's actor outlives its hint")                                   \
   X(own_hint_counts, "the coordinator's own hint counts for W")                                    \
@@ -110,6 +116,8 @@
   X(newcomer_is_down, "a node that has just joined counts as down until it responds")              \
   X(new_replica_falls_behind, "a new replica treats the current reap round as missed")             \
   X(unsynced_mark_trusted, "unsynced reap progress is trusted after a crash")                      \
+  X(old_site_serves_reads, "a move ends while a local quorum may not know of it")                  \
+  X(old_n_after_removal, "a removal brings back the quorums from before N was raised")             \
   X(n_falls_at_once, "quorums use a lowered N before all replicas have caught up")                 \
   X(layer_split_without_epoch, "a partition is split without starting a new epoch")                \
   X(split_skips_bootstrap, "a replica split from a bootstrapping one counts as bootstrapped")      \
@@ -132,6 +140,8 @@
   X(expiry_below_timestamp, "elements written with a fast clock survive their key's expiry")       \
   X(higher_type_shows, "a key written concurrently with two types shows the wrong one")            \
   X(leaderless_elements_refused, "HSET, SADD, HDEL and SREM are refused without a leader")         \
+  X(early_delta_merged, "a replica merges a delta before the writes on which it depends")          \
+  X(batch_ignores_own_write, "a leaderless batch commits over a newer write of the same actor")    \
   X(hinted_delta_covers_all, "a delta is sent to a fallback with the key's full context")          \
   X(woken_clients_race, "clients woken together are served by speed, not in blocking order")       \
   X(stale_replica_kept, "a replica that missed a reap round is not emptied")                       \
@@ -140,6 +150,8 @@
   X(promise_not_stored, "a replica votes without storing its promise")                             \
   X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \
   X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                    \
+  X(pipeline_commits_together, "all entries in flight commit together with the first")             \
+  X(pipeline_forgets_replies, "a retry misses its reply in an earlier uncommitted entry")          \
   X(leader_survives_restart, "a restarted leader continues its term")                              \
   X(leader_skips_quorum_read, "a new leader does not merge keys from a majority")                  \
   X(applied_before_commit, "effects enter the store before the commit")                            \
@@ -180,6 +192,10 @@
   X(decision_forgotten_early, "a decision is dropped before all participants commit")              \
   X(unlocked_before_applied, "a participant unlocks a key before applying its effect")             \
   X(get_ignores_prepared, "a replica answers a read of a prepared key at once")                    \
+  X(site_writes_ignored, "a leader does not wait for the local writes of the client's site")       \
+  X(reply_before_site, "an atomic command is answered before its site has the result")             \
+  X(local_write_read_unsecured, "a local write that was read stays in one site")                   \
+  X(watch_not_spread, "a read after WATCH can be older than the watched version")                  \
   X(published_before_the_write, "a script's PUBLISH is sent before its commit")                    \
   X(procedure_passes_rollback, "a script overtakes an earlier one that was rolled back")           \
   X(command_passes_procedure, "a command overtakes an earlier script of its client")               \

@@ -18,7 +18,7 @@ RUN_SECONDS_MAX = 20
 
 def catches(simulator, bug, seed, clients):
     """Whether a checker rejects the seed with the bug and accepts it without. A crash does not count."""
-    command = [simulator, "--seeds", "1", "--first-seed", str(seed), "--keep-going"]
+    command = [simulator, "--seeds", "1", "--first-seed", str(seed), "--keep-going", "--no-sites"]
     command += ["--clients", *clients] if clients else []
 
     def exit_code(*more):

@@ -55,7 +55,8 @@ class BackupScenario : public TransactionCluster {
   }
 
   void begin() {
-    coordinator_.emplace(members_[2], snapshot::Plan{.id = 1, .lease_ms = 2000}, 2, now_ms());
+    coordinator_.emplace(members_[2], snapshot::Plan{.id = 1, .lease_ms = 2000},
+                         core::QuorumDefaults{}, now_ms());
   }
   /// Advances the protocol. Unless `is_reliable_`, its messages are delayed, repeated and lost.
   void exchange() {

@@ -77,6 +77,63 @@ TEST_F(StopCheck, AtomicCommandsNeedAMajorityEvenWithSmallQuorums) {
   EXPECT_NE(why_cannot_stop(cluster_, {.read = 1, .write = 1}, reports_, cluster_.members[0]), "");
 }
 
+/// Every member stores every partition, and the quorums are local majorities.
+class SiteStopCheck : public testing::Test {
+ protected:
+  /// Creates one member for each letter, which names its data centre.
+  void create(std::string_view sites) {
+    std::vector<NodeId> owners;
+    for (const char site : sites) {
+      owners.push_back(owners.size() + 1);
+      cluster_.members.emplace_back().id = owners.back();
+      cluster_.members.back().datacenter.push_back(site);
+      reports_[owners.back()] = {};
+    }
+    cluster_.replicas = static_cast<uint32_t>(sites.size());
+    cluster_.ring = Ring::make(1, cluster_.replicas, cluster_.replicas, owners).value();
+  }
+  bool can_stop(NodeId node) {
+    return why_cannot_stop(cluster_, quorum_, reports_, *cluster_.find_member(node)).empty();
+  }
+  bool serves(NodeId node) {
+    return Availability(cluster_, quorum_, reports_).serves_any_key(node);
+  }
+
+  core::QuorumDefaults quorum_{
+      .read = kMajorityQuorum, .write = kMajorityQuorum, .scope = QuorumScope::kLocal};
+  membership::ClusterConfig cluster_;
+  Reports reports_;
+};
+
+TEST_F(SiteStopCheck, EachSiteKeepsItsLocalQuorum) {
+  create("eeewww");
+  reports_.erase(1);
+  EXPECT_FALSE(can_stop(2));
+  EXPECT_TRUE(can_stop(4));
+  reports_.erase(2);
+  EXPECT_FALSE(can_stop(4)) << "Atomic commands would lose their majority.";
+}
+
+TEST_F(SiteStopCheck, AnIsolatedSiteServesAndCanRestartOneNode) {
+  create("eeewww");
+  reports_.erase(reports_.find(4), reports_.end());
+  EXPECT_TRUE(can_stop(1));
+  reports_.erase(1);
+  EXPECT_FALSE(can_stop(2));
+  EXPECT_TRUE(serves(2));
+  quorum_.scope = QuorumScope::kGlobal;
+  EXPECT_FALSE(serves(2));
+  cluster_.keyspaces = {{.pattern = "cart:*", .scope = QuorumScope::kLocal}};
+  EXPECT_TRUE(serves(2));
+}
+
+TEST_F(SiteStopCheck, SingleNodeSitesStopOneAtATime) {
+  create("ewn");
+  EXPECT_TRUE(can_stop(1));
+  reports_.erase(1);
+  EXPECT_FALSE(can_stop(2));
+}
+
 class HealthCluster {
  public:
   struct Peer final : HealthPorts {

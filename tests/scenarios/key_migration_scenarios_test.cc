@@ -127,7 +127,7 @@ class RoutedCluster {
     void run_in_background(ClientToken, std::function<void()>) override {
       FAIL() << "no value is large";
     }
-    uint8_t write_quorum() override { return 2; }
+    core::QuorumDefaults quorum_defaults() const override { return {}; }
     std::shared_ptr<const membership::ClusterConfig> cluster_config() override { return known; }
     NodeId driver_for(NodeId named) override {
       return named != cluster.away_ ? named : named % kRoutedNodes + 1;

@@ -35,25 +35,27 @@ set_tests_properties(sim_busy_disks_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_transactions_test
   COMMAND kindred-sim --seeds 40 --seconds 10 --clients bank,serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)
+add_test(NAME sim_sites_test COMMAND kindred-sim --seeds 40 --seconds 10 --sites)
+set_tests_properties(sim_sites_test PROPERTIES TIMEOUT 300)
 
 # Seeds that once found a defect.
 function(kindred_serial_seed name seed)
-  add_test(NAME sim_${name}_test COMMAND kindred-sim --seeds 1 --first-seed ${seed} --clients serial)
+  add_test(NAME sim_${name}_test COMMAND kindred-sim --no-sites --seeds 1 --first-seed ${seed} --clients serial)
   set_tests_properties(sim_${name}_test PROPERTIES TIMEOUT 120)
 endfunction()
-add_test(NAME sim_read_after_discarded_entry_test COMMAND kindred-sim --seeds 1 --first-seed 8281 --clients bank)
+add_test(NAME sim_read_after_discarded_entry_test COMMAND kindred-sim --no-sites --seeds 1 --first-seed 8281 --clients bank)
 add_test(NAME sim_migration_below_write_quorum_test
-  COMMAND kindred-sim --seeds 1 --first-seed 10728 --seconds 10 --clients bank)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 10728 --seconds 10 --clients bank)
 add_test(NAME sim_stored_write_awaits_election_test
-  COMMAND kindred-sim --seeds 1 --first-seed 10760 --seconds 10)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 10760 --seconds 10)
 add_test(NAME sim_store_fails_during_read_test
-  COMMAND kindred-sim --seeds 1 --first-seed 11224 --seconds 10)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 11224 --seconds 10)
 add_test(NAME sim_long_join_error_test
-  COMMAND kindred-sim --seeds 1 --first-seed 11576 --seconds 10)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 11576 --seconds 10)
 add_test(NAME sim_rumour_about_unreachable_member_test
-  COMMAND kindred-sim --seeds 1 --first-seed 11884 --seconds 10)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 11884 --seconds 10)
 add_test(NAME sim_rumour_about_moved_member_test
-  COMMAND kindred-sim --seeds 1 --first-seed 1060 --ring-changes --address-changes)
+  COMMAND kindred-sim --no-sites --seeds 1 --first-seed 1060 --ring-changes --address-changes)
 kindred_serial_seed(failed_log_write 1174)
 kindred_serial_seed(pipeline_order_after_unknown_outcome 6356)
 kindred_serial_seed(set_across_partition_split 6906)

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <iterator>
+#include <optional>
 #include <set>
 #include <sstream>
 #include <string>
@@ -43,6 +44,7 @@ constexpr const char* kUsage =
     "  --seconds 30                simulated time per seed\n"
     "  --clients KIND[,...]        contention workloads, such as counters, bank or all\n"
     "  --ring-changes              change the ring in every seed (default: every fourth)\n"
+    "  --sites, --no-sites         use several sites in all seeds, or none (default: a sixth)\n"
     "  --address-changes           also restart members at other addresses\n"
     "  --busy-disks                with --clients, replace all faults by long compactions\n"
     "  --peaceful                  run only the seeds without faults\n"
@@ -89,6 +91,8 @@ bool activate(const std::string& name) {
 
 /// Set by --ring-changes, which changes the ring in every seed instead of every fourth.
 bool with_ring_changes = false;
+/// Set by --sites and --no-sites.
+std::optional<bool> with_sites;
 /// Set by --address-changes.
 bool with_address_changes = false;
 /// Set by --busy-disks.
@@ -114,6 +118,7 @@ constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
     {"visitors", Workload::Kind::kVisitors},
     {"serial", Workload::Kind::kSerial},
     {"bank", Workload::Kind::kBank},
+    {"sessions", Workload::Kind::kSessions},
 };
 
 /// Selects the workloads in a comma-separated list. Returns false if a name is unknown.
@@ -124,7 +129,7 @@ bool select_workloads(const std::string& list) {
   for (std::string word; std::getline(words, word, ',');) {
     const size_t before = workload_kinds.size();
     for (const auto& [name, kind] : kWorkloads) {
-      if (word == name || word == "all") {
+      if (word == name || (word == "all" && kind != Workload::Kind::kSessions)) {
         workload_kinds.push_back(kind);
       }
     }
@@ -138,7 +143,11 @@ bool select_workloads(const std::string& list) {
 Plan plan_of(uint64_t seed, uint32_t seconds) {
   constexpr uint64_t kRingChangesEvery = 4;
   Plan plan = make_plan(seed, seconds);
-  if (!workload_kinds.empty()) {
+  Prng prng(seed * 2 + 0x5e1ec7);
+  const bool has_sites = with_sites.value_or(prng.one_in(6) && !with_busy_disks);
+  if (has_sites && (workload_list.empty() || workload_list == "all") && prng.one_in(3)) {
+    add_workloads(plan, {Workload::Kind::kSessions});
+  } else if (!workload_kinds.empty()) {
     plan.busy_disks = with_busy_disks;
     add_workloads(plan, workload_kinds);
   }
@@ -147,6 +156,9 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   }
   if (with_address_changes && !plan.is_fault_free) {
     plan.address_change_every_ms = static_cast<uint32_t>(3'000 + seed % 7 * 1'000);
+  }
+  if (has_sites) {
+    add_sites(plan);
   }
   return plan;
 }
@@ -189,8 +201,9 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
   if (again != verdict) {
     std::printf("NOT DETERMINISTIC: a second run of the seed had a different result\n");
   }
-  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s%s%s\n",
+  std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s%s%s%s\n",
               static_cast<unsigned long long>(seed), options.seconds,
+              plan_of(seed, options.seconds).has_sites() ? " --sites" : " --no-sites",
               with_ring_changes ? " --ring-changes" : "",
               with_address_changes ? " --address-changes" : "",
               with_busy_disks ? " --busy-disks" : "", workload_list.empty() ? "" : " --clients ",
@@ -206,6 +219,7 @@ int replay_bug_bank(const Options& options) {
   }
   Trace silent(Trace::Mode::kOff);
   Probes probes;
+  with_sites = false;
   int failures = 0;
   std::set<std::string> replayed;  // a bug may have several lines
   for (std::string line; std::getline(file, line);) {
@@ -334,6 +348,12 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
   for (const char* name : kMustRun) {
     check(name);
   }
+  if (with_sites.value_or(true)) {
+    for (const char* name : {"wan_cut", "wan_cut_one_way", "site_crash", "joined_with_site", "left_with_site",
+          "lost_with_site", "local_in_outage", "session_atomic_read", "session_waited"}) {
+      check(name);
+    }
+  }
   if (seconds >= Plan::kSecondsToHang) {
     check("hang");
     check("client_gave_up");
@@ -379,6 +399,9 @@ class ProgressLine {
 
 std::string run_checked(const Options& options, uint64_t seed, Probes& probes) {
   Trace trace(options.traces ? Trace::Mode::kPrint : Trace::Mode::kOff);
+  if (options.traces) {
+    std::printf("plan:%s\n", describe(plan_of(seed, options.seconds)).c_str());
+  }
   std::string verdict = run_seed(seed, options.seconds, trace, probes);
   if (verdict.empty() && options.runs_twice && !repeats(seed, options.seconds)) {
     verdict = "two runs of the seed differ";
@@ -475,6 +498,8 @@ int main(int argc, char** argv) {
       options.resume = value();
     } else if (name == "--ring-changes") {
       sim::with_ring_changes = true;
+    } else if (name == "--sites" || name == "--no-sites") {
+      sim::with_sites = name == "--sites";
     } else if (name == "--address-changes") {
       sim::with_address_changes = true;
     } else if (name == "--busy-disks") {

@@ -57,7 +57,7 @@ def allowed_library(path, included):
     if module[0] == "replication":
         return False
     if module[0] == "protocol":
-        return included == "xxhash.h" or included.startswith(("openssl/", "liblzf/"))
+        return included in ("xxhash.h", "zstd.h") or included.startswith(("openssl/", "liblzf/"))
     if included in POSIX:
         return True
     if module[0] == "plugins":

@@ -10,6 +10,7 @@ PACKAGE_OF = {
     "benchmark": "libbenchmark-dev", "Boost": "libboost-dev", "CLI11": "libcli11-dev", "fmt": "libfmt-dev",
     "GTest": "libgtest-dev", "GTest::gmock": "libgmock-dev", "hiredis": "libhiredis-dev",
     "jemalloc": "libjemalloc-dev", "libuv": "libuv1-dev",
+    "libzstd": "libzstd-dev",
     "libxxhash": "libxxhash-dev", "lmdb": "liblmdb-dev", "nlohmann_json": "nlohmann-json3-dev",
     "OpenSSL": "libssl-dev", "PkgConfig": "pkg-config", "Python3": "python3",
     "RocksDB": "librocksdb-dev", "rocksdb": "librocksdb-dev", "spdlog": "libspdlog-dev",
@@ -21,6 +22,7 @@ PACKAGE_OF = {
 # Libraries of which only headers are used: what is included -> Debian's package.
 PACKAGE_OF_HEADER = {
     "boost/container/": "libboost-container-dev", "fmt/": "libfmt-dev",
+    "zstd.h": "libzstd-dev",
     "rocksdb/": "librocksdb-dev", "liblzf/": "liblzf-dev", "nlohmann/": "nlohmann-json3-dev", "spdlog/": "libspdlog-dev", "xxhash.h": "libxxhash-dev",
 }
 LOOK_UP = re.compile(r"\b(find_package|pkg_check_modules|pkg_search_module)\s*\(([^)]*)\)")

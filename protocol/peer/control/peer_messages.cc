@@ -68,6 +68,7 @@ std::string encode_hello(const LinkHello& hello) {
   writer.sized(hello.peer_address.host);
   writer.u16(hello.peer_address.port);
   writer.u64(hello.recipient);
+  writer.u16(hello.newest_protocol);
   return bytes;
 }
 
@@ -77,6 +78,10 @@ bool decode_hello(std::string_view bytes, LinkHello* hello) {
   hello->peer_address.host = reader.sized();
   hello->peer_address.port = reader.u16();
   hello->recipient = reader.u64();
+  hello->newest_protocol = reader.u16();
+  if (hello->newest_protocol > membership::kSupportedProtocols.newest) {
+    static_cast<void>(reader.rest());  // A later release may append fields.
+  }
   return reader.complete() && hello->peer_address.host.size() <= kHostBytesMax;
 }
 

@@ -23,6 +23,7 @@ struct LinkHello {
   membership::Address peer_address;
   /// The node for which the following frames are meant. Membership frames ignore it.
   NodeId recipient = 0;
+  membership::ProtocolVersion newest_protocol = membership::kSupportedProtocols.newest;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 

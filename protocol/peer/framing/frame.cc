@@ -77,12 +77,21 @@ std::string_view name_of(FrameError error) {
       return "too long";
     case FrameError::kBadChecksum:
       return "bad checksum";
+    case FrameError::kBadBatch:
+      return "invalid compressed data";
     case FrameError::kBadTag:
       return "forged, replayed or out of order";
     case FrameError::kForeignCluster:
       return "foreign cluster";
   }
   return "unknown";
+}
+
+std::string version_mismatch_text(membership::ProtocolVersion version) {
+  const bool is_peer_older = version < membership::kSupportedProtocols.oldest;
+  return "the peer uses protocol version " + std::to_string(version) + " and this node supports " +
+         membership::kSupportedProtocols.text() + "; upgrade " +
+         (is_peer_older ? "the peer" : "this node");
 }
 
 FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
@@ -95,15 +104,14 @@ FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
     return FrameError::kBadHeader;
   }
   header->version = record::load_le<uint8_t>(at + 16);
-  if (header->version != kProtocolVersion) {
+  if (header->version < membership::kFirstProtocolVersion ||
+      header->version > membership::kSupportedProtocols.newest) {
     return FrameError::kBadVersion;
   }
-  const auto kind = record::load_le<uint8_t>(at + 17);
-  if (kind < static_cast<uint8_t>(FrameKind::kHello) ||
-      kind > static_cast<uint8_t>(FrameKind::kPartsSkipped)) {
+  header->kind = static_cast<FrameKind>(record::load_le<uint8_t>(at + 17));
+  if (!is_known(header->kind)) {
     return FrameError::kBadKind;
   }
-  header->kind = static_cast<FrameKind>(kind);
   header->flags = record::load_le<uint16_t>(at + 18);
   if (header->flags != 0) {
     return FrameError::kBadFlags;
@@ -135,7 +143,7 @@ bool is_foreign(const FrameHeader& header, membership::ClusterId cluster_id) {
   const bool allows_any_cluster =
       header.kind == FrameKind::kHello || header.kind == FrameKind::kMembership ||
       header.kind == FrameKind::kChallenge || header.kind == FrameKind::kAnswer ||
-      header.kind == FrameKind::kWelcome;
+      header.kind == FrameKind::kWelcome || header.kind == FrameKind::kBatchesFollow;
   return !allows_any_cluster && (header.origin.cluster_id == 0 ||
                                  (cluster_id != 0 && header.origin.cluster_id != cluster_id));
 }

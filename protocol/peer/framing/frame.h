@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "replication/membership/cluster.h"
+#include "replication/membership/protocol_version.h"
 
 namespace kindred::peer {
 
@@ -25,12 +26,14 @@ enum class FrameKind : uint8_t {
   /// Tells the sender that the receiver still has the start of the current large frame from an
   /// interrupted transfer; see `ResumeOffset`.
   kPartsKept,
-  kPartsSkipped,  // Confirms that the sender is skipping the bytes that kPartsKept reported.
+  kPartsSkipped,   // Confirms that the sender is skipping the bytes that kPartsKept reported.
+  kBatchesFollow,  // The rest of the link consists of compressed batches; see BatchWriter.
 };
 
-/// The version of the protocol between nodes. Every frame header carries it, so nodes with
-/// different versions reject each other at the first frame of a connection.
-inline constexpr uint8_t kProtocolVersion = 6;
+constexpr bool is_known(FrameKind kind) {
+  return kind >= FrameKind::kHello && kind <= FrameKind::kBatchesFollow;
+}
+
 inline constexpr size_t kFrameHeaderBytes = 48;
 /// The maximum payload size. It leaves room for the largest client value (proto-max-bulk-len)
 /// together with its key and the key's concurrent versions.
@@ -49,7 +52,8 @@ struct FrameHeader {
   uint32_t payload_bytes = 0;
   FrameOrigin origin;
   uint32_t message_count = 0;  // The number of messages in a kData frame, otherwise 0.
-  uint8_t version = kProtocolVersion;
+  /// The oldest protocol version that the sender supports. Its hello names the newest.
+  uint8_t version{membership::kSupportedProtocols.oldest};
 };
 
 /// A complete, verified frame.
@@ -79,12 +83,15 @@ enum class FrameError : uint8_t {
   kBadHeader,  // The header is corrupt, so its length cannot be trusted.
   kTooLong,    // The payload exceeds the size limit.
   kBadChecksum,
+  kBadBatch,        // A batch cannot be decompressed, or is too large.
   kBadTag,          // The frame is forged, replayed, out of order or from another link.
   kForeignCluster,  // The sender belongs to another cluster, or to none.
 };
 
 /// Describes the error for log messages.
 [[nodiscard]] std::string_view name_of(FrameError error);
+/// Explains why this node cannot talk to a peer. `version` is the peer's nearest protocol version.
+[[nodiscard]] std::string version_mismatch_text(membership::ProtocolVersion version);
 
 /// Parses and validates a header before its payload arrives. The header has its own checksum,
 /// because a corrupt length would leave the link waiting for bytes that never come. `bytes` must

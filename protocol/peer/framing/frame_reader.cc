@@ -51,6 +51,9 @@ FrameStatus FrameReader::next(Frame* frame) {
   if (error_ != FrameError::kNone) {
     return FrameStatus::kError;
   }
+  if (batches_) {
+    return next_in_batch(frame);
+  }
   const size_t tag_bytes = mac_ ? FrameMac::kTagBytes : 0;
   const std::string_view received(buffer_.get() + begin_, end_ - begin_);
   if (frame_bytes_ == 0) {
@@ -83,13 +86,23 @@ FrameStatus FrameReader::next(Frame* frame) {
   return FrameStatus::kFrame;
 }
 
-std::string FrameReader::error_text() const {
-  if (error_ != FrameError::kBadVersion) {
-    return std::string(name_of(error_));
+FrameStatus FrameReader::next_in_batch(Frame* frame) {
+  std::string_view input(buffer_.get() + begin_, buffered_bytes());
+  const std::optional<Frame> found = batches_->next(&input);
+  batch_bytes_ += buffered_bytes() - input.size();
+  begin_ = end_ - input.size();
+  if (!found) {
+    return batches_->error() == FrameError::kNone ? FrameStatus::kNeedMore
+                                                  : fail(batches_->error());
   }
-  return "the peer uses protocol version " + std::to_string(header_.version) +
-         " and this node uses version " + std::to_string(kProtocolVersion) +
-         "; all nodes of a cluster must use the same version";
+  *frame = *found;
+  return is_foreign(frame->header, cluster_id_) ? fail(FrameError::kForeignCluster)
+                                                : FrameStatus::kFrame;
+}
+
+std::string FrameReader::error_text() const {
+  return error_ == FrameError::kBadVersion ? version_mismatch_text(header_.version)
+                                           : std::string(name_of(error_));
 }
 
 FrameStatus FrameReader::fail(FrameError error) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "protocol/peer/framing/batches.h"
 #include "protocol/peer/framing/frame.h"
 #include "protocol/peer/framing/link_auth.h"
 
@@ -42,6 +43,12 @@ class FrameReader {
   void set_payload_max(uint32_t bytes) { payload_bytes_max_ = bytes; }
   /// Requires each subsequent frame to be followed by a valid authentication tag.
   void expect_tags(FrameMac mac) { mac_.emplace(std::move(mac)); }
+  /// Reads the rest of the stream as compressed batches. A payload is then valid only until the
+  /// next call of next().
+  void expect_batches() { batches_.emplace(std::exchange(mac_, std::nullopt)); }
+  bool reads_batches() const { return batches_.has_value(); }
+  /// Returns the total size of the batches that have been read.
+  uint64_t batch_bytes() const { return batch_bytes_; }
 
   /// Returns at least `min_bytes` of free space at the end of the buffer. Invalidates all payload
   /// views.
@@ -67,6 +74,7 @@ class FrameReader {
 
  private:
   size_t wanted_capacity(size_t min_bytes) const;
+  FrameStatus next_in_batch(Frame* frame);
   FrameStatus fail(FrameError error);
 
   uint32_t payload_bytes_max_;
@@ -78,6 +86,8 @@ class FrameReader {
   size_t frame_bytes_ = 0;  // The size of the frame at begin_, or 0 until its header has been read.
   FrameHeader header_;      // The header of the frame at begin_.
   std::optional<FrameMac> mac_;
+  std::optional<BatchReader> batches_;
+  uint64_t batch_bytes_ = 0;
   FrameError error_ = FrameError::kNone;
 };
 

@@ -24,6 +24,8 @@ struct LargeFrame {
   MessageId id = 0;         // The id of the frame's message, or 0 for none.
   /// The key hash of the record in the frame, set if the transfer's progress should be reported.
   uint64_t key_hash = 0;
+  /// True if this node passes the message on for another, which needs progress reports for `id`.
+  bool is_relayed = false;
 
   size_t size() const;
   /// Returns the bytes from offset `at` to the end of the piece that contains it.

@@ -19,7 +19,7 @@ constexpr size_t kRumourBytes = 18;
 
 void visit_fields(auto& io, MaybeConst<membership::Member> auto& member) {
   io(member.id, member.directory, member.name, member.client_address, member.peer_address,
-     member.zone, member.weight);
+     member.zone, member.weight, member.datacenter);
   io.require(is_valid(member));
 }
 
@@ -72,7 +72,7 @@ void visit_fields(auto& io, MaybeConst<membership::SwimMessage> auto& message) {
 }
 
 void visit_fields(auto& io, MaybeConst<membership::Gossip> auto& gossip) {
-  io(gossip.unix_ms, gossip.version, gossip.message, gossip.address_digest);
+  io(gossip.unix_ms, gossip.version, gossip.message, gossip.address_digest, gossip.newest_protocol);
 }
 
 void visit_fields(auto& io, MaybeConst<membership::AddressUpdate> auto& update) {

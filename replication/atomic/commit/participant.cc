@@ -17,6 +17,11 @@ constexpr uint64_t kInquiryIntervalUs = 100'000;
 /// coordinator's memory use for a transaction on many keys.
 constexpr size_t kCopiedBytesPerParticipant = size_t{512} << 10;
 
+/// A prepared participant normally learns the outcome within three round trips.
+uint64_t inquiry_interval_us(const core::ShardCore& core) {
+  return kInquiryIntervalUs + 3 * core.topology.farthest_us();
+}
+
 }  // namespace
 
 StepResult StepResult::immediate(StepReply::Status status, Outcome outcome) {
@@ -50,7 +55,7 @@ Participant::Participant(TermState& term, const TransactionStep& step, Now now)
       locks_(term.context, term.partition(), step.age),
       incarnation_(term.next_number()),
       copy_budget_(kCopiedBytesPerParticipant),
-      inquire_at_us_(now.mono_us + kInquiryIntervalUs) {
+      inquire_at_us_(now.mono_us + inquiry_interval_us(term.core)) {
   staged_.emplace(term, locks_);
 }
 
@@ -95,9 +100,10 @@ std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, N
   if (is_new) {
     step_ = step.number;
     result_.reset();
+    staged_->set_site(request);
     staged_->set_time({step.now_ms, step.earliest_now_ms});
     term_.advance_time(now, step.now_ms);
-    inquire_at_us_ = now.mono_us + kInquiryIntervalUs;
+    inquire_at_us_ = now.mono_us + inquiry_interval_us(term_.core);
   }
   if (!result_) {
     result_ = try_next_step(request, is_new, now);
@@ -308,7 +314,7 @@ void Participant::inquire() {
 
 void Participant::on_inquiry_reply(const ExecuteReply& reply, Now now) {
   is_inquiring_ = false;
-  inquire_at_us_ = now.mono_us + kInquiryIntervalUs;
+  inquire_at_us_ = now.mono_us + inquiry_interval_us(term_.core);
   term_.wake();
   if (phase_ == Phase::kCommitting) {
     return;

@@ -5,6 +5,7 @@
 
 #include "replication/atomic/commit/step_router.h"
 #include "replication/atomic/log/majority.h"
+#include "replication/atomic/sites/site_rules.h"
 #include "replication/base/assert.h"
 
 namespace kindred::atomic {
@@ -16,6 +17,19 @@ Outcome no_majority_error(const core::ShardCore& core, uint16_t partition) {
   error.needed = static_cast<uint8_t>(majority_size(core, partition));
   error.seen = std::min<uint8_t>(core.topology.replicas_up(partition), error.needed - 1);
   return error;
+}
+
+/// Returns the part of the view that a participant needs in order to lock `keys`.
+std::shared_ptr<const SiteView> view_of_keys(const SiteView& view,
+                                             std::span<const KeyHolder> keys) {
+  auto part = std::make_shared<SiteView>(SiteView{view.client});
+  for (const KeyHolder& key : keys) {
+    if (const KeyVersion* version = find_version(view, key.ref()); version != nullptr) {
+      part->keys.push_back(*version);
+    }
+  }
+  sort_versions(part.get());
+  return part;
 }
 
 }  // namespace
@@ -78,6 +92,7 @@ bool RemoteKeys::use(const KeyRef& key) {
   }
   KINDRED_ASSERT(found->second.is_locked, "A transaction must lock a key before using it.");
   found->second.participant->is_used = true;
+  found->second.is_used = true;
   return !found->second.is_copied;
 }
 
@@ -90,8 +105,10 @@ bool RemoteKeys::precompute(const Operation& operation) {
   return result_.has_value();
 }
 
-Outcome RemoteKeys::take_result() {
+Outcome RemoteKeys::take_result(const KeyRef& key) {
   KINDRED_ASSERT(result_.has_value(), "A procedure precomputes each operation.");
+  Dot& written = keys_.at(key.key).written;
+  written = std::max(written, result_->dot);
   return *std::exchange(result_, std::nullopt);
 }
 
@@ -128,6 +145,17 @@ DecisionRecord RemoteKeys::take_decision() {
   return decision;
 }
 
+void RemoteKeys::add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const {
+  for (const KeyHolder& name : names_) {
+    if (const Key& key = keys_.at(name.ref().key); key.is_used && !key.is_copied) {
+      versions->push_back({name, key.context});
+      if (with_writes && !key.written.is_zero()) {
+        versions->back().context.raise(key.written.actor, key.written.stamp);
+      }
+    }
+  }
+}
+
 void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation* operation) {
   Participant& participant = participants_.at(partition);
   step.transaction = id_;
@@ -142,6 +170,8 @@ void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation*
   } else if (step.kind == TransactionStep::Kind::kPrepare) {
     request.replicas = request_.replicas;
     request.synced = request_.synced;
+  } else if (step.kind == TransactionStep::Kind::kLock && request_.site != nullptr) {
+    request.site = view_of_keys(*request_.site, step.keys);
   }
   const auto then = [this, partition, kind = step.kind](const ExecuteReply& reply, Now) {
     --steps_in_flight_;
@@ -205,6 +235,7 @@ bool RemoteKeys::take_locks(Participant& participant, const StepReply& reply) {
     key.is_locked = true;
     key.is_copied = reply.keys[i].is_copied;
     key.fingerprint = reply.keys[i].fingerprint;
+    key.context = reply.keys[i].context;
     if (key.is_copied && !staged_.adopt(name, reply.keys[i], reply.above)) {
       return false;
     }

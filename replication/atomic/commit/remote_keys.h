@@ -48,7 +48,7 @@ class RemoteKeys {
   /// methods, which correspond to those of ProcedureKeys.
   [[nodiscard]] bool use(const KeyRef& key);
   [[nodiscard]] bool precompute(const Operation& operation);
-  Outcome take_result();
+  Outcome take_result(const KeyRef& key);
   uint64_t fingerprint(const KeyRef& key) const { return keys_.at(key.key).fingerprint; }
 
   /// Starts the prepare phase of two-phase commit. If `commits` is false, the participants discard
@@ -57,6 +57,8 @@ class RemoteKeys {
   /// Returns the decision to commit, once all participants have agreed. The caller must log the
   /// record if it lists any participants.
   DecisionRecord take_decision();
+  /// Like StagedTransaction::seen_versions(), for the keys that were not copied.
+  void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;
 
  private:
   struct Participant {
@@ -72,6 +74,10 @@ class RemoteKeys {
     bool is_locked = false;
     bool is_copied = false;
     uint64_t fingerprint = 0;
+    bool is_used = false;
+    /// For a key that was not copied, its context when it was locked, and the last write since.
+    CausalContext context = {};
+    Dot written = {};
   };
 
   void send(uint16_t partition, TransactionStep step, const Operation* operation = nullptr);

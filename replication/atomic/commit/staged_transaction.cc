@@ -50,6 +50,14 @@ std::optional<Outcome> StagedTransaction::error() const {
 bool StagedTransaction::open(const KeyRef& key) {
   KINDRED_ASSERT(key.partition == term_.partition(),
                  "A leader locks only the keys of its partition.");
+  if (site_writes_ != nullptr) {
+    if (const auto status = site_writes_->obtain(key, now_);
+        status != SiteWrites::Status::kStored) {
+      has_failed_ = has_failed_ || status == SiteWrites::Status::kFailed;
+      requested_.emplace_back().assign(key);
+      return false;
+    }
+  }
   WorkingKey& shared = term_.working_set.get(key);
   const bool is_locked = locks_.acquire(shared.lock);
   if (is_locked && is_open(key)) {
@@ -77,6 +85,7 @@ LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
   locked.is_copied = !key.own.is_large() &&
                      key.own.value_bytes() <= std::min<uint64_t>(kCopiedKeyBytesMax, *budget);
   if (!locked.is_copied) {
+    locked.context = key.own.head().context;
     locked.fingerprint = key.own.fingerprint(term_.advance_time(now_).now_ms);
   } else if (!key.own.head().never_written()) {
     locked.record = term_.core.store.encode_owned(key.name, key.own.head());
@@ -155,6 +164,7 @@ Outcome StagedTransaction::run(const Operation& operation) {
   Outcome outcome = std::move(*result_);
   result_.reset();
   ++operations_;
+  key.is_used = true;
   if (key.expired_ms > time_.now_ms) {
     // Remove the versions that expired after the transaction started but before the key was locked.
     // The caller checks TTLs against the start time, and would treat them as live.
@@ -173,7 +183,8 @@ Outcome StagedTransaction::run(const Operation& operation) {
 }
 
 uint64_t StagedTransaction::fingerprint(const KeyRef& name) {
-  const OpenKey& key = opened(name);
+  OpenKey& key = opened(name);
+  key.is_used = true;
   return key.own.fingerprint(now_ms_for(key));
 }
 
@@ -197,6 +208,17 @@ std::vector<KeyChange> StagedTransaction::changes(bool of_copies) const {
     }
   }
   return changes;
+}
+
+std::vector<KeyVersion> StagedTransaction::seen_versions(bool with_writes) const {
+  std::vector<KeyVersion> versions;
+  for (const auto& [name, key] : keys_) {
+    if (key.is_used) {
+      versions.push_back({KeyHolder(key.name), (with_writes ? key.own : key.base).head().context,
+                          key.shared != nullptr ? term_.core.self : 0});
+    }
+  }
+  return versions;
 }
 
 void StagedTransaction::commit_reads() {

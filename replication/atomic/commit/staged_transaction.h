@@ -31,6 +31,9 @@ class StagedTransaction {
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 
+  /// Makes the keys that are opened from now on include the local writes that `request` must see.
+  void set_site(const ExecuteRequest& request) { site_writes_ = term_.site_writes_for(request); }
+  bool has_waited_for_site() const { return site_writes_ != nullptr && site_writes_->has_waited(); }
   bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
   /// Locks and loads a key of this partition. Returns false if the key is not ready yet, in which
   /// case poll() keeps trying.
@@ -54,6 +57,8 @@ class StagedTransaction {
   /// Returns the transaction's writes to keys copied from other partitions if `of_copies` is true,
   /// and otherwise its writes to this partition's keys.
   std::vector<KeyChange> changes(bool of_copies) const;
+  /// Returns the versions of the keys that were used, with or without the transaction's writes.
+  std::vector<KeyVersion> seen_versions(bool with_writes) const;
   /// Records the transaction's reads of this partition in the current batch, so that the values it
   /// read become as durable as its result.
   void commit_reads();
@@ -72,6 +77,7 @@ class StagedTransaction {
     /// The key's latest expiry time that had already passed when it was locked, or 0.
     uint64_t expired_ms = 0;
     size_t argument_bytes = 0;  // The total size of the arguments of all writes to the key.
+    bool is_used = false;
     bool is_written = false;
   };
 
@@ -82,6 +88,7 @@ class StagedTransaction {
 
   TermState& term_;
   LockOwner& locks_;
+  std::unique_ptr<SiteWrites> site_writes_;
   types::MutationTime time_{0};
   uint64_t waits_until_us_ = 0;
   Now now_;

@@ -55,7 +55,8 @@ void Executor::reply(const Request& request, ExecuteReply::Status status) {
   term_.context.network.send(
       request.reply_to, term_.partition(),
       ExecuteReply{message.requester, message.id, message.attempt, status,
-                   is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr},
+                   is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr,
+                   is_done ? request.versions : std::vector<KeyVersion>()},
       request.transfer);
 }
 
@@ -107,6 +108,8 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   if (operation.modification == Modification::kProcedure) {
     request.procedure = core.ports.make_procedure(operation);
     announce_if_large(term_.core, request.procedure.get());
+  } else {
+    request.site_writes = term_.site_writes_for(message);
   }
   is_scan_due_ = is_scan_due_ || operation.kind != OpKind::kModify;
   if (operation.blocked_since() != 0) {
@@ -140,7 +143,7 @@ void Executor::run(LogIndex relog_through, Now now) {
     participants_.restore();
     decisions_.restore();
   }
-  if (!queue_.empty() || !concurrent_.empty()) {
+  if (!queue_.empty() || !concurrent_.empty() || term_.working_set.merges_early()) {
     term_.working_set.merge_partition(now);
   }
   term_.working_set.release_applied();
@@ -199,6 +202,13 @@ bool Executor::try_execute(Request& request, Now now) {
   if (is_procedure && term_.context.pause) {
     return false;
   }
+  if (request.site_writes != nullptr) {
+    const SiteWrites::Status status = request.site_writes->obtain(operation.key, now);
+    if (status != SiteWrites::Status::kStored) {
+      return status == SiteWrites::Status::kFailed && !follows_queued(request) &&
+             complete(request, term_.load_failure());
+    }
+  }
   // Start loading the keys before checking whether the request must wait, so that the loads of all
   // queued requests overlap.
   if (!load_declared_keys(request, now) || follows_queued(request)) {
@@ -209,10 +219,26 @@ bool Executor::try_execute(Request& request, Now now) {
     return busy != OutcomeCode::kOk && complete(request, failure(busy));
   }
   if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
-      term_.core.awaited.has_takers(operation.key.hash)) {
+      would_overtake_waiters(operation)) {
     return complete(request, Outcome{});
   }
   return is_procedure ? run_procedure(request, now) : run_operation(request, now);
+}
+
+/// Returns true if a new blocking pop must queue behind the clients that wait for its key. Across a
+/// WAN, queueing costs several round trips, so the pop may take an element that none of them needs.
+bool Executor::would_overtake_waiters(const Operation& operation) {
+  const size_t takers = term_.core.awaited.takers(operation.key.hash);
+  if (takers == 0 || term_.log.distance_us() == 0) {
+    return takers != 0;
+  }
+  const types::StagedKey& key = term_.working_set.get(operation.key).current;
+  const auto is_poppable = [](uint8_t type) { return type == kTypeList || type == kTypeSortedSet; };
+  if (key.is_large()) {
+    return !is_poppable(key.collection()->type()) || key.collection()->count() <= takers;
+  }
+  return std::cmp_less_equal(
+      std::ranges::count_if(key.head().siblings, is_poppable, &Sibling::type), takers);
 }
 
 bool Executor::answer_from_history(Request& request) {
@@ -223,7 +249,8 @@ bool Executor::answer_from_history(Request& request) {
   }
   if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
     Outcome outcome;
-    const bool is_kept = earlier->size() != 0 && types::decode_outcome(earlier->bytes(), &outcome);
+    const bool is_kept = earlier->size() != 0 &&
+                         types::decode_logged_reply(earlier->bytes(), &outcome, &request.versions);
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
   const bool may_be_forgotten =
@@ -455,6 +482,9 @@ bool Executor::run_procedure(Request& request, Now now) {
     request.is_concurrent = request.run->is_concurrent();
     running_ = outcome || request.is_concurrent ? nullptr : &request;
   }
+  if (outcome && outcome->code == OutcomeCode::kOk && request.message.site != nullptr) {
+    request.versions = request.run->attempt()->seen_versions();
+  }
   return outcome && complete(request, std::move(outcome));
 }
 
@@ -500,6 +530,10 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
+  if (std::exchange(request.site_writes, nullptr) != nullptr && request.loaded_keys != 0) {
+    const WorkingKey& key = term_.working_set.get(request.operation().key);
+    request.versions.push_back({key.name, key.current.head().context, term_.core.self});
+  }
   request.run.reset();
   request.background.reset();
   request.lock.reset();
@@ -510,6 +544,20 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   ++term_.batch.operations;
   open_.push_back(request.message.id);
   return true;
+}
+
+/// Encodes the reply that is kept for retries. The result is empty if the reply is too large.
+Value Executor::logged_outcome(const Request& request, bool is_logged) {
+  const Operation& operation = request.operation();
+  const bool may_write = is_logged && operation.kind != OpKind::kRead;
+  // The version that a single-key command wrote follows from its outcome.
+  const bool has_versions = may_write && operation.modification == Modification::kProcedure;
+  const std::span<const KeyVersion> versions(request.versions.data(),
+                                             has_versions ? request.versions.size() : 0);
+  const bool is_kept =
+      request.outcome != nullptr && reply_bytes_of(*request.outcome) + versions.size_bytes() <=
+                                        (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
+  return is_kept ? Value::taken(types::encode_logged_reply(*request.outcome, versions)) : Value();
 }
 
 Executor::Batch Executor::seal(Now now) {
@@ -527,8 +575,11 @@ Executor::Batch Executor::seal(Now now) {
   entry->decisions = std::move(batch.decisions);
   entry->must_sync = batch.must_sync;
   if (is_logged) {
-    being_logged_ = std::exchange(unlogged_, {});
-    entry->replies = being_logged_.replies();
+    entry->replies = std::exchange(unlogged_, {}).replies();
+    if (!term_.log.entries().has_uncommitted()) {
+      being_logged_ = {};
+    }
+    being_logged_.add(entry->replies, {}, now);
   }
   for (const RequestId& id : open_) {
     Request& request = requests_.at(id);
@@ -538,13 +589,8 @@ Executor::Batch Executor::seal(Now now) {
       // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
       continue;
     }
-    const bool may_write = is_logged && request.operation().kind != OpKind::kRead;
-    const bool is_kept =
-        request.outcome != nullptr && reply_bytes_of(*request.outcome) <=
-                                          (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
     entry->replies.push_back(
-        {id, request.message.finished_below,
-         is_kept ? Value::taken(types::encode_outcome(*request.outcome)) : Value()});
+        {id, request.message.finished_below, logged_outcome(request, is_logged)});
   }
   if (!is_logged) {
     unlogged_.add(entry->replies, {}, now);

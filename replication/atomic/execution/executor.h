@@ -78,7 +78,10 @@ class Executor {
   bool is_busy() const {
     return !requests_.empty() || !participants_.empty() || !decisions_.empty();
   }
-  bool is_idle() const { return !is_busy() && !has_open_batch() && term_.working_set.empty(); }
+  bool is_idle() const {
+    return !is_busy() && !has_open_batch() && term_.working_set.empty() &&
+           !term_.working_set.merges_early();
+  }
 
  private:
   enum class Phase : uint8_t { kQueued, kExecuted, kSealed };
@@ -103,7 +106,10 @@ class Executor {
     std::unique_ptr<LockOwner> lock;
     std::optional<BackgroundOperation> background;
     std::shared_ptr<const StepReply> step_reply;
-    size_t loaded_keys = 0;  // How many of the request's declared keys have been loaded.
+    std::unique_ptr<SiteWrites>
+        site_writes;                   // It is null for a procedure, whose attempts have their own.
+    std::vector<KeyVersion> versions;  // See ExecuteReply::versions.
+    size_t loaded_keys = 0;            // How many of the request's declared keys have been loaded.
     /// The result to send, or null if it is unknown whether an earlier attempt was executed.
     std::shared_ptr<const Outcome> outcome;
 
@@ -129,6 +135,8 @@ class Executor {
   bool complete(Request& request, std::optional<Outcome> outcome);
 
   [[nodiscard]] bool load_declared_keys(Request& request, Now now);
+  bool would_overtake_waiters(const Operation& operation);
+  static Value logged_outcome(const Request& request, bool is_logged);
   [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
   StepResult answer_inquiry(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
@@ -158,8 +166,7 @@ class Executor {
   /// next entry. Otherwise a retried read could run again and see writes that came later in the
   /// client's pipeline.
   RequestHistory unlogged_;
-  /// The replies that were moved from `unlogged_` to the last log entry, which may not be committed
-  /// yet.
+  /// The replies that were moved from `unlogged_` to log entries that may not be committed yet.
   RequestHistory being_logged_;
 };
 

@@ -65,7 +65,8 @@ void KeyChecks::advance(MessageId id, Now now) {
 void KeyChecks::ask(MessageId id, Check& check, Now now) {
   const bool resends = now.mono_us >= check.resend_at_us;
   if (resends) {
-    check.resend_at_us = now.mono_us + kKeyCheckResendUs;
+    check.resend_at_us = now.mono_us + kKeyCheckResendUs +
+                         core_.topology.partition_distance_us(check.key.partition());
   }
   for (const NodeId peer : core_.topology.others_up(check.key.partition())) {
     PeerState& state = check.peers[peer];

@@ -59,7 +59,22 @@ void Leader::start_executor() {
 }
 
 bool Leader::awaits_majority() const {
-  return log_.entries().has_uncommitted() || !followers_.is_confirmed(probe_);
+  return log_.entries().has_uncommitted() || !window_.empty();
+}
+
+/// Returns true if a majority has stored the log up to `index` and has answered the leadership
+/// check `probe`. The commit of a later entry proves the same as that check, whose message may be
+/// lost.
+bool Leader::is_replicated(LogIndex index, uint64_t probe) const {
+  const LogIndex committed = log_.entries().committed().index;
+  return committed > index || (committed == index && followers_.is_confirmed(probe));
+}
+
+void Leader::advance_window(Now now) {
+  while (!window_.empty() && is_replicated(window_.oldest().index, window_.oldest().probe)) {
+    window_.pop();
+    progress_us_ = window_.empty() ? progress_us_ : now.mono_us;
+  }
 }
 
 /// Returns true if the leader must pause appending. Entries that a majority has applied are not
@@ -79,12 +94,13 @@ void Leader::run(Now now) {
   start_executor();
   log_.save();
   commit(now);
+  advance_window(now);
   log_.apply(now);
   truncate();
   if (executor_ && is_established() && can_continue(now)) {
     executor_->run(relog_limit(), now);
-    if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() && !awaits_majority() &&
-        !is_log_full() && can_continue(now)) {
+    if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() &&
+        window_.is_open(log_.distance_us(), now.mono_us) && !is_log_full() && can_continue(now)) {
       seal(now);
     }
   }
@@ -96,7 +112,7 @@ void Leader::run(Now now) {
 }
 
 uint64_t Leader::handover_pause_us() const {
-  return std::min(context_.request_timeout_us() / 5, kHandoverPauseUsMax);
+  return std::min(context_.request_timeout_us() / 5, kHandoverPauseUsMax + 2 * log_.distance_us());
 }
 
 /// Asks the successor to take over once the logged requests have been answered. The successor could
@@ -120,9 +136,10 @@ void Leader::commit(Now now) {
   const LogPosition last = log_.entries().last();
   KINDRED_ASSERT(last.term == log_.promise().term,
                  "A leader counts replicas only for its own entries.");
-  if (log_.entries().has_uncommitted() && followers_.is_stored(last.index)) {
+  for (LogIndex next = std::max(log_.entries().committed().index + 1, followers_.term_start());
+       next <= last.index && followers_.is_stored(next); ++next) {
     ++context_.core.metrics.leader_entries;
-    log_.commit_through(last.index, now);
+    log_.commit_through(next, now);
   }
 }
 
@@ -178,7 +195,8 @@ void Leader::seal(Now now) {
     return;
   }
   Executor::Batch batch = executor_->seal(now);
-  probe_ = 0;
+  const size_t bytes = batch.entry != nullptr ? batch.entry->bytes() : 0;
+  uint64_t probe = 0;
   if (batch.entry != nullptr) {
     for (const TransactionId& id : batch.entry->resolved) {
       resolved_.emplace_back(batch.entry->position.index, id);
@@ -188,10 +206,12 @@ void Leader::seal(Now now) {
     }
     log_.append(std::move(batch.entry));
   } else {
-    probe_ = followers_.request_confirmation();
+    probe = followers_.request_confirmation();
   }
-  batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe_, now.mono_us});
-  progress_us_ = now.mono_us;
+  batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe, now.mono_us,
+                      executor_->working_set().read_durability().seal(now)});
+  progress_us_ = window_.empty() ? now.mono_us : progress_us_;
+  window_.push({log_.entries().last().index, probe, now.mono_us, bytes});
   // Run again, because queued requests can now fill a new batch, and a leader without followers can
   // commit immediately.
   context_.wake(log_.partition());
@@ -199,7 +219,7 @@ void Leader::seal(Now now) {
 
 void Leader::answer(Now now) {
   for (SealedBatch& batch : batches_) {
-    if (batch.index > log_.applied() || !followers_.is_confirmed(batch.probe)) {
+    if (batch.index > log_.applied() || !is_replicated(batch.index, batch.probe)) {
       break;
     }
     KINDRED_ASSERT(batch.index <= log_.entries().committed().index,
@@ -228,6 +248,9 @@ bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
 /// partitions of a transaction to commit, and for any further acknowledgements that W or DW
 /// requires.
 bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) {
+  if (!executor_->working_set().read_durability().is_durable(batch.reads)) {
+    return false;
+  }
   if (executor_->decisions()->delays(id)) {
     return false;
   }

@@ -4,6 +4,7 @@
 #include <deque>
 #include <optional>
 
+#include "replication/atomic/execution/batch_window.h"
 #include "replication/atomic/execution/executor.h"
 #include "replication/atomic/log/follower_progress.h"
 #include "replication/atomic/log/log_context.h"
@@ -11,9 +12,9 @@
 
 namespace kindred::atomic {
 
-/// A partition's leader for one term. It replicates and commits the Executor's batches one at a
-/// time, and truncates the log. A replica that is still bootstrapping can lead too, but it executes
-/// no requests and only commits the entries left by earlier leaders.
+/// A partition's leader for one term. It replicates and commits the Executor's batches in
+/// order, and truncates the log. A replica that is still bootstrapping can lead too, but it
+/// executes no requests and only commits the entries left by earlier leaders.
 class Leader {
  public:
   /// Starts leading in the term `log.promise().term`, which this replica has just won.
@@ -49,6 +50,7 @@ class Leader {
     /// still leads. Otherwise 0.
     uint64_t probe = 0;
     uint64_t sealed_us = 0;
+    uint64_t reads = 0;  // The batch's number in ReadDurability.
   };
 
   void start_executor();
@@ -56,6 +58,8 @@ class Leader {
   void truncate();
   LogIndex first_needed_record() const;
   LogIndex relog_limit() const;
+  bool is_replicated(LogIndex index, uint64_t probe) const;
+  void advance_window(Now now);
   bool awaits_majority() const;
   bool is_log_full() const;
   void seal(Now now);
@@ -81,9 +85,9 @@ class Leader {
   /// Requests with sequence numbers up to this one may be in entries that were truncated before all
   /// followers had stored them.
   Stamp skippable_ = 0;
-  uint64_t probe_ = 0;  // The id of the leadership check that the last batch needs, or 0 for none.
-  /// The monotonic time at which the last batch was closed, or a large entry's transfer last made
-  /// progress.
+  BatchWindow window_;
+  /// The monotonic time at which the wait for the oldest batch in `window_` began, or a large
+  /// entry's transfer last made progress.
   uint64_t progress_us_;
   NodeId successor_ = 0;          // The follower that is about to be asked to take over, or 0.
   uint64_t paused_until_us_ = 0;  // During a handover, no batch is closed before this time.

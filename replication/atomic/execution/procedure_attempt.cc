@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "replication/atomic/progress_ids.h"
+#include "replication/atomic/sites/site_rules.h"
 
 namespace kindred::atomic {
 
@@ -23,7 +24,17 @@ ProcedureAttempt::ProcedureAttempt(TermState& term, ExecuteRequest& request,
       was_wounded_(was_wounded),
       locks_(term.context, term.partition(), age),
       staged_(term, locks_),
-      procedure_(std::move(procedure)) {}
+      procedure_(std::move(procedure)) {
+  staged_.set_site(request);
+}
+
+std::vector<KeyVersion> ProcedureAttempt::seen_versions() const {
+  std::vector<KeyVersion> versions = staged_.seen_versions(commits_);
+  if (remote_ != nullptr) {
+    remote_->add_seen_versions(commits_, &versions);
+  }
+  return versions;
+}
 
 bool ProcedureAttempt::open(const KeyRef& key) {
   if (staged_.is_open(key)) {
@@ -49,8 +60,8 @@ void ProcedureAttempt::raise_write_quorum(const KeyRef& key) {
   const uint8_t copies =
       core.topology.replica_count_of(core.topology.with_partition(key).partition);
   const uint8_t replicas =
-      std::min(copies, core.topology.quorum_of(core.topology.keyspace_of(key.key)).write);
-  if (replicas > copies / 2 + 1) {
+      quorum_size(core.topology.quorum_of(core.topology.keyspace_of(key.key)).write, copies);
+  if (replicas > copies / 2 + 1 && !has_local_quorums(core.topology, key)) {
     request_.replicas = std::max(request_.replicas, replicas);
   }
 }
@@ -60,7 +71,8 @@ Outcome ProcedureAttempt::run(const Operation& operation) {
       !term_.core.topology.cluster().keyspaces.empty()) {
     raise_write_quorum(operation.key);
   }
-  return is_at_participant(operation.key) ? remote_->take_result() : staged_.run(operation);
+  return is_at_participant(operation.key) ? remote_->take_result(operation.key)
+                                          : staged_.run(operation);
 }
 
 uint64_t ProcedureAttempt::fingerprint(const KeyRef& key) {

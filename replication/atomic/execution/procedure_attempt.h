@@ -35,6 +35,9 @@ class ProcedureAttempt final : private ProcedureKeys {
   Outcome& outcome() { return outcome_; }
   /// Returns true while one of the operations runs in the background.
   bool is_computing() const { return staged_.is_computing(); }
+  bool has_waited_for_site() const { return staged_.has_waited_for_site(); }
+  /// Returns the writes that the finished attempt has read or committed.
+  std::vector<KeyVersion> seen_versions() const;
   LockOwner& locks() { return locks_; }
   /// Returns the keys that the procedure uses in other partitions, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }

@@ -20,7 +20,7 @@ ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
 
 bool ProcedureRun::is_concurrent() {
   return !attempt_ || attempt_->remote() != nullptr || attempt_->locks().has_waited() ||
-         attempt_->is_computing();
+         attempt_->is_computing() || attempt_->has_waited_for_site();
 }
 
 std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {

@@ -36,6 +36,8 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.resolve = &resolve_;
   staging.paging = core.config.paging;
   staging.actor = working_set.actor();
+  staging.merges_ttl = core.topology.sites().has_remote() &&
+                       core.topology.quorum_of(staging.keyspace).scope == QuorumScope::kLocal;
   staging.stamp_above = std::max(
       {core.clock.highest(), stamp_at_ms(time.now_ms), core.round_marks.stamp_floor(partition())});
   return staging;

@@ -6,6 +6,7 @@
 #include "replication/atomic/execution/working_set.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
+#include "replication/atomic/sites/site_writes.h"
 
 namespace kindred::atomic {
 
@@ -56,6 +57,13 @@ class TermState {
   /// Returns a new id for a transaction or a set of locks. The ids start at a random value, so
   /// other leaders are unlikely to use the same ones.
   uint64_t next_number();
+  /// Returns the object that obtains the local writes that the request must see, or null if there
+  /// can be none.
+  std::unique_ptr<SiteWrites> site_writes_for(const ExecuteRequest& request) {
+    return request.site != nullptr
+               ? std::make_unique<SiteWrites>(context, merged_changes, request.site)
+               : nullptr;
+  }
   /// The outcome of a request whose key could not be loaded.
   Outcome load_failure() const;
 
@@ -63,6 +71,7 @@ class TermState {
   core::ShardCore& core;
   PartitionLog& log;
   WorkingSet working_set;
+  MergedChanges merged_changes{context, partition()};
   OpenBatch batch;
   uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
 

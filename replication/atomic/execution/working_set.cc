@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/atomic/sites/site_rules.h"
 #include "replication/base/assert.h"
 
 namespace kindred::atomic {
@@ -13,11 +14,14 @@ namespace {
 /// If a majority may lack a key that a command reads, a key up to this size is included in the log
 /// entry. A larger key is reconciled with the replicas beforehand.
 constexpr uint64_t kLoggedKeyBytesMax = 4096;
+/// The same limit if reconciling the key would cost a round trip to a distant replica.
+constexpr uint64_t kDistantLoggedKeyBytesMax = 65'536;
 /// Writes to a paged collection pause when the leader has changed this much of it in memory.
 constexpr size_t kUnsavedBytesMax = size_t{1} << 20;
 constexpr uint64_t kEvictionIntervalUs = 100'000;
 constexpr size_t kKeysPerQueuedRequest = 16;
 constexpr uint64_t kMergeRetryUs = 200'000;
+constexpr uint32_t kEarlyMergeAttemptsMax = 8;
 
 size_t unsaved_bytes_of(const WorkingKey& key) {
   return key.current.is_large() ? key.current.collection()->unsaved_bytes() : 0;
@@ -27,6 +31,14 @@ size_t unsaved_bytes_of(const WorkingKey& key) {
 /// lack the state that was read.
 bool needs_effect(const WorkingKey& key) {
   return key.is_unsure || key.base.head().context != key.current.head().context;
+}
+
+/// May throw pages::PageFault.
+types::StagedKey merge_staged(const core::LocalKeyState& stored, const types::StagedKey& staged) {
+  core::LocalKeyState merged = staged.is_large() ? stored.merged_with(*staged.collection())
+                                                 : stored.merged_with(staged.head());
+  return merged.large != nullptr ? types::StagedKey(merged.large)
+                                 : types::StagedKey(std::move(merged.state));
 }
 
 }  // namespace
@@ -73,18 +85,69 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
   }
   const bool may_reload = !key.is_open && !has_unapplied_effects(key);
   if (key.phase == WorkingKey::Phase::kReady && key.is_stale) {
-    // A write has bypassed the log, so the key must be reloaded. Wait until this leader's own
-    // writes have reached storage, or reloading would lose them.
+    // A write has bypassed the log. Reloading the key would lose this leader's own writes if they
+    // have not reached storage.
     if (!may_reload) {
-      return false;
+      return merge_stored(key);
     }
     load(key, now);
   }
   if (key.phase == WorkingKey::Phase::kReady && use == Use::kAtomic && key.is_unsure &&
-      !key.is_checked && may_reload && key.current.value_bytes() > kLoggedKeyBytesMax) {
+      !key.is_checked && may_reload &&
+      key.current.value_bytes() >
+          (log_.distance_us() == 0 ? kLoggedKeyBytesMax : kDistantLoggedKeyBytesMax)) {
     check_and_load(key, now);
   }
   return key.phase != WorkingKey::Phase::kLoading;
+}
+
+/// Merges the stored state into a key with local scope that has unapplied writes. Local writes
+/// arrive all the time, and each would otherwise stall the key for a WAN round trip. Returns false
+/// if the key has to be reloaded later instead.
+bool WorkingSet::merge_stored(WorkingKey& key) {
+  core::ShardCore& core = context_.core;
+  core::LocalKeyState stored;
+  if (key.is_open || !has_local_quorums(core.topology, key.name.ref()) ||
+      !core.store.peek(key.name.ref(), &stored)) {
+    return false;
+  }
+  stored.state.own();
+  types::StagedKey current;
+  types::StagedKey base;
+  const bool is_merged = core.page_work.try_now([&] {
+    current = merge_staged(stored, key.current);
+    base = key.is_in_batch ? merge_staged(stored, key.base) : types::StagedKey();
+  });
+  // The batch's effect is the difference between the two, so they must be comparable.
+  if (!is_merged || (base.is_large() && current.is_large() &&
+                     base.collection()->type() != current.collection()->type())) {
+    return false;
+  }
+  key.current = std::move(current);
+  key.base = std::move(base);
+  key.is_stale = false;
+  note_local_writes(key, stored.state.context);
+  if (key.current.is_large()) {
+    release_later(key);
+  }
+  return true;
+}
+
+/// Arranges for the stored writes of a key with local scope to reach a majority if an atomic
+/// command reads them. Timestamps do not show which have done so, because local writes can arrive
+/// late.
+void WorkingSet::note_local_writes(WorkingKey& key, const CausalContext& stored) {
+  const auto is_own = [this](const auto& write) { return write.actor == actor_; };
+  if (std::ranges::all_of(stored.vector(), is_own) && stored.dots().empty()) {
+    return;
+  }
+  const Dot& floor = key.current.head().floor;
+  key.unobserved_set = is_own(floor) ? Dot{} : floor;
+  key.is_unsure = !key.current.is_large() && key.current.value_bytes() <= kLoggedKeyBytesMax;
+  key.unsecured = key.is_unsure ? CausalContext() : stored;
+  if (key.is_in_batch) {
+    note_read(key);  // The batch's effect is now computed from the merged states.
+  }
 }
 
 void WorkingSet::unload(WorkingKey& key) const {
@@ -157,20 +220,26 @@ bool WorkingSet::is_last_written_here(const State& head) const {
          });
 }
 
-void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) const {
+void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) {
   const bool has_changed = std::exchange(key.is_stale, false);
-  const bool is_foreign =
-      !held.state.never_written() && (has_changed || !is_last_written_here(held.state));
+  held.state.own();
+  key.current = held.large != nullptr ? types::StagedKey(held.large)
+                                      : types::StagedKey(std::move(held.state));
+  key.phase = WorkingKey::Phase::kReady;
+  const State& head = key.current.head();
+  if (has_local_quorums(context_.core.topology, key.name.ref())) {
+    if (!std::exchange(key.was_loaded, true) || has_changed) {
+      note_local_writes(key, head.context);
+    }
+    return;
+  }
+  const bool is_foreign = !head.never_written() && (has_changed || !is_last_written_here(head));
   // A reconciled key is on a majority unless it has changed since. A large collection is not
   // reconciled again even then, because only writes made without a leader can have changed it, and
   // those have no atomicity guarantee.
   const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
   key.is_unsure = is_foreign && !is_at_majority;
-  key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
-  held.state.own();
-  key.current = held.large != nullptr ? types::StagedKey(held.large)
-                                      : types::StagedKey(std::move(held.state));
-  key.phase = WorkingKey::Phase::kReady;
+  key.unobserved_set = is_foreign && head.floor.actor != actor_ ? head.floor : Dot{};
 }
 
 void WorkingSet::on_key_changed(const KeyRef& name) {
@@ -180,6 +249,9 @@ void WorkingSet::on_key_changed(const KeyRef& name) {
 }
 
 void WorkingSet::note_read(WorkingKey& key) {
+  if (!key.unsecured.empty()) {
+    read_durability_.add(key.name.ref(), std::exchange(key.unsecured, {}));
+  }
   if (!key.unobserved_set.is_zero()) {
     observed_sets_.push_back(std::exchange(key.unobserved_set, {}));
   }
@@ -249,17 +321,51 @@ void WorkingSet::seal(LogEntry* entry) {
   batch_.clear();
 }
 
+bool WorkingSet::merges_early() const {
+  const auto may_try = [this](NodeId peer) {
+    const auto found = merges_.find(peer);
+    return found == merges_.end()
+               ? has_promised_(peer)
+               : !found->second.is_done && found->second.attempts < kEarlyMergeAttemptsMax;
+  };
+  return merges_missing_ != 0 && log_.distance_us() != 0 &&
+         std::ranges::any_of(context_.core.topology.others_up(log_.partition()), may_try);
+}
+
+/// Returns the peers with which to start an exchange. If replicas are distant, it returns only as
+/// many as a majority needs, so that the same differences do not cross the WAN several times.
+std::vector<NodeId> WorkingSet::next_merge_peers(Now now) {
+  const core::Topology& topology = context_.core.topology;
+  std::vector<NodeId> peers;
+  size_t wanted = merges_missing_;
+  for (const NodeId peer : topology.others_up(log_.partition())) {
+    if (!has_promised_(peer)) {
+      continue;
+    }
+    const PeerMerge& merge = merges_[peer];
+    wanted -= merge.is_running && wanted > 0 ? 1 : 0;
+    if (!merge.is_running && !merge.is_done && now.mono_us >= merge.retry_at_us) {
+      peers.push_back(peer);
+    }
+  }
+  if (log_.distance_us() != 0 && peers.size() > wanted) {
+    std::ranges::sort(peers, {}, [&](NodeId peer) {
+      return std::tuple(merges_[peer].attempts, topology.distance_us(peer), peer);
+    });
+    peers.resize(wanted);
+  }
+  return peers;
+}
+
 void WorkingSet::merge_partition(Now now) {
   if (merges_missing_ == 0) {
     return;
   }
-  for (const NodeId peer : context_.core.topology.others_up(log_.partition())) {
+  for (const NodeId peer : next_merge_peers(now)) {
     PeerMerge& merge = merges_[peer];
-    if (merge.is_running || merge.is_done || now.mono_us < merge.retry_at_us ||
-        !has_promised_(peer)) {
-      continue;
-    }
-    merge = {.is_running = true, .retry_at_us = now.mono_us + kMergeRetryUs};
+    merge.is_running = true;
+    merge.retry_at_us = now.mono_us + kMergeRetryUs + log_.distance_us();
+    ++merge.attempts;
     context_.exchange(log_.partition(), peer, now, guard_([this, &merge](bool ok) {
                         merge.is_running = false;
                         merge.is_done = ok;

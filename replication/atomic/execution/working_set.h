@@ -11,6 +11,7 @@
 #include "replication/atomic/execution/key_lock.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
+#include "replication/atomic/sites/read_durability.h"
 #include "replication/types/execution/staged_key.h"
 
 namespace kindred::atomic {
@@ -35,6 +36,9 @@ struct WorkingKey {
   /// The version of a SET that bypassed the log and that no atomic command has read yet, or zero.
   Dot unobserved_set;
   uint64_t checked_us = 0;  // When the last attempt to reconcile the key with a majority ended.
+  /// For a large key with local scope, the loaded writes that a majority may lack, until an atomic
+  /// command reads them.
+  CausalContext unsecured;
   KeyLock lock;
   /// If a prepared transaction writes the key, the highest version that it will write.
   std::optional<Dot> prepared;
@@ -42,6 +46,7 @@ struct WorkingKey {
   /// True if a write that bypassed the log has changed the stored key since it was loaded.
   bool is_stale = false;
   bool is_unsure = false;  // True if the loaded state may not be stored on a majority of replicas.
+  bool was_loaded = false;
   /// True if the key was reconciled with a majority just before it was loaded.
   bool is_checked = false;
   bool is_open = false;         // True while the lock holder is working on a snapshot of the key.
@@ -67,6 +72,7 @@ class WorkingSet {
   ~WorkingSet() { context_.key_checks.cancel(log_.partition()); }
 
   ActorId actor() const { return actor_; }
+  ReadDurability& read_durability() { return read_durability_; }
   /// Returns the cache entry for the key, creating it if necessary. The reference is valid until
   /// the next tick(), or for as long as the key is locked.
   WorkingKey& get(const KeyRef& key);
@@ -112,6 +118,9 @@ class WorkingSet {
   /// Starts anti-entropy exchanges that merge the entire partition from a majority of replicas.
   /// Until they finish, each key is reconciled separately on first use.
   void merge_partition(Now now);
+  /// Returns true if merge_partition() should be called although no request is waiting, because
+  /// reconciling a key would cost a round trip to a distant replica.
+  bool merges_early() const;
   /// Periodically evicts unused keys. Nothing is evicted if the cache is small relative to the
   /// number of `queued` requests, which may be about to use those keys.
   void tick(Now now, size_t queued);
@@ -122,20 +131,25 @@ class WorkingSet {
   struct PeerMerge {
     bool is_running = false;
     bool is_done = false;
+    uint32_t attempts = 0;
     uint64_t retry_at_us = 0;
   };
 
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
   bool has_unapplied_effects(const WorkingKey& key) const;
+  std::vector<NodeId> next_merge_peers(Now now);
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
-  void take_loaded(WorkingKey& key, core::LocalKeyState& held) const;
+  void take_loaded(WorkingKey& key, core::LocalKeyState& held);
+  [[nodiscard]] bool merge_stored(WorkingKey& key);
+  void note_local_writes(WorkingKey& key, const CausalContext& stored);
   bool is_last_written_here(const State& head) const;
 
   LogContext& context_;
   PartitionLog& log_;
   const KeyChecks::IsEligible has_promised_;
   const ActorId actor_;
+  ReadDurability read_durability_{context_, log_};
   std::unordered_multimap<uint64_t, WorkingKey> keys_;  // The cached keys, indexed by key hash.
   std::vector<WorkingKey*> batch_;
   std::vector<WorkingKey*> to_release_;

@@ -46,7 +46,7 @@ Election::Election(LogContext& context, PartitionLog& log, const FindLeader& req
 }
 
 void Election::send_requests(Now now) {
-  resend_at_us_ = now.mono_us + kVoteResendUs;
+  resend_at_us_ = now.mono_us + kVoteResendUs + log_.distance_us();
   for (const NodeId node : context_.core.topology.write_targets(log_.partition())) {
     if (!is_granted_by(node)) {
       context_.network.send(node, log_.partition(), VoteRequest{term_, log_.entries().last()},
@@ -138,8 +138,10 @@ Election::Result Election::count_pre_votes(Now now) {
     if (reply.status == VoteReply::Status::kHasLeader && !is_granted_by(node)) {
       // This voter recently heard from a leader, which may have died since. Keep asking the voter,
       // and report that leader only if the voter still hears from it after a full timeout.
-      resend_at_us_ = std::min(resend_at_us_, now.mono_us + kVoteResendUs / 4);
-      return !awaits_leader && now.mono_us > began_us_ + PeerMonitor::kTimeoutUs
+      resend_at_us_ =
+          std::min(resend_at_us_, now.mono_us + (kVoteResendUs + log_.distance_us()) / 4);
+      return !awaits_leader &&
+                     now.mono_us > began_us_ + PeerMonitor::kTimeoutUs + 4 * log_.distance_us()
                  ? report_leader(node, reply.promise)
                  : Result::kOpen;
     }

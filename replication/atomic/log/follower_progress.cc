@@ -89,6 +89,9 @@ bool FollowerProgress::is_settled(const Follower& follower) const {
   if (context_.core.yields) {
     return false;  // A drained leader keeps polling until some follower can succeed it.
   }
+  if (follower.is_preferred && follower.suitable_since_us != 0 && log_.distance_us() != 0) {
+    return false;  // A handover takes several round trips, so it should not wait for a request.
+  }
   // Keep polling a follower that is recovering from data loss. The leader does not read keys from
   // such a follower, so it needs to learn when the recovery ends.
   return !is_lagging(follower) && !follower.known.is_recovering &&
@@ -112,27 +115,41 @@ void FollowerProgress::send(Now now) {
         follower.probed < std::max(confirmation_, follower.required_probe) ||
         (has_new_data ? follower.known.status == AppendReply::Status::kMismatch
                       : !is_settled(follower) &&
-                            now.mono_us >=
-                                follower.sent_us + (is_urgent ? kLaggingProbeUs : kCleanupProbeUs));
+                            now.mono_us >= follower.sent_us +
+                                               context_.core.topology.distance_us(follower.node) +
+                                               (is_urgent ? kLaggingProbeUs : kCleanupProbeUs));
     if (is_probe || has_new_data) {
       send_to(follower, is_probe, now);
     }
   }
 }
 
+/// Followers in one remote site that need the same entries share all messages. A message to only
+/// one of them would bypass the site's relay, and could overtake the entries that it follows.
 void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
   const ReplicatedLog& entries = log_.entries();
   const LogIndex previous = std::max(follower.sent, entries.base().position.index);
-  follower.probed = is_probe ? ++last_probe_ : follower.probed;
-  follower.sent = entries.last().index;
-  follower.announced = entries.committed().index;
-  follower.sent_us = now.mono_us;
+  const core::Sites& sites = context_.core.topology.sites();
+  const core::SiteId site = sites.of(follower.node);
+  const LogIndex sent = follower.sent;
+  last_probe_ += is_probe ? 1 : 0;
+  boost::container::small_vector<NodeId, 4> targets;
+  for (Follower& one : followers_) {
+    if (&one == &follower || (site != core::kLocalSite && sites.of(one.node) == site &&
+                              one.sent == sent && context_.monitor.is_reachable(one.node))) {
+      one.probed = is_probe ? last_probe_ : one.probed;
+      one.sent = entries.last().index;
+      one.announced = entries.committed().index;
+      one.sent_us = now.mono_us;
+      targets.push_back(one.node);
+    }
+  }
   context_.network.send(
-      follower.node, log_.partition(),
+      {targets.data(), targets.size()}, log_.partition(),
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
                     entries.position_of(previous), follower.announced,
                     entries.entries_after(previous), log_.can_execute()},
-      transfer_);
+      transfer_, now);
 }
 
 template <typename Predicate>
@@ -193,14 +210,23 @@ bool FollowerProgress::is_transferring(Now now) const {
                       context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey));
 }
 
+/// Under load, the reports of a distant follower are always behind the commit index. It is enough
+/// that such a follower accepts entries, because it catches up while the leader pauses.
+bool FollowerProgress::may_succeed(const Follower& follower) const {
+  const bool keeps_up = context_.core.topology.distance_us(follower.node) != 0 &&
+                        follower.known.status == AppendReply::Status::kOk &&
+                        has_promised(follower.node);
+  return follower.suitable_since_us != 0 &&
+         (keeps_up || follower.known.stored >= log_.entries().committed().index);
+}
+
 NodeId FollowerProgress::take_successor(Now now) {
   const bool must_leave = !log_.is_suitable_leader();
   for (Follower& follower : followers_) {
     const bool is_due =
         follower.is_preferred && now.mono_us > follower.suitable_since_us + kHandBackAfterUs;
-    if ((must_leave || is_due) && follower.suitable_since_us != 0 &&
-        follower.known.stored >= log_.entries().committed().index &&
-        now.mono_us > follower.proposed_us + kTransferRetryUs) {
+    if ((must_leave || is_due) && may_succeed(follower) &&
+        now.mono_us > follower.proposed_us + kTransferRetryUs + 2 * log_.distance_us()) {
       for (Follower& other : followers_) {
         other.proposed_us = now.mono_us;
       }

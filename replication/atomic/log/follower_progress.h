@@ -71,6 +71,7 @@ class FollowerProgress {
   bool majority(bool holds_here, Predicate holds, uint8_t at_least = 0) const;
   bool is_lagging(const Follower& follower) const;
   bool is_settled(const Follower& follower) const;
+  bool may_succeed(const Follower& follower) const;
   void send_to(Follower& follower, bool is_probe, Now now);
 
   LogContext& context_;

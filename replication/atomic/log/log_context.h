@@ -21,6 +21,8 @@ class KeyChecks;
 class LeaderLocator;
 class StepRouter;
 class StringSplitter;
+class VersionQueries;
+class VersionWaits;
 
 /// Runs one anti-entropy exchange with a peer and reports whether it succeeded. The callback may be
 /// empty, and may run within the call.
@@ -39,6 +41,8 @@ struct LogContext {
   KeyChecks& key_checks;
   StepRouter& steps;
   StringSplitter& splitter;
+  VersionQueries& version_queries;
+  VersionWaits& version_waits;
   ExchangePartition exchange;
   /// The partitions that have work to do at the end of this event loop iteration. The list may
   /// contain duplicates.
@@ -60,7 +64,7 @@ struct LogContext {
   }
   static uint16_t partition_of(uint64_t token) { return static_cast<uint16_t>(token >> 32); }
 
-  uint64_t request_timeout_us() const { return uint64_t{core.config.request_timeout_ms} * 1000; }
+  uint64_t request_timeout_us() const { return core.topology.request_timeout_us(); }
   Durability durability_of(const LogEntry& entry) const {
     return entry.must_sync && core.config.engine_can_sync ? Durability::kSynced
                                                           : core.config.durability;

@@ -111,7 +111,8 @@ void LogReplica::run_election(Now now) {
   } else if (result == Election::Result::kNoMajority) {
     answer_leader_requesters({FindLeaderReply::Status::kNoMajority, 0, 0, 0, {}});
   } else {
-    backoff_until_us_ = now.mono_us + context_.core.ports.random() % kElectionBackoffUs;
+    backoff_until_us_ =
+        now.mono_us + context_.core.ports.random() % (kElectionBackoffUs + log_.distance_us());
   }
 }
 
@@ -128,10 +129,12 @@ bool LogReplica::probe_leader(NodeId candidate, Now now) {
   context_.network.send(promise.leader, log_.partition(), Heartbeat{});
   if (context_.monitor.was_heard_recently(promise.leader, now)) {
     probed_us_ = 0;
-  } else if (probed_us_ == 0 || now.mono_us > probed_us_ + kLeaderProbeValidUs) {
+  } else if (probed_us_ == 0 ||
+             now.mono_us > probed_us_ + kLeaderProbeValidUs + 4 * log_.distance_us()) {
     probed_us_ = now.mono_us;
   }
-  return now.mono_us < probed_us_ + kLeaderProbeUs;
+  return now.mono_us <
+         probed_us_ + kLeaderProbeUs + context_.core.topology.distance_us(promise.leader) * 5 / 4;
 }
 
 void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequest& request,
@@ -299,8 +302,8 @@ void LogReplica::watch_leader(Now now) {
   if (log_.entries().has_uncommitted() || log_.has_waiters()) {
     context_.locator.route(log_.partition(), now);
   }
-  if (now.mono_us >
-      contact_us_ + (log_.has_waiters() ? kAwaitedEntryQuietUs : kLeftoverEntryQuietUs)) {
+  if (now.mono_us > contact_us_ + 2 * log_.distance_us() +
+                        (log_.has_waiters() ? kAwaitedEntryQuietUs : kLeftoverEntryQuietUs)) {
     contact_us_ = now.mono_us;
     context_.locator.verify(log_.partition(), now);
   }

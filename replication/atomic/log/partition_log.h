@@ -28,6 +28,8 @@ class PartitionLog {
         unverified_keys_(context, partition) {}
 
   uint16_t partition() const { return partition_; }
+  /// Returns the round-trip time to the farthest replica, or 0 if all are on the same LAN.
+  uint64_t distance_us() const { return context_.core.topology.partition_distance_us(partition_); }
   const ReplicatedLog& entries() const { return entries_; }
   const TermPromise& promise() const { return promise_; }
   const LogStore& store() const { return store_; }

@@ -24,6 +24,15 @@ constexpr double kHedgedPartMax = 0.05;
 constexpr double kHedgeAllowanceMax = 10;
 /// A replica counts as unresponsive after this multiple of the 99th percentile read latency.
 constexpr uint64_t kUnresponsiveAtP99s = 4;
+/// A distant replica is asked for a state up to this size at once. With a digest, a difference
+/// would cost a second round trip.
+constexpr size_t kEagerStateBytesMax = 2048;
+
+bool is_small_state(const ReadState& read) {
+  return read.paged == nullptr &&
+         value_bytes(read.merged) + read.merged.siblings.size() * sizeof(Dot) <=
+             kEagerStateBytesMax;
+}
 
 /// Updates a streaming estimate of the 99th percentile ("frugal streaming"; Ma, Muthukrishnan and
 /// Sandler, 2013). Each upward adjustment is 99 times as large as a downward one.
@@ -117,7 +126,7 @@ bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
     return false;
   }
   const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
-  return now.cluster_ms < at_ms + (may_have_entry ? core_.config.request_timeout_ms
+  return now.cluster_ms < at_ms + (may_have_entry ? core_.topology.request_timeout_us() / 1000
                                                   : 2 * core_.config.clock_error_ms);
 }
 
@@ -125,16 +134,16 @@ void Reads::ask_others(Op& op, Now now) {
   ReadState& read = op.read;
   hedge_allowance_ = std::min(kHedgeAllowanceMax, hedge_allowance_ + kHedgedPartMax);
   read.asked_us = now.mono_us;
-  const double p99_us = core_.replicas.at(op.key.partition()).read_p99_us;
-  const uint64_t hedge_at_us = now.mono_us + static_cast<uint64_t>(p99_us);
-  if (hedge_at_us < op.deadline_us) {
-    parts_.requests.wake_at(op, hedge_at_us);
-  }
   for (const NodeId node : read.caught_up) {
     read.asked.push_back({.node = node, .digest = read.local_digest});
     accept(op, read.asked.back());
   }
   ask_enough(op);
+  const double p99_us = core_.replicas.at(op.key.partition()).read_p99_us;
+  const uint64_t hedge_at_us = now.mono_us + read.distance_us + static_cast<uint64_t>(p99_us);
+  if (hedge_at_us < op.deadline_us) {
+    parts_.requests.wake_at(op, hedge_at_us);
+  }
   evaluate_quorum(op, now);
 }
 
@@ -143,8 +152,11 @@ bool Reads::ask_once(Op& op, NodeId node, bool is_fallback) {
   if (std::ranges::count(op.read.asked, node, &Responder::node) != 0) {
     return false;
   }
-  op.read.asked.push_back(
-      {.node = node, .full_state = op.kind == OpKind::kExplain, .is_fallback = is_fallback});
+  const uint64_t distance_us = core_.topology.distance_us(node);
+  op.read.distance_us = std::max(op.read.distance_us, distance_us);
+  const bool full_state =
+      op.kind == OpKind::kExplain || (distance_us != 0 && is_small_state(op.read));
+  op.read.asked.push_back({.node = node, .full_state = full_state, .is_fallback = is_fallback});
   ask(op, op.read.asked.back());
   return true;
 }
@@ -157,16 +169,26 @@ void Reads::ask(Op& op, Responder& asked) {
                                      .full_state = asked.full_state,
                                      .from_hints = asked.is_fallback,
                                      .unless_large = asked.full_state && may_catch_up(op, asked),
-                                     .is_leaderless = op.is_leaderless});
+                                     .is_leaderless = op.is_leaderless,
+                                     .is_local = op.is_local()});
 }
 
 bool Reads::ask_next(Op& op) {
   const uint16_t partition = op.key.partition();
-  const bool asks_all = op.kind == OpKind::kExplain;
-  const auto primaries =
-      asks_all ? core_.topology.write_targets(partition) : core_.topology.others_up(partition);
+  const auto& others = core_.topology.group(partition, op.scope).others;
+  return ask_replica(op, op.kind == OpKind::kExplain ? core_.topology.write_targets(partition)
+                                                     : std::span(others.data(), others.size()));
+}
+
+bool Reads::ask_other_site(Op& op) {
+  return may_use_other_sites(core_, op) &&
+         ask_replica(op, core_.topology.others_up(op.key.partition()));
+}
+
+/// Asks the first replica that has not been asked, leaving unresponsive ones until last.
+bool Reads::ask_replica(Op& op, std::span<const NodeId> replicas) {
   const auto ask_one = [&](bool is_unresponsive) {
-    return std::ranges::any_of(primaries, [&](NodeId node) {
+    return std::ranges::any_of(replicas, [&](NodeId node) {
       return core_.unresponsive.contains(node) == is_unresponsive &&
              ask_once(op, node, /*is_fallback=*/false);
     });
@@ -176,19 +198,21 @@ bool Reads::ask_next(Op& op) {
 
 /// Asks the next fallback node for its hints. Returns false if none is left.
 bool Reads::ask_fallback(Op& op) {
-  const auto nodes = core_.topology.fallbacks(op.key.partition());
+  const auto nodes = core_.topology.fallbacks(op.key.partition(), op.scope);
   return std::ranges::any_of(nodes, [&](NodeId node) {
     return node != core_.self && core_.topology.is_up(node) &&
            ask_once(op, node, /*is_fallback=*/true);
   });
 }
 
-/// Asks more nodes until the quorum can be met, trying replicas before fallback nodes.
+/// Asks more nodes until the quorum can be met, trying first the replicas in its scope, then
+/// fallback nodes, and then other sites.
 void Reads::ask_enough(Op& op) {
   const core::QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
   while (may_count(op) < needed &&
-         (ask_next(op) || (!rule.is_strict && op.kind != OpKind::kExplain && ask_fallback(op)))) {
+         (ask_next(op) || (!rule.is_strict && op.kind != OpKind::kExplain && ask_fallback(op)) ||
+          ask_other_site(op))) {
   }
 }
 
@@ -213,7 +237,7 @@ void Reads::on_wait(Op& op, Now now) {
 void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.replicas.at(op.key.partition()).read_p99_us);
   const uint64_t unresponsive_at_us =
-      op.read.asked_us +
+      op.read.asked_us + 2 * op.read.distance_us +
       std::max(core::UnresponsivePeers::kTimeoutUs, kUnresponsiveAtP99s * p99_us);
   if (now.mono_us < unresponsive_at_us) {
     if (unresponsive_at_us < op.deadline_us) {
@@ -231,6 +255,11 @@ void Reads::hedge(Op& op, Now now) {
     }
   }
   core_.metrics.hedged_reads += ask_next(op) ? 1 : 0;
+  if (const uint64_t at_us = parts_.quorums.other_sites_at_us(op); now.mono_us >= at_us) {
+    ask_other_site(op);
+  } else if (at_us < op.deadline_us) {
+    parts_.requests.wake_at(op, at_us);
+  }
 }
 
 void Reads::on_due(Op& op, Now now) {
@@ -356,7 +385,7 @@ void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
 void Reads::accept(Op& op, Responder& asked) const {
   asked.status = Responder::Status::kDone;
   core::Ack ack = core_.topology.ack_of(asked.node, op.key.partition(), core_.config.durability);
-  ack.is_primary = !asked.is_fallback;
+  ack.is_primary = !asked.is_fallback && core_.topology.is_in_scope(asked.node, op.scope);
   ack.is_empty = asked.is_empty;
   op.read.acks.add(ack);
 }
@@ -410,8 +439,10 @@ void Reads::evaluate_quorum(Op& op, Now now) {
 /// Replies to a read that has its quorum, or continues the write that needed the read.
 void Reads::complete(Op& op, Now now) {
   KINDRED_ASSERT(core::is_met(op.read.acks, op.read.rule), "A read succeeds only with its quorum.");
+  // The estimate excludes the distance, because near and distant reads share it.
   learn_p99(&core_.replicas.at(op.key.partition()).read_p99_us,
-            static_cast<double>(now.mono_us - op.started_us));
+            static_cast<double>(now.mono_us -
+                                std::min(now.mono_us, op.started_us + op.read.distance_us)));
   if (op.fallback_for != 0 && !op.read.merged.never_written() &&
       types::Collection::is_change(op.read.merged)) {
     // The hints hold only deltas, from which the full collection cannot be reconstructed.
@@ -426,6 +457,27 @@ void Reads::complete(Op& op, Now now) {
   if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) {
     return;
   }
+  const bool is_local_watch = op.is_local() && (op.flags & op_flag::kWantFingerprint) != 0;
+  return is_local_watch && op.fallback_for == 0 ? answer_watch(op, now) : answer(op, now);
+}
+
+/// Answers a local WATCH once all later reads in this site will see the watched version. Otherwise
+/// the client could compute its transaction from an older value, and EXEC would not notice.
+void Reads::answer_watch(Op& op, Now now) {
+  op.read.phase = Phase::kComputing;
+  const State& seen = op.read.paged != nullptr ? op.read.paged->head() : op.read.merged;
+  const auto then = [this, id = op.id](const std::shared_ptr<const SiteView>& result, Now later) {
+    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
+      return result != nullptr ? answer(*waiting, later)
+                               : parts_.requests.fail(*waiting, OutcomeCode::kNoQuorumRead,
+                                                      waiting->read.rule.needed, 0, later);
+    }
+  };
+  parts_.versions.spread(op.key.partition(), {core_.self}, {KeyVersion{op.key, seen.context}}, then,
+                         now);
+}
+
+void Reads::answer(Op& op, Now now) {
   if (op.read.paged != nullptr) {
     return answer_from_paged(op, now);
   }
@@ -556,7 +608,6 @@ void Reads::on_local_paged(Op& op, const core::LocalKeyState& held, Now now) {
 
 bool Reads::needs_full_state(const Op& op, const types::Collection& paged) const {
   return op.read.wants_full_states || core_.store.is_stranded(op.key.ref()) ||
-         (op.kind == OpKind::kModify && !parts_.own.sends_deltas(paged)) ||
          (op.write.covers_read && !paged.is_covered_by(context_of_read(paged.head()).covered));
 }
 
@@ -625,7 +676,7 @@ bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   }
   const State& head = op.read.paged->head();
   return is_ahead_by(parts_.own.actor(op), state, head) ||
-         (parts_.own.sends_deltas(*op.read.paged) && types::Collection::is_change(state) &&
+         (parts_.own.hints_deltas(*op.read.paged) && types::Collection::is_change(state) &&
           std::ranges::all_of(state.context.dots(), [&](const Dot& dot) {
             return dot.actor == parts_.own.actor(op) || head.context.covers(dot);
           }));
@@ -644,13 +695,19 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
   if (reply.record != kRecordOmitted && !(op.read.paged != nullptr && may_catch_up(op, asked))) {
     return false;
   }
-  if (!std::exchange(asked.is_catching_up, true)) {
-    ++core_.metrics.stale_reads;
-    parts_.catch_ups.exchange(
-        op.key.ref(), asked.node, replica::CatchUps::Await::kLocalReplica, now,
-        [this, id = op.id, node = asked.node](const replica::CaughtUp& result, Now later) {
-          on_caught_up(id, node, result, later);
-        });
+  if (std::exchange(asked.is_catching_up, true)) {
+    return true;
+  }
+  ++core_.metrics.stale_reads;
+  const auto then = std::bind_front(&Reads::on_caught_up, this, op.id, asked.node);
+  // The replicas of a busy key differ by the writes that are on their way, which need no repair.
+  constexpr uint64_t kBusyKeyMs = 1000;
+  if (op.is_local() && op.read.paged != nullptr &&
+      stamp_unix_ms(op.read.paged->head().highest_stamp()) + kBusyKeyMs > now.cluster_ms) {
+    parts_.catch_ups.pull_unless_seen(op.key.ref(), asked.node, now, then);
+  } else {
+    parts_.catch_ups.exchange(op.key.ref(), asked.node, replica::CatchUps::Await::kLocalReplica,
+                              now, then);
   }
   return true;
 }

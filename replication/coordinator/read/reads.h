@@ -1,5 +1,6 @@
 #pragma once
 
+#include "replication/atomic/sites/version_queries.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
@@ -29,6 +30,7 @@ class Reads {
     replica::CatchUps& catch_ups;
     RequestRunner& runner;
     atomic::StringSplitter& splitter;
+    atomic::VersionQueries& versions;
   };
   Reads(core::ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
 
@@ -58,6 +60,8 @@ class Reads {
   bool is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const;
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);
+  bool ask_replica(Op& op, std::span<const NodeId> replicas);
+  bool ask_other_site(Op& op);
   bool ask_fallback(Op& op);
   void ask(Op& op, Responder& asked);
   void ask_enough(Op& op);
@@ -68,6 +72,8 @@ class Reads {
   void take_state(Op& op, Responder& asked, const FetchReply& reply);
   void evaluate_quorum(Op& op, Now now);
   void complete(Op& op, Now now);
+  void answer_watch(Op& op, Now now);
+  void answer(Op& op, Now now);
   types::ReadQuery query_of(const Op& op, Now now) const;
   [[nodiscard]] bool try_build_reply(const Op& op, Outcome* outcome, Now now);
   void count(types::ReadConflict conflict);

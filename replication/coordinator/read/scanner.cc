@@ -34,12 +34,14 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   Scan& scan = table_.make();
   scan.client = token;
   scan.cursor = request.cursor;
+  scan.within = request.within;
   scan.count = std::clamp<uint32_t>(request.count, 1, kCountMax);
   scan.page_bytes = kScanPageBytesMax;
   const uint32_t timeout_ms =
       request.timeout_ms != 0 ? request.timeout_ms : core_.config.request_timeout_ms;
   scan.started_us = now.mono_us;
-  scan.deadline_us = now.mono_us + uint64_t{timeout_ms} * 1000;
+  scan.deadline_us = now.mono_us + uint64_t{timeout_ms} * 1000 +
+                     core_.topology.partitions().layers() * core_.topology.farthest_us();
   scan.partition = static_cast<uint16_t>(
       core_.topology.cluster().ring.partition_of(cursor_slot_of(scan.cursor)));
   scan.first_layer = densest_layer(scan.partition, now);
@@ -82,20 +84,9 @@ bool Scanner::go_to_next_layer(Scan& scan) const {
 }
 
 void Scanner::begin(Scan& scan, Now now) {
-  const auto replicas =
-      static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(scan.partition));
-  auto defaults = core_.topology.quorum_of_any();
-  if (core_.topology.cluster().key_migration.is_under_way()) {
-    // A transaction commits on a majority even if it misses a higher W. The migration must find all
-    // of its keys, because it discards those that it has not copied.
-    defaults.write = std::min(defaults.write, static_cast<uint8_t>(replicas / 2 + 1));
-  }
-  const core::ResolvedQuorum quorum = core::resolve_quorum(
-      QuorumSpec{}, defaults, replicas, core_.topology.replica_count_of(scan.partition));
   scan.epoch = core_.topology.epoch(scan.partition);
-  // Read enough replicas to overlap every write quorum, so that no acknowledged key is missed.
-  scan.needed = quorum.overlapping_read;
-  if (core_.topology.replicas_up(scan.partition) < scan.needed) {
+  scan.quorum = scan_quorum(core_.topology, scan.partition, scan.within);
+  if (core_.topology.replicas_up(scan.partition) < scan.quorum.needed) {
     return fail(scan, /*no_replicas=*/true);
   }
   deadlines_.add(scan.id, scan.deadline_us);
@@ -118,11 +109,23 @@ void Scanner::on_new_cluster(Now now) {
   }
 }
 
+/// Returns true once the site has its share of the quorum. With sloppy quorums, other sites also
+/// replace replicas that have failed.
+bool Scanner::may_leave_site(const Scan& scan) const {
+  const auto in_site = std::ranges::count_if(scan.sources, [this](const Source& source) {
+    return source.status != Source::Status::kFailed && core_.topology.sites().is_local(source.node);
+  });
+  return in_site >= scan.quorum.in_site ||
+         (core_.config.quorum.is_sloppy && !scan.was_refused_by_epoch);
+}
+
+/// Asks the nearest replica that has not been asked. Returns false if there is none.
 bool Scanner::ask_next(Scan& scan) {
-  for (NodeId node : core_.topology.owners(scan.partition)) {
+  for (NodeId node : core_.topology.group(scan.partition, QuorumScope::kGlobal).live) {
     const bool asked = std::ranges::count(scan.sources, node, &Source::node) != 0;
     const bool is_bootstrapping = node == core_.self && !core_.replicas.serves(scan.partition);
-    if (asked || is_bootstrapping || !core_.topology.is_up(node)) {
+    if (asked || is_bootstrapping ||
+        !(core_.topology.sites().is_local(node) || may_leave_site(scan))) {
       continue;
     }
     scan.sources.push_back({.node = node});
@@ -139,9 +142,11 @@ bool Scanner::ask_next(Scan& scan) {
     range.entries_max = scan.count + 1;
     range.bytes_max = scan.page_bytes;
     range.values_wanted = false;
+    range.is_local = scan.quorum.is_local;
     if (node != core_.self) {
       core_.ports.send(node, range);
-    } else if (const auto entries = core_.logs->pending(scan.partition); entries) {
+    } else if (const auto entries = core_.logs->pending(scan.partition);
+               entries && !range.is_local) {
       core_.logs->wait(entries,
                        [this, range](bool, Now) { core_.ports.read_range(range, range.id); });
     } else {
@@ -200,12 +205,12 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
 
 /// Completes the page if enough replicas have answered, and otherwise asks more of them.
 void Scanner::advance(Scan& scan, Now now) {
-  if (scan.sources_with(Source::Status::kDone) >= scan.needed) {
+  if (scan.sources_with(Source::Status::kDone) >= scan.quorum.needed) {
     return complete(scan, now);
   }
-  while (scan.usable_sources() < scan.needed && ask_next(scan)) {
+  while (scan.usable_sources() < scan.quorum.needed && ask_next(scan)) {
   }
-  if (scan.usable_sources() >= scan.needed) {
+  if (scan.usable_sources() >= scan.quorum.needed) {
     return;
   }
   if (scan.was_refused_by_epoch) {
@@ -248,13 +253,13 @@ void Scanner::complete(Scan& scan, Now now) {
 }
 
 void Scanner::send_page(Scan& scan, Now now) {
-  KINDRED_ASSERT(scan.sources_with(Source::Status::kDone) >= scan.needed,
+  KINDRED_ASSERT(scan.sources_with(Source::Status::kDone) >= scan.quorum.needed,
                  "A page is read from enough replicas to overlap every write quorum.");
   const uint64_t horizon = scan.horizon;
   ScanPage page;
   page.ok = true;
-  page.needed = scan.needed;
-  page.seen = scan.needed;
+  page.needed = scan.quorum.needed;
+  page.seen = scan.quorum.needed;
   page.cursor = horizon == UINT64_MAX ? end_of_partition(scan) : horizon;
   for (auto& [found, state] : scan.found) {
     if (found.first < horizon && state.has_live_sibling(now.cluster_ms)) {
@@ -272,7 +277,7 @@ void Scanner::fail(Scan& scan, bool no_replicas) {
   ++core_.metrics.quorum_failures;
   ScanPage page;
   page.no_replicas = no_replicas;
-  page.needed = scan.needed;
+  page.needed = scan.quorum.needed;
   page.seen = static_cast<uint8_t>(no_replicas ? core_.topology.replicas_up(scan.partition)
                                                : scan.sources_with(Source::Status::kDone));
   const ClientToken client = scan.client;

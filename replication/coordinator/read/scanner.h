@@ -7,6 +7,7 @@
 #include <string>
 
 #include <algorithm>
+#include "replication/coordinator/read/scan_quorum.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
@@ -56,7 +57,8 @@ class Scanner {
     uint64_t deadline_us = 0;
     Epoch epoch = 0;
     bool was_refused_by_epoch = false;
-    uint8_t needed = 1;
+    std::string within;  // See ScanRequest::within.
+    ScanQuorum quorum;
     boost::container::small_vector<Source, 3> sources;
     /// The merged states, indexed by cursor position and key.
     std::map<std::pair<uint64_t, std::string>, State> found;
@@ -74,6 +76,7 @@ class Scanner {
     }
   };
 
+  bool may_leave_site(const Scan& scan) const;
   bool ask_next(Scan& scan);
   void take(Scan& scan, NodeId from, FetchStatus status, std::span<const RangeEntry> entries,
             bool done, Now now);

@@ -2,11 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/request_router.h"
@@ -14,8 +15,8 @@
 
 namespace kindred::coordinator {
 
-/// Serialises leaderless writes to each large key. Such a write may read, store and send the entire
-/// key, so only one runs at a time, and the requests that wait are combined into the next write.
+/// Serialises the leaderless writes of each key. Only one runs at a time, and the requests that
+/// wait are combined into the next write.
 class LeaderlessQueues {
  public:
   /// Starts the request at the head of a queue. The rest of the queue waits until it is answered.
@@ -23,13 +24,14 @@ class LeaderlessQueues {
   LeaderlessQueues(Requests& requests, RequestRouter& request_router, Start start)
       : requests_(requests), request_router_(request_router), start_(std::move(start)) {}
 
-  bool has(const CoordinatedOp& op) const { return queues_.contains(op.key.hash()); }
-  /// Queues the request, which may start during this call. CoordinatedOp::keep() must have been
-  /// called.
-  void add(CoordinatedOp& op, Now now);
-  /// Returns the next requests for the same key that were already waiting when `op` started.
-  std::vector<CoordinatedOp*> behind(const CoordinatedOp& op);
-  void tick(Now now);
+  /// Queues the request. CoordinatedOp::keep() must have been called.
+  void add(CoordinatedOp& op);
+  bool has_ready() const { return !ready_->empty(); }
+  /// Starts the first request of each queue that has no running write.
+  void start_ready(Now now);
+  /// Returns up to `limit` further requests for the same key. They were all waiting when `op`
+  /// started, so its quorum read is recent enough for them.
+  std::vector<CoordinatedOp*> behind(const CoordinatedOp& op, size_t limit);
   /// Routes all waiting requests again. Call it when a leader may have become available, because
   /// new requests would go to the leader and overtake those queued here.
   void route_again(Now now);
@@ -37,20 +39,20 @@ class LeaderlessQueues {
 
  private:
   struct Queue {
-    std::weak_ptr<LeaderlessBatch> batch;
-    std::deque<uint64_t> waiting;
+    std::list<uint64_t> waiting;
     /// The number of waiting requests that arrived before the running write started.
     size_t batchable_count = 0;
-    bool is_rerouting = false;
   };
 
-  void start_next(Queue& queue, Now now);
+  void start_next(uint64_t key_hash, Now now);
 
   Requests& requests_;
   RequestRouter& request_router_;
   const Start start_;
   /// The queues by key hash. A hash collision only causes extra waiting.
   std::map<uint64_t, Queue> queues_;
+  /// The queues without a running write. A batch adds its queue here when it is destroyed.
+  const std::shared_ptr<std::vector<uint64_t>> ready_ = std::make_shared<std::vector<uint64_t>>();
 };
 
 }  // namespace kindred::coordinator

@@ -1,22 +1,23 @@
 #pragma once
 
+#include <vector>
+
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/requests.h"
-#include "replication/coordinator/write/delta_write.h"
+#include "replication/coordinator/write/expiry_purger.h"
 #include "replication/coordinator/write/leaderless_queues.h"
 #include "replication/coordinator/write/writes.h"
 #include "replication/core/shard_core.h"
-#include "replication/types/execution/workspace.h"
 
 namespace kindred::coordinator {
 
-/// Runs mergeable writes while a partition has no leader: most collection inserts, HDEL, SREM, DEL,
-/// EXPIRE and PERSIST. They are available whenever SET is, but both sides of a network partition
-/// may report removing the same element. Commands such as INCR and LPOP cannot be merged and always
-/// need the leader.
+/// Runs mergeable writes if their quorum scope is local or their partition has no leader: most
+/// collection inserts, HDEL, SREM, DEL, EXPIRE and PERSIST. They are available whenever SET is, but
+/// two sites or both sides of a network partition may report removing the same element. Commands
+/// such as INCR and LPOP always need the leader. See docs/design/leaderless-writes.md.
 class LeaderlessWrites {
  public:
   /// The components that this class uses. They must outlive it.
@@ -28,11 +29,15 @@ class LeaderlessWrites {
     Reads& reads;
     Writes& writes;
     ReadRepairs& repairs;
+    replica::CatchUps& catch_ups;
   };
   LeaderlessWrites(core::ShardCore& core, const Parts& parts);
 
   [[nodiscard]] static bool may_run_leaderless(const Operation& operation);
   void begin(CoordinatedOp& op, Now now);
+  /// Starts queued writes and resumes suspended transactions. Call it at the end of each event loop
+  /// iteration. Returns true if there was progress.
+  bool run(Now now) { return (queues_.has_ready() || !suspended_.empty()) && run_pending(now); }
   /// Applies the write after its quorum read has finished. The read may have been served from
   /// hints.
   void write_over_read(CoordinatedOp& op, Now now);
@@ -40,23 +45,26 @@ class LeaderlessWrites {
   bool idle() const { return queues_.idle(); }
 
  private:
-  bool may_be_large(CoordinatedOp& op);
+  bool run_pending(Now now);
   void start(CoordinatedOp& op, Now now);
-  void run_batched_requests(CoordinatedOp& op, const State& state, types::Workspace& workspace);
-  types::Mutation compute(CoordinatedOp& op, const State& state, types::Workspace workspace);
   void on_loaded(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
-  void apply(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
-  bool can_write_delta(const CoordinatedOp& op, const types::Collection& paged, Now now) const;
-  void compute_delta(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
-  bool is_current(const DeltaWrite& delta, const CoordinatedOp& op,
-                  const core::LocalKeyState& held);
-  void store_delta(CoordinatedOp& op, DeltaWrite& delta, const core::LocalKeyState& held, Now now);
-  void add_to_batch(CoordinatedOp& op, CoordinatedOp& queued, Outcome outcome);
-  [[nodiscard]] bool assign_dot(CoordinatedOp& op, types::Mutation mutation, State& state, Now now);
+  void stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
+  void add_waiting_requests(CoordinatedOp& op, size_t limit);
+  void execute(CoordinatedOp& op, Now now);
+  LeaderlessBatch::Preconditions preconditions_of(const CoordinatedOp& op) const;
+  bool may_commit(const CoordinatedOp& op, const core::LocalKeyState& held);
+  void commit(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
+  void end_unchanged(CoordinatedOp& op, Now now);
+  void store_packed(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
+  void store_update(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
+  void on_updated(uint64_t id, const core::Updated& updated, Now now);
+  void seal(CoordinatedOp& op, Now now);
 
   core::ShardCore& core_;
   const Parts parts_;
   LeaderlessQueues queues_;
+  ExpiryPurger purger_;
+  std::vector<uint64_t> suspended_;  // The first requests of the batches that have yielded.
 };
 
 }  // namespace kindred::coordinator

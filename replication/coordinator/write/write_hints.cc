@@ -11,6 +11,10 @@ namespace {
 /// The maximum number of answered requests that may wait for replicas. Beyond it, the oldest
 /// request stops waiting and stores its hints locally.
 constexpr size_t kSettlingMax = 16'384;
+/// A larger record is left to anti-entropy instead of being stored again for a remote site.
+constexpr size_t kSiteHintBytesMax = 16U << 10;
+/// Hints for remote sites are skipped while this many storage tasks are pending.
+constexpr size_t kSiteHintTasksMax = 4096;
 
 /// Frees the value of an answered write, which may wait a long time for a slow replica. Hints are
 /// built from the stored state instead.
@@ -27,15 +31,22 @@ void release_written_value(CoordinatedOp& op) {
 }  // namespace
 
 Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) const {
+  const bool is_delta =
+      op.write.delta.is_set() && record.data() == op.write.hint_record.bytes().data();
   return {.id = op.id,
           .epoch = op.epoch,
           .rounds = own_.rounds(op),
           .key = op.key.ref(),
           .record = record,
-          .durability = durability_of(op)};
+          .durability = durability_of(op),
+          .delta = is_delta ? op.write.delta : DeltaHeader()};
 }
 
 void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now) {
+  if (record.size() >= kLargeRecordBytes) [[unlikely]] {
+    std::erase_if(large_writes_, [this](MessageId id) { return requests_.find(id) == nullptr; });
+    large_writes_.push_back(op.id);
+  }
   const uint16_t partition = op.key.partition();
   const bool all_up =
       core_.topology.replicas_up(partition) == core_.topology.replica_count_of(partition);
@@ -47,12 +58,17 @@ void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now)
       op.write.unhinted.push_back(owner);
     }
   }
-  send(op, record, now);
+  // Reads use hints, so a hint holds the full state unless that is very large.
+  op.write.delta.is_set() ? load(op, now) : send(op, record, now);
 }
 
 void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
   if (target == op.fallback_for && op.fallback_for != 0) {
     return;  // This node already holds the hint for that replica.
+  }
+  if (op.scope == QuorumScope::kLocal && !core_.topology.sites().is_local(target) &&
+      awaits_site_of(op, target)) {
+    return;
   }
   op.write.unhinted.push_back(target);
   load(op, now);
@@ -60,6 +76,9 @@ void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
 
 /// Reloads the key's state, which the request did not keep, and sends the outstanding hints.
 void WriteHints::load(CoordinatedOp& op, Now now) {
+  if (op.kind == OpKind::kModify) {
+    note_missed_sites(op, SIZE_MAX);  // The key may be a collection of any size.
+  }
   if (op.write.loads_for_hints || op.write.unhinted.empty()) {
     return;
   }
@@ -85,7 +104,70 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
     return send(op, core_.ports.encode(op.key.ref(), state), now);
   }
   core_.metrics.hints_refused += op.write.unhinted.size();
+  note_missed_sites(op, SIZE_MAX);
   op.write.unhinted.clear();
+}
+
+/// Returns true if a replica in the site of `remote` may still acknowledge the write.
+bool WriteHints::awaits_site_of(const CoordinatedOp& op, NodeId remote) const {
+  const core::Sites& sites = core_.topology.sites();
+  const auto is_there = [&](NodeId node) { return sites.of(node) == sites.of(remote); };
+  return std::ranges::any_of(op.write.waiting, is_there) ||
+         std::ranges::any_of(op.write.refused, is_there);
+}
+
+/// The deltas of a hot collection would merge into an ever larger hint that each write rewrites.
+bool WriteHints::is_worth_a_site_hint(const CoordinatedOp& op, NodeId target,
+                                      size_t record_bytes) const {
+  return !op.write.is_change && record_bytes <= kSiteHintBytesMax &&
+         replica_.in_flight() < kSiteHintTasksMax &&
+         core_.hints.pending_bytes() + 2 * kSiteHintBytesMax <= core_.hint_store.bytes_max(target);
+}
+
+/// Reports the remote sites that missed the write to SiteRepair. For a local quorum, it also
+/// reduces the outstanding hints to at most one for each of those sites.
+void WriteHints::note_missed_sites(CoordinatedOp& op, size_t record_bytes) {
+  const core::Sites& sites = core_.topology.sites();
+  if (!sites.has_remote()) {
+    return;
+  }
+  boost::container::small_vector<core::SiteId, 4> seen{core::kLocalSite};
+  for (const NodeId target : std::exchange(op.write.unhinted, {})) {
+    bool gets_hint = op.scope == QuorumScope::kGlobal || sites.is_local(target);
+    if (std::ranges::count(seen, sites.of(target)) == 0 && !awaits_site_of(op, target)) {
+      seen.push_back(sites.of(target));
+      gets_hint = gets_hint || is_worth_a_site_hint(op, target, record_bytes);
+      core_.missed_writes[{op.key.partition(), target}].add(
+          {.oldest_ms = stamp_unix_ms(op.write.dot.stamp), .writes = gets_hint ? 0U : 1U});
+    }
+    if (gets_hint) {
+      op.write.unhinted.push_back(target);
+    }
+  }
+}
+
+void WriteHints::add_writes_in_flight(core::SiteBacklogs* sites) const {
+  const core::Sites& all = core_.topology.sites();
+  for (core::SiteId site = core::kLocalSite + 1; site < all.count(); ++site) {
+    core::SiteBacklog& backlog = (*sites)[all.name(site)];
+    const auto is_there = [&](NodeId node) { return all.of(node) == site; };
+    for (const SettlingWrite& write : settling_) {
+      const CoordinatedOp* op = requests_.find(write.id);
+      const auto awaited = op != nullptr ? std::ranges::count_if(op->write.waiting, is_there) : 0;
+      if (awaited != 0 &&
+          awaited >=
+              std::ranges::count_if(core_.topology.write_targets(op->key.partition()), is_there)) {
+        backlog.add({.oldest_ms = stamp_unix_ms(op->write.dot.stamp), .writes = 1});
+      }
+    }
+  }
+}
+
+bool WriteHints::is_sending_large_value(uint16_t partition) const {
+  return std::ranges::any_of(large_writes_, [&](MessageId id) {
+    const CoordinatedOp* op = requests_.find(id);
+    return op != nullptr && op->key.partition() == partition;
+  });
 }
 
 /// Sends each outstanding hint to a fallback node that is not yet involved in the write, or stores
@@ -97,10 +179,11 @@ void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
     write.unhinted.clear();  // The key has been flushed, so no hint is needed.
     return;
   }
+  note_missed_sites(op, record.size());
   Replicate hint = message(op, record);
   boost::container::small_vector<NodeId, 1> own;
   for (const NodeId target : write.unhinted) {
-    const NodeId holder = next_holder(op);
+    const NodeId holder = next_holder(op, target);
     if (holder == 0) {
       own.push_back(target);
       continue;
@@ -126,14 +209,16 @@ void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
 }
 
 /// Returns the fallback node for the next hint, or 0 if this node must store it.
-NodeId WriteHints::next_holder(const CoordinatedOp& op) {
-  if (op.write.keeps_hints_itself) {
+NodeId WriteHints::next_holder(const CoordinatedOp& op, NodeId target) {
+  const core::Sites& sites = core_.topology.sites();
+  if (op.write.keeps_hints_itself || (op.scope == QuorumScope::kLocal && !sites.is_local(target))) {
     return 0;
   }
   for (const NodeId node : core_.topology.fallbacks(op.key.partition())) {
     const bool is_involved =
         std::ranges::count(op.write.hints, node, &WriteState::HintAssignment::holder) != 0;
-    if (node != core_.self && core_.topology.is_up(node) && !is_involved) {
+    const bool is_in_scope = op.scope == QuorumScope::kGlobal || sites.is_local(node);
+    if (node != core_.self && core_.topology.is_up(node) && is_in_scope && !is_involved) {
       return node;
     }
   }
@@ -152,8 +237,9 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   }
   write.phase = WriteState::Phase::kSettling;
   // The size is capped, so that one very large value can wait for its replicas.
-  settling_.push_back({op.id, sizeof op + std::min(write.version.value.size(),
-                                                   core_.config.settling_bytes_max / 4)});
+  settling_.push_back(
+      {op.id, sizeof op + std::min(std::max(write.version.value.size(), write.hint_record.size()),
+                                   core_.config.settling_bytes_max / 4)});
   settling_bytes_ += settling_.back().bytes;
   release_written_value(op);
   for (; !settling_.empty(); settling_.pop_front()) {
@@ -175,6 +261,7 @@ void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   if (write.keeps_hints_itself && write.loads_for_hints) {
     ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.
+    note_missed_sites(op, SIZE_MAX);
     return requests_.free(op);
   }
   boost::container::small_vector<NodeId, 3> unresponsive;
@@ -195,7 +282,7 @@ void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
     return requests_.free(op);
   }
   write.keeps_hints_itself = write.keeps_hints_itself || write.loads_for_hints;
-  op.deadline_us = now.mono_us + core_.config.request_timeout_ms * core::kUsPerMs;
+  op.deadline_us = now.mono_us + core_.topology.request_timeout_us();
   requests_.wake_at(op, op.deadline_us);
 }
 

@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <string_view>
+#include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
@@ -16,6 +17,9 @@ namespace kindred::coordinator {
 /// Stores a hint for each replica that missed a write (Dynamo paper, section 4.6). The hint is this
 /// node's state of the key after the write. It goes to a fallback node that is not yet involved in
 /// the write, or stays on this node if there is none.
+///
+/// A write with a local quorum leaves at most one hint for each remote site, on this node. Where a
+/// hint would be expensive, SiteRepair delivers the write instead (docs/design/site-repair.md).
 class WriteHints {
  public:
   /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.
@@ -47,6 +51,11 @@ class WriteHints {
   /// this node stores the hint.
   void hint_unresponsive(CoordinatedOp& op, Now now);
 
+  /// Adds the answered writes that no replica of a remote site has acknowledged yet.
+  void add_writes_in_flight(core::SiteBacklogs* sites) const;
+  /// Returns true if a write of a large value still waits for a replica.
+  bool is_sending_large_value(uint16_t partition) const;
+
   /// Builds the message that asks a replica to store `record`, the encoded local state after the
   /// write.
   Replicate message(const CoordinatedOp& op, std::string_view record) const;
@@ -63,7 +72,10 @@ class WriteHints {
   void load(CoordinatedOp& op, Now now);
   void loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now);
   void send(CoordinatedOp& op, std::string_view record, Now now);
-  NodeId next_holder(const CoordinatedOp& op);
+  NodeId next_holder(const CoordinatedOp& op, NodeId target);
+  bool awaits_site_of(const CoordinatedOp& op, NodeId remote) const;
+  bool is_worth_a_site_hint(const CoordinatedOp& op, NodeId target, size_t record_bytes) const;
+  void note_missed_sites(CoordinatedOp& op, size_t record_bytes);
 
   core::ShardCore& core_;
   Requests& requests_;
@@ -73,6 +85,7 @@ class WriteHints {
   /// The ids of answered requests that still wait for replicas, oldest first.
   std::deque<SettlingWrite> settling_;
   size_t settling_bytes_ = 0;
+  std::vector<MessageId> large_writes_;  // The requests that have sent large records.
 };
 
 }  // namespace kindred::coordinator

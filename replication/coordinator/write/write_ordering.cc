@@ -81,7 +81,8 @@ WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, Now now) {
   if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
     if (order.ask_at_us == 0 || (now.mono_us >= order.ask_at_us &&
                                  now.mono_us < core_.large_work.extended_deadline_us(op.id))) {
-      order.ask_at_us = now.mono_us + kLeaderAckWaitUs;
+      order.ask_at_us =
+          now.mono_us + kLeaderAckWaitUs + core_.topology.partition_distance_us(op.key.partition());
       requests_.wake_at(op, order.ask_at_us);
     }
     if (now.mono_us < order.ask_at_us) {

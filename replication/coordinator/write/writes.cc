@@ -10,6 +10,19 @@
 
 namespace kindred::coordinator {
 
+namespace {
+
+/// Returns the newest version that a replica has reported. A leader on which a script is using the
+/// key invents one just above the write, to have the write sent through the log. A local write must
+/// not wait for the script, and counts as concurrent with it.
+Dot reported_version(const CoordinatedOp& op, const ReplicateAck& ack) {
+  const bool is_invented =
+      ack.status == AckStatus::kStored && ack.highest == Dot{op.write.dot.stamp, ~ActorId{0}};
+  return op.is_local() && is_invented ? Dot{} : ack.highest;
+}
+
+}  // namespace
+
 Writes::Writes(core::ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
@@ -97,7 +110,7 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
   }
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
-  const ReplicateAck logged = parts_.own.log_ack(op, UINT64_MAX);
+  const ReplicateAck logged = parts_.own.log_ack(op, op.is_local() ? 0 : UINT64_MAX);
   const bool is_locked = logged.highest.stamp == UINT64_MAX;
   op.fence = replaces_all && op.origin.forwarded() ? static_cast<Stamp>(operation.integer) : 0;
   if (replaces_all &&
@@ -246,11 +259,10 @@ void Writes::send(Op& op, std::string_view record, Now now) {
                  "A write is stored locally before it is sent to other nodes.");
   const auto nodes = core_.topology.write_targets(op.key.partition());
   if (!nodes.empty()) {
-    const Message message = hints_.message(op, record);
     for (const NodeId node : nodes) {
       op.write.waiting.push_back(node);
-      core_.ports.send(node, message);
     }
+    core_.relay.send(nodes, hints_.message(op, record), now);
   }
   if (op.kind != OpKind::kWaitForReplicas) {
     hints_.add_absent(op, record, now);
@@ -354,7 +366,9 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return parts_.requests.wake_at(*op, std::max(now.mono_us + core::kEpochRetryUs,
                                                  busy_us != 0 ? busy_us + kBusyRetryUs : 0));
   }
-  write.highest = std::max(write.highest, ack.highest);
+  if (core_.topology.is_in_scope(from, op->scope)) {
+    write.highest = std::max(write.highest, reported_version(*op, ack));
+  }
   if (from != core_.self && ack.status == AckStatus::kStored &&
       write.hint_assignment(from) == nullptr) {
     write.order.add(ack);
@@ -380,6 +394,7 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
 void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) {
   WriteState& write = op.write;
   WriteState::HintAssignment* assignment = write.hint_assignment(from);
+  const NodeId target = assignment != nullptr ? assignment->target : from;
   const bool is_held = ack.status == AckStatus::kStored;
   // A replica and this node's hint for that replica count as one acknowledgement, whichever arrives
   // first.
@@ -388,12 +403,12 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
     write.acks.remove(core_.self);
   }
   if (is_held && !(is_own_hint && write.acks.contains(op.fallback_for))) {
-    write.acks.add(assignment != nullptr
-                       ? parts_.own.hint_ack(op, from, assignment->target, ack.durability)
-                   : is_own_hint ? parts_.own.ack(op, ack.durability, /*is_empty=*/false)
-                                 : core_.topology.ack_of(from, op.key.partition(), ack.durability));
+    count_ack(op, target,
+              assignment != nullptr
+                  ? parts_.own.hint_ack(op, from, assignment->target, ack.durability)
+              : is_own_hint ? parts_.own.ack(op, ack.durability, /*is_empty=*/false)
+                            : core_.topology.ack_of(from, op.key.partition(), ack.durability));
   }
-  const NodeId target = assignment != nullptr ? assignment->target : from;
   if (assignment != nullptr) {
     assignment->is_over = true;
   }
@@ -407,6 +422,18 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
   }
 }
 
+/// Adds an acknowledgement on behalf of the replica `target`. A hint counts only if both its target
+/// and its holder are within the scope.
+void Writes::count_ack(Op& op, NodeId target, core::Ack ack) {
+  if (core_.topology.is_in_scope(ack.node, op.scope) &&
+      core_.topology.is_in_scope(target, op.scope)) {
+    op.write.acks.add(ack);
+  } else if (ack.is_primary) {
+    (op.write.uses_other_sites ? op.write.acks : op.write.remote_acks)
+        .add({.node = ack.node, .is_primary = false, .durability = ack.durability});
+  }
+}
+
 /// Counts the nodes that may still acknowledge the write, separately for the old and new replicas
 /// of a moving partition. A fallback node counts for the replica that it replaces.
 core::OutstandingOfLists Writes::may_still_ack(const Op& op) const {
@@ -414,6 +441,12 @@ core::OutstandingOfLists Writes::may_still_ack(const Op& op) const {
   const WriteState& write = op.write;
   const bool is_moving = core_.topology.is_moving(op.key.partition());
   const auto count = [&](NodeId replica, bool is_fallback) {
+    if (!core_.topology.is_in_scope(replica, op.scope)) {
+      const size_t stand_ins = write.uses_other_sites && !is_fallback ? 1 : 0;
+      outstanding.of_old.fallbacks += stand_ins;
+      outstanding.of_new.fallbacks += stand_ins;
+      return;
+    }
     const core::Ack ack = core_.topology.ack_of(replica, op.key.partition(), Durability::kMemory);
     if (ack.is_old_replica || !is_moving) {
       ++(is_fallback ? outstanding.of_old.fallbacks : outstanding.of_old.primaries);
@@ -449,18 +482,38 @@ core::Verdict Writes::verdict(const Op& op) const {
   return core::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
 }
 
+/// Lets other sites complete the quorum of a local write if its own site cannot.
+core::Verdict Writes::verdict_with_other_sites(Op& op, core::Verdict in_site, Now now) {
+  WriteState& write = op.write;
+  if (const uint64_t at_us = parts_.quorums.other_sites_at_us(op);
+      in_site == core::Verdict::kPending && now.mono_us < at_us) {
+    if (write.remote_acks.size() != 0 && at_us < op.deadline_us) {
+      parts_.requests.wake_at(op, at_us);
+    }
+    return in_site;
+  }
+  write.uses_other_sites = true;
+  for (const core::Ack& ack : write.remote_acks.all()) {
+    write.acks.add(ack);
+  }
+  return verdict(op);
+}
+
 /// Completes, repeats or fails the write, unless it must wait for more responses.
 void Writes::evaluate_quorum(Op& op, Now now) {
   WriteState& write = op.write;
-  const core::Verdict found = verdict(op);
+  core::Verdict found = verdict(op);
   if (op.kind == OpKind::kWaitForReplicas) {
     // WAIT counts every replica that replies, even if the requested number cannot be reached.
-    if (found == core::Verdict::kMet || (write.waiting.empty() && write.refused.empty())) {
+    if (found == core::Verdict::kMet || !may_count_more(op)) {
       complete(op, now);
     }
     return;
   }
   const bool is_hidden = write.is_register && write.highest > write.dot;
+  if (may_use_other_sites(core_, op) && found != core::Verdict::kMet && !is_hidden) {
+    found = verdict_with_other_sites(op, found, now);
+  }
   using Next = WriteOrdering::Next;
   const Next next =
       found == core::Verdict::kPending ? Next::kWait
@@ -656,9 +709,19 @@ void Writes::resend_for_wait(Op& op, const Operation& operation, const core::Loc
   const State& state = held.state;
   op.write.phase = Phase::kSent;
   op.write.outcome = Outcome{};
-  const auto& awaited = operation.context.covered.dots();
-  if (!std::ranges::all_of(awaited, [&](const Dot& dot) { return state.context.covers(dot); })) {
+  if (!holds_awaited(operation, state, now)) {
+    // The write may still be on its way to this replica.
+    if (now.mono_us <
+        op.started_us + 2 * core_.topology.partition_distance_us(op.key.partition())) {
+      op.keep(operation);
+      return parts_.request_router.delay(op, now);
+    }
     return finish(op, Outcome{}, now);
+  }
+  if (state.never_written()) {
+    Outcome nothing_missing;
+    nothing_missing.integer = std::ssize(core_.topology.others_up(op.key.partition()));
+    return finish(op, std::move(nothing_missing), now);
   }
   op.write.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
   if (held.large != nullptr) {
@@ -667,6 +730,24 @@ void Writes::resend_for_wait(Op& op, const Operation& operation, const core::Loc
     send(op, core_.ports.encode(op.key.ref(), state), now);
   }
   evaluate_quorum(op, now);
+}
+
+/// Returns true if `state` includes or has replaced each write that a WAIT names. A write that was
+/// flushed, or that is old enough for tombstone cleanup, may have left no trace.
+bool Writes::holds_awaited(const Operation& operation, const State& state, Now now) const {
+  return std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
+    return state.context.covers(dot) || dot.stamp <= core_.topology.dead().up_to(operation.key) ||
+           stamp_unix_ms(dot.stamp) + core_.config.tombstone_grace_ms < now.cluster_ms;
+  });
+}
+
+/// Returns true if a WAIT should go on. An unreachable site may return before the client's timeout.
+bool Writes::may_count_more(const Op& op) const {
+  const auto is_cut_off = [this](NodeId node) {
+    return !core_.topology.sites().is_local(node) && !core_.topology.is_up(node);
+  };
+  return !op.write.waiting.empty() || !op.write.refused.empty() ||
+         std::ranges::any_of(core_.topology.owners(op.key.partition()), is_cut_off);
 }
 
 /// Counts each replica once it has stored what it lacks of a paged collection.
@@ -704,19 +785,16 @@ void Writes::merge_migrated(Op& op, const Operation& operation, const core::KeyS
   store(op, before, merged, now);
 }
 
-void Writes::store_change(Op& op, const core::KeyStats& before, core::PreparedWrite& after,
-                          const State& change, Now now) {
+void Writes::send_effect(Op& op, StoreStatus status, const types::StagedEffect& effect, Now now) {
   WriteState& write = op.write;
   write.phase = Phase::kSent;
-  const Durability durability = hints_.durability_of(op);
-  const StoreStatus status =
-      core_.store.commit_prepared(op.key.ref(), before, after, durability, op.id, now);
+  write.hint_record = core_.store.encode_owned(op.key.ref(), effect.state);
+  write.hint_clean = core_.round_marks.rounds(op.key.partition()).clean;
+  write.delta_locators = Value::copied(effect.locators);
+  write.delta = {effect.through, effect.after, write.delta_locators.bytes()};
   if (!track_store(op, status, now)) {
     return;
   }
-  write.is_change = true;
-  write.hint_record = core_.store.encode_owned(op.key.ref(), change);
-  write.hint_clean = core_.round_marks.rounds(op.key.partition()).clean;
   count_own_store(op);
   send(op, write.hint_record.bytes(), now);
   evaluate_quorum(op, now);
@@ -728,7 +806,8 @@ void Writes::note_own_term(Op& op, const State& state) {
   const ReplicateAck logged = parts_.own.log_ack(op, op.write.dot.stamp);
   op.write.order.add(logged);
   if (logged.term != 0) {
-    op.write.highest = std::max({op.write.highest, logged.highest, state.highest_dot()});
+    op.write.highest =
+        std::max({op.write.highest, reported_version(op, logged), state.highest_dot()});
   }
 }
 
@@ -798,7 +877,7 @@ void Writes::on_wait(Op& op, Now now) {
     return evaluate_quorum(op, now);
   }
   if (op.fallback_for != 0 || op.write.is_change) {
-    return send_to_refused(op, op.write.hint_record.bytes());
+    return send_to_refused(op, op.write.hint_record.bytes(), now);
   }
   parts_.own.load_full(
       op, now, [this](Op& loaded, LoadStatus status, const core::LocalKeyState& held, Now later) {
@@ -806,21 +885,27 @@ void Writes::on_wait(Op& op, Now now) {
           return;
         }
         if (status == LoadStatus::kLoaded) {
-          send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), held.state));
+          send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), held.state), later);
         } else {
           parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
         }
       });
 }
 
-void Writes::send_to_refused(Op& op, std::string_view record) {
+void Writes::send_to_refused(Op& op, std::string_view record, Now now) {
   Replicate message = hints_.message(op, record);
+  boost::container::small_vector<NodeId, 4> replicas;
   for (const NodeId node : op.write.refused) {
-    const auto* assignment = op.write.hint_assignment(node);
-    message.key.hint_for = assignment != nullptr ? assignment->target : 0;
     op.write.waiting.push_back(node);
-    core_.ports.send(node, message);
+    if (const auto* assignment = op.write.hint_assignment(node)) {
+      message.key.hint_for = assignment->target;
+      core_.ports.send(node, message);
+    } else {
+      replicas.push_back(node);
+    }
   }
+  message.key.hint_for = 0;
+  core_.relay.send({replicas.data(), replicas.size()}, message, now);
   op.write.refused.clear();
 }
 

@@ -15,6 +15,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/replica/catch_ups.h"
 #include "replication/replica/replica.h"
+#include "replication/types/execution/staged_key.h"
 
 namespace kindred::coordinator {
 
@@ -44,13 +45,16 @@ class Writes {
   /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`
   /// summarises the state that it replaces.
   void store(CoordinatedOp& op, const core::KeyStats& before, const State& state, Now now);
-  /// Like store(), for a paged collection. The other nodes receive only the delta `change`.
-  void store_change(CoordinatedOp& op, const core::KeyStats& before, core::PreparedWrite& after,
-                    const State& change, Now now);
+  /// Sends the effect of a write that the caller has passed to local storage, with the request's id
+  /// as the token and `status` as the result.
+  void send_effect(CoordinatedOp& op, StoreStatus status, const types::StagedEffect& effect,
+                   Now now);
+  Durability durability_of(const CoordinatedOp& op) const { return hints_.durability_of(op); }
 
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
   void on_peer_down(CoordinatedOp& op, NodeId peer, Now now);
+  const WriteHints& hints() const { return hints_; }
   /// Resends a stored write after the partition's replicas have changed, and collects a new quorum.
   void send_to_new_replicas(CoordinatedOp& op, Now now);
   /// Handles a timer that fires before the write's deadline. Resends the write to the replicas that
@@ -72,6 +76,8 @@ class Writes {
   bool needs_elements(const Op& op, const Operation& operation,
                       const types::Collection& paged) const;
   void reconcile_for_wait(Op& op, Now now);
+  bool holds_awaited(const Operation& operation, const State& state, Now now) const;
+  bool may_count_more(const Op& op) const;
   void apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
              Now now);
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
@@ -90,6 +96,8 @@ class Writes {
   void note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now);
   core::OutstandingOfLists may_still_ack(const Op& op) const;
   core::Verdict verdict(const Op& op) const;
+  core::Verdict verdict_with_other_sites(Op& op, core::Verdict in_site, Now now);
+  void count_ack(Op& op, NodeId target, core::Ack ack);
   bool is_strict(const Op& op) const;
   void note_own_term(Op& op, const State& state);
   void evaluate_quorum(Op& op, Now now);
@@ -105,7 +113,7 @@ class Writes {
   void send_hinted(Op& op, Now now);
   void load_to_send(Op& op, bool is_committed, Now now);
   void send_stored(Op& op, const core::LocalKeyState& held, bool is_committed, Now now);
-  void send_to_refused(Op& op, std::string_view record);
+  void send_to_refused(Op& op, std::string_view record, Now now);
   void note_stored(Op& op, bool ok, Now now);
 
   core::ShardCore& core_;

@@ -58,7 +58,8 @@ void ExpiryWatch::begin_search(ExpiryIndex::Moment from, Now now) {
 
 void ExpiryWatch::poll(Now now) {
   ExpiryIndex& index = core_.expiries;
-  report(index.take_dead(now.cluster_ms - kGraceMs, kKeysPerPollMax));
+  const uint64_t grace_ms = kGraceMs + 2 * core_.topology.farthest_us() / 1000;
+  report(index.take_dead(now.cluster_ms - grace_ms, kKeysPerPollMax));
   if (const auto horizon = index.horizon(); horizon && partitions_.empty() && index.has_room()) {
     index.lift_horizon();
     next_from_ = std::min(*horizon, next_from_.value_or(*horizon));
@@ -137,9 +138,10 @@ void ExpiryWatch::report(std::vector<ExpiryIndex::Entry> dead) {
     if (is_left_behind || !cluster.holds(partition, core_.self)) {
       continue;
     }
+    QuorumDefaults configured = core_.topology.quorum_of(core_.topology.keyspace_of(entry.key));
+    configured.write = smallest_quorum(cluster, partition, configured.write, configured.scope);
     const ResolvedQuorum quorum = resolve_quorum(
-        QuorumSpec{}, core_.topology.quorum_of(core_.topology.keyspace_of(entry.key)),
-        static_cast<uint8_t>(cluster.replicas_for_quorum(partition)),
+        QuorumSpec{}, configured, static_cast<uint8_t>(cluster.replicas_for_quorum(partition)),
         core_.topology.replica_count_of(partition));
     const uint8_t needed = std::min(quorum.overlapping_read, core_.topology.replicas_up(partition));
     core_.notifications.expired.push_back({std::move(entry.key), entry.expiry_time_ms, needed});

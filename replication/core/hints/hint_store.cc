@@ -9,7 +9,9 @@ StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const 
   const HintMark mark = hint_mark(hint, after);
   const uint64_t others =
       parts_.hints.pending_bytes() - std::min(before.bytes, parts_.hints.pending_bytes());
-  if (!parts_.storage.accepts_writes() || others + mark.bytes > parts_.config.hint_bytes_max) {
+  const uint64_t limit =
+      mark.bytes > before.bytes ? bytes_max(hint.hint_for) : parts_.config.hint_bytes_max;
+  if (!parts_.storage.accepts_writes() || others + mark.bytes > limit) {
     ++parts_.metrics.hints_refused;
     return StoreStatus::kFailed;
   }

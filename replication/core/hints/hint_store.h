@@ -5,6 +5,7 @@
 #include "replication/core/shard_config.h"
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/storage_health.h"
+#include "replication/core/topology.h"
 
 namespace kindred::core {
 
@@ -14,6 +15,7 @@ class HintStore {
   /// The components that this class uses. They must outlive it.
   struct Parts {
     const ShardConfig& config;
+    const Topology& topology;
     const StorageHealth& storage;
     ShardPorts& ports;
     ShardMetrics& metrics;
@@ -23,6 +25,11 @@ class HintStore {
 
   explicit HintStore(const Parts& parts) : parts_(parts) {}
 
+  /// Returns the total size of all hints up to which hints for `target` are accepted. Remote sites
+  /// get only half of the space, so that a WAN outage leaves room for sloppy quorums in this site.
+  uint64_t bytes_max(NodeId target) const {
+    return parts_.config.hint_bytes_max / (parts_.topology.sites().is_local(target) ? 1 : 2);
+  }
   /// Stores `after` as a hint, replacing the hint that `before` describes. `record` is the encoding
   /// of `after`, or empty if the caller has none. Returns kFailed on a storage error or if hints
   /// would exceed their size limit.

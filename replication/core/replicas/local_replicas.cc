@@ -8,16 +8,22 @@ namespace kindred::core {
 
 namespace {
 
-/// Returns true if this node remains a replica while the partition's number of replicas decreases.
-/// It must then merge from its peers, because the smaller quorums may not overlap earlier write
-/// quorums.
-bool has_to_catch_up(const membership::ClusterConfig& cluster, uint16_t partition, NodeId self) {
+/// Returns true if this node remains a replica while the partition's number of replicas decreases,
+/// overall or in this site. It must then merge from its peers, because the smaller quorums may not
+/// overlap earlier write quorums.
+bool has_to_catch_up(const Topology& topology, uint16_t partition) {
+  const membership::ClusterConfig& cluster = topology.cluster();
+  const NodeId self = topology.self();
   const membership::Move* move = cluster.find_move(partition);
   if (move == nullptr || move->phase != membership::MovePhase::kReadOld) {
     return false;
   }
   const auto& list = move->new_replicas;
-  const bool gets_shorter = list.size() < cluster.ring.owners(partition).size();
+  const auto old_list = cluster.ring.owners(partition);
+  const auto is_local = [&](NodeId node) { return topology.sites().is_local(node); };
+  const bool gets_shorter =
+      list.size() < old_list.size() ||
+      std::ranges::count_if(list, is_local) < std::ranges::count_if(old_list, is_local);
   const bool falls = cluster.max_replicas_of(partition) > cluster.replicas_of(partition);
   return (gets_shorter || falls) && cluster.ring.owns(partition, self) &&
          std::ranges::find(list, self) != list.end();
@@ -58,6 +64,7 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
   }
   size_ranking_.note(key, after, now_ms);
   if (before.digest != after.digest) {
+    replica.changed_ms = now_ms;
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
   }
 }
@@ -109,9 +116,8 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
   // A Merkle tree rebuild may have been postponed while there was no replica.
   may_need_tree_rebuild = may_need_tree_rebuild || replica.state != before;
   const bool did_catch_up = replica.catches_up;
-  replica.catches_up =
-      replica.state == ReplicaState::kBootstrapped &&
-      (is_new_epoch ? has_to_catch_up(cluster, partition, topology_.self()) : did_catch_up);
+  replica.catches_up = replica.state == ReplicaState::kBootstrapped &&
+                       (is_new_epoch ? has_to_catch_up(topology_, partition) : did_catch_up);
   return replica.state != before || replica.catches_up != did_catch_up;
 }
 

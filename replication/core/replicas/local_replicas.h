@@ -93,6 +93,7 @@ struct alignas(64) LocalReplica {
   RoundMark mark;
   /// An estimate of the 99th percentile read latency, which decides when a read is hedged.
   double read_p99_us = 1000;
+  uint64_t changed_ms = 0;             // The cluster time at which a key last changed.
   std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
   ReplicaKeyCounts count;
   ReplicaTree tree;
@@ -110,6 +111,10 @@ struct alignas(64) LocalReplica {
   /// Tombstone cleanup is postponed until this time, because it would restart a long transfer of a
   /// large collection that is in progress.
   uint64_t pulls_until_us = 0;
+  /// The cluster time of the oldest write that a remote site has missed, or 0. It is stored with
+  /// the RoundMark.
+  uint64_t oldest_missed_ms = 0;
+  uint64_t restored_missed_ms = 0;  // That time as found at startup, until SiteRepair takes it.
 
   /// Returns true if the cluster configuration assigns the partition to this node.
   bool is_assigned() const {

@@ -21,6 +21,7 @@ constexpr ActorId kIsMarked = 5;
 // partitions in the record.
 constexpr ActorId kMarkIsUnsynced = 6;
 constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
+constexpr ActorId kOldestMissed = 8;  // The replica's `oldest_missed_ms`, unless that is 0.
 constexpr ActorId kPerLayer = 8;
 
 // Encodes `mark` into `state`. Records from earlier releases may have additional entries, which
@@ -133,6 +134,20 @@ StoreStatus RoundMarks::save(uint16_t partition, const RoundMark& mark, StoreTok
   return persist(partition, token);
 }
 
+// A stored record implies that the replica knows its cleanup round, so only a complete replica
+// stores one here.
+void RoundMarks::save_oldest_missed(uint16_t partition, uint64_t time_ms) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  if (replica.oldest_missed_ms == time_ms || !parts_.storage.accepts_writes()) {
+    return;
+  }
+  replica.oldest_missed_ms = time_ms;
+  if (replica.state == ReplicaState::kBootstrapped &&
+      persist(partition, 0) == StoreStatus::kFailed) {
+    ++parts_.metrics.storage_failures;
+  }
+}
+
 StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
   if (!parts_.storage.accepts_writes()) {
     return StoreStatus::kFailed;
@@ -142,6 +157,9 @@ StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
     const LocalReplica& replica =
         parts_.replicas.at(parts_.topology.partitions().in_layer(partition, layer));
     write_mark(replica.saved_mark, layer, &state);
+    if (replica.oldest_missed_ms != 0) {
+      state.context.raise(layer * kPerLayer + kOldestMissed, replica.oldest_missed_ms);
+    }
     if (replica.lacks_records) {
       state.context.raise(layer * kPerLayer + kLacksRecords, 1);
     }
@@ -166,6 +184,8 @@ void RoundMarks::restore(uint16_t partition, const State& state) {
       // A partition's only replica stays fully bootstrapped, because it has no peer to copy from.
       replica.lacks_records = replica.state != ReplicaState::kBootstrapped;
     }
+    replica.oldest_missed_ms = replica.restored_missed_ms =
+        state.context.stamp_of(source_layer * kPerLayer + kOldestMissed);
     install(layered, read_mark(state, source_layer), is_unsynced);
   }
 }

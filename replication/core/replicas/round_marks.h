@@ -78,6 +78,8 @@ class RoundMarks {
   /// Persists that a bootstrapping replica lacks records, so that the bootstrap resumes after a
   /// crash. Call this before removing records. Returns false if the storage engine refuses.
   [[nodiscard]] bool store_loss(uint16_t partition);
+  /// Sets LocalReplica::oldest_missed_ms, and stores it if it has changed.
+  void save_oldest_missed(uint16_t partition, uint64_t time_ms);
 
  private:
   [[nodiscard]] StoreStatus persist(uint16_t partition, StoreToken token);

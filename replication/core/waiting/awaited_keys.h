@@ -12,25 +12,25 @@ namespace kindred::core {
 /// are identified by hash, so a collision only causes an extra check.
 class AwaitedKeys {
  public:
-  /// Registers a wait queue for the key. `takes` is true if its clients consume elements, like
-  /// BLPOP, rather than read them, like XREAD.
-  void add(uint64_t key_hash, bool takes) {
-    Awaited& key = keys_[key_hash];
-    ++key.queues;
-    key.consumers += takes ? 1 : 0;
-  }
-  void remove(uint64_t key_hash, bool takes) {
+  /// Registers a wait queue for the key.
+  void add(uint64_t key_hash) { ++keys_[key_hash].queues; }
+  void remove(uint64_t key_hash) {
     const auto found = keys_.find(key_hash);
     KINDRED_ASSERT(found != keys_.end(), "Only a registered wait queue is removed.");
-    found->second.consumers -= takes ? 1 : 0;
     if (--found->second.queues == 0) {
       keys_.erase(found);
     }
   }
-  /// Returns true if a client is waiting to consume an element of the key.
-  bool has_takers(uint64_t key_hash) const {
+  /// Records the new length of a queue whose clients consume elements, like BLPOP, rather than read
+  /// them, like XREAD.
+  void resize_takers(uint64_t key_hash, size_t before, size_t after) {
+    Awaited& key = keys_.at(key_hash);
+    key.takers = key.takers - before + after;
+  }
+  /// Returns the number of clients that are waiting to consume an element of the key.
+  size_t takers(uint64_t key_hash) const {
     const auto found = keys_.find(key_hash);
-    return found != keys_.end() && found->second.consumers > 0;
+    return found != keys_.end() ? found->second.takers : 0;
   }
 
   /// Records a write that left the key non-empty, and schedules a check if clients wait for it.
@@ -66,7 +66,7 @@ class AwaitedKeys {
  private:
   struct Awaited {
     uint32_t queues = 0;
-    uint32_t consumers = 0;  // The number of queues whose clients consume elements.
+    size_t takers = 0;
     uint64_t writes = 0;
     bool is_due = false;
   };

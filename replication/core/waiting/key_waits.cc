@@ -46,7 +46,18 @@ std::vector<Stamp> live_elements(const LocalKeyState& held, uint8_t type, uint64
 
 /// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
 /// replica would work, but the first responsive one usually sees new elements first.
-NodeId KeyWaits::queue_node(uint16_t partition) const {
+NodeId KeyWaits::queue_node(const Await& wait) const {
+  const uint16_t partition = wait.key.partition;
+  // A local read, such as XREAD, waits at the replica that will coordinate it.
+  if (!wait.takes && core_.topology.scope_of(wait.key) == QuorumScope::kLocal) {
+    const auto& nearby = core_.topology.group(partition, QuorumScope::kLocal).others;
+    if (core_.replicas.serves(partition)) {
+      return core_.self;
+    }
+    if (!nearby.empty()) {
+      return nearby.front();
+    }
+  }
   NodeId unresponsive = 0;
   for (const NodeId node : core_.topology.owners(partition)) {
     if (node == core_.self) {
@@ -69,7 +80,7 @@ void KeyWaits::submit(const Await& wait, Now now) {
   }
   Await routed = wait;
   routed.key = core_.topology.with_partition(wait.key);
-  const NodeId node = queue_node(routed.key.partition);
+  const NodeId node = queue_node(routed);
   if (node == core_.self) {
     on_await(core_.self, routed, now);
   } else if (node != 0) {
@@ -86,10 +97,13 @@ KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change chang
   const size_t before = waiters.size();
   change(waiters);
   waiters_ = waiters_ - before + waiters.size();
+  if (queue->first.takes) {
+    core_.awaited.resize_takers(queue->first.hash, before, waiters.size());
+  }
   if (waiters.size() > 0) {
     return std::next(queue);
   }
-  core_.awaited.remove(queue->first.hash, queue->first.takes);
+  core_.awaited.remove(queue->first.hash);
   return queues_.erase(queue);
 }
 
@@ -123,7 +137,7 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
     return;
   }
   if (queue == queues_.end()) {
-    core_.awaited.add(hash, wait.takes);
+    core_.awaited.add(hash);
     queue = queues_.try_emplace(std::move(name), Queue{{}, WaitQueue(wait.takes)}).first;
     queue->second.key.assign(wait.key);
   }
@@ -167,7 +181,8 @@ void KeyWaits::serve(const Name& name, LocalKeyState& held, Now now) {
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
-    core_.woken_retries.expect(name.hash, waiter.since, now.mono_us);
+    core_.woken_retries.expect(name.hash, waiter.since,
+                               now.mono_us + core_.topology.distance_us(waiter.node));
     answer(waiter);
   }
 }
@@ -181,7 +196,9 @@ void KeyWaits::answer(const WaitQueue::Waiter& waiter) {
 }
 
 void KeyWaits::tick(Now now) {
-  while (!woken_.empty() && woken_.front().at_us + WaitQueue::kTimeoutUs <= now.mono_us) {
+  // A distant client needs a round trip to be woken and report back, and two for its command.
+  const uint64_t timeout_us = WaitQueue::kTimeoutUs + 3 * core_.topology.farthest_us();
+  while (!woken_.empty() && woken_.front().at_us + timeout_us <= now.mono_us) {
     const Woken woken = woken_.front();
     woken_.pop_front();
     for (auto queue = first_of(woken.key_hash);

@@ -63,7 +63,7 @@ class KeyWaits {
     uint64_t key_hash = 0;
   };
 
-  NodeId queue_node(uint16_t partition) const;
+  NodeId queue_node(const Await& wait) const;
   Queues::iterator first_of(uint64_t key_hash);
   void check_key(Queues::iterator queue, Now now);
   void answer(const WaitQueue::Waiter& waiter);

@@ -46,6 +46,12 @@ std::vector<Member> Admissions::waiting_nodes() const {
   return members;
 }
 
+bool Admissions::are_all_willing(std::string_view datacenter) const {
+  return std::ranges::none_of(newcomers_, [&](const auto& entry) {
+    return entry.second.member.datacenter == datacenter && entry.second.joining == Joining::kBound;
+  });
+}
+
 const Admissions::Newcomer* Admissions::find_newcomer(std::string_view text) const {
   const auto found = std::ranges::find_if(newcomers_, [&](const auto& entry) {
     const Member& member = entry.second.member;

@@ -32,6 +32,8 @@ class Admissions {
   /// Finds a waiting node by name or peer address. Returns null if there is none.
   const Newcomer* find_newcomer(std::string_view text) const;
   std::vector<Member> waiting_nodes() const;
+  /// Returns whether all waiting nodes of the data centre have agreed to join this cluster.
+  bool are_all_willing(std::string_view datacenter) const;
 
   /// Adds the nodes and new data directories whose waiting time has ended to the proposal `next`.
   void admit(LocalTime now, ClusterConfig* next) const;

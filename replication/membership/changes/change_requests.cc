@@ -5,6 +5,7 @@
 
 #include <set>
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/changes/site_plan.h"
 #include "replication/ring/mix.h"
 
 namespace kindred::membership {
@@ -28,7 +29,8 @@ std::string unknown_member(const std::string& name, const ClusterConfig& config)
 std::string resolve(const RingChange& change, NodeId self, const ClusterConfig& config,
                     StagedChange* staged) {
   staged->kind = change.kind;
-  if (change.kind == ChangeKind::kJoin) {
+  staged->replicas = change.replicas;
+  if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplicas) {
     return {};
   }
   const Member* member =
@@ -49,6 +51,44 @@ ChangeRequests::ConfigEdit ring_edit(const RingChange& change, const Member& joi
     staged.joining = joining;
     return change.now ? apply_change(staged, false, next) : stage_change(staged, next);
   };
+}
+
+/// Stages all the changes or none.
+std::string stage_all(std::span<const StagedChange> changes, ClusterConfig* config) {
+  ClusterConfig next = *config;
+  for (const StagedChange& change : changes) {
+    if (std::string error = stage_change(change, &next); !error.empty()) {
+      return error;
+    }
+  }
+  *config = std::move(next);
+  return {};
+}
+
+std::string none_waiting(const std::string& datacenter, const ClusterConfig& config) {
+  if (check_datacenter(config, datacenter).empty()) {
+    return "ERR the nodes of data centre '" + datacenter +
+           "' have joined already; use RING REPLICAS to change the number of replicas";
+  }
+  return "ERR no node of data centre '" + datacenter +
+         "' is waiting to join; start its nodes with auto-join no and this member as a seed";
+}
+
+/// Applies a join to all waiting nodes of a data centre, or another change to all its members.
+std::string change_datacenter(const RingChange& change, const std::vector<Member>& waiting,
+                              ClusterConfig* next) {
+  const bool joins = change.kind == ChangeKind::kJoin;
+  std::vector<StagedChange> changes;
+  for (const Member& member : joins ? waiting : next->members) {
+    if (member.datacenter == change.node) {
+      changes.push_back({change.kind, joins ? 0 : member.id, joins ? member : Member{}});
+    }
+  }
+  if (changes.empty()) {
+    return joins ? none_waiting(change.node, *next) : check_datacenter(*next, change.node);
+  }
+  changes.push_back({ChangeKind::kMatchReplicas, 0, {}});
+  return change.now ? apply_changes(changes, false, next) : stage_all(changes, next);
 }
 
 std::set<NodeId> ids_of_named(const std::vector<std::string>& names, const ClusterConfig& config) {
@@ -85,15 +125,16 @@ std::string remove_lost(const std::vector<std::string>& names, NodeId self, Clus
       member.is_leaving = false;
     }
   }
+  std::vector<StagedChange> changes = {{ChangeKind::kMatchReplicas, 0, {}}};
   for (const NodeId node : lost) {
     next.staged.clear();
-    if (std::string error = apply_change({ChangeKind::kRemove, node, {}}, true, &next);
-        !error.empty()) {
-      return error;
-    }
+    changes.push_back({ChangeKind::kRemove, node, {}});
   }
-  *config = std::move(next);
-  return {};
+  std::string error = apply_changes(changes, true, &next);
+  if (error.empty()) {
+    *config = std::move(next);
+  }
+  return error;
 }
 
 /// Returns the amount by which a forced configuration raises the generation. It is a hash of the
@@ -126,13 +167,15 @@ ChangeRequests::ChangeRequests(const MembershipConfig& settings, const RecordSto
 void ChangeRequests::request_change(ChangeToken token, const RingChange& change, LocalTime now) {
   if (!store_.is_running()) {
     ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
-  } else if (!self_.is_member() && change.kind == ChangeKind::kJoin) {
+  } else if (!self_.is_member() && change.kind == ChangeKind::kJoin && !change.is_datacenter) {
     discovery_.request_join(token, change.node, change.now, now);
   } else if (!self_.is_member()) {
     ports_.change_done(token,
                        "ERR this node is not a member of a cluster yet; to join a cluster, run "
                        "RING JOIN with the host:peerport of one of its members",
                        0);
+  } else if (change.is_datacenter) {
+    submit_for_datacenter({token, change, settings_.request_deadline_us(now)}, now);
   } else if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace) {
     look_up({token, change, settings_.request_deadline_us(now)}, now);
   } else {
@@ -220,10 +263,27 @@ void ChangeRequests::look_up(const Lookup& lookup, LocalTime now) {
     ports_.change_done(
         lookup.token,
         "ERR no waiting node is called '" + wanted + "'; give its peer address, host:peerport", 0);
-  } else if (lookups_.size() >= ChangeQueue::kChangesMax) {
-    ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time; retry shortly", 0);
   } else {
     discovery_.greet(*address);
+    await_hello(lookup);
+  }
+}
+
+// A node that has just started agrees to join only with its second Hello, which a join waits for.
+void ChangeRequests::submit_for_datacenter(const Lookup& lookup, LocalTime now) {
+  const RingChange& change = lookup.change;
+  if (change.kind != ChangeKind::kJoin || admissions_.are_all_willing(change.node)) {
+    const ConfigEdit edit = std::bind_front(change_datacenter, change, admissions_.waiting_nodes());
+    submit_change(pending_change(lookup.token, edit, now), now);
+  } else {
+    await_hello(lookup);
+  }
+}
+
+void ChangeRequests::await_hello(const Lookup& lookup) {
+  if (lookups_.size() >= ChangeQueue::kChangesMax) {
+    ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time; retry shortly", 0);
+  } else {
     lookups_.push_back(lookup);
   }
 }
@@ -231,7 +291,9 @@ void ChangeRequests::look_up(const Lookup& lookup, LocalTime now) {
 void ChangeRequests::retry_lookups(LocalTime now) {
   for (const Lookup& lookup : std::exchange(lookups_, {})) {
     const Admissions::Newcomer* newcomer = admissions_.find_newcomer(newcomer_of(lookup.change));
-    if (newcomer != nullptr && newcomer->joining != Joining::kBound) {
+    if (lookup.change.is_datacenter) {
+      submit_for_datacenter(lookup, now);
+    } else if (newcomer != nullptr && newcomer->joining != Joining::kBound) {
       look_up(lookup, now);
     } else {
       lookups_.push_back(lookup);
@@ -276,6 +338,29 @@ void ChangeRequests::recover(ChangeToken token, const std::vector<std::string>& 
   }
 }
 
+void ChangeRequests::recover_datacenters(ChangeToken token, const std::vector<std::string>& lost,
+                                         LocalTime now) {
+  if (!self_.is_member()) {
+    return recover(token, lost, now);  // This reports the error.
+  }
+  std::vector<std::string> ids;
+  for (const std::string& name : lost) {
+    if (const std::string error = check_datacenter(self_.config(), name); !error.empty()) {
+      return ports_.change_done(token, error, 0);
+    }
+    if (name == self_.config().find_member(self_.id())->datacenter) {
+      return ports_.change_done(
+          token, "ERR this node is in that data centre; run the command in one that remains", 0);
+    }
+    for (const Member& member : self_.config().members) {
+      if (member.datacenter == name) {
+        ids.push_back(id_text(member.id));
+      }
+    }
+  }
+  recover(token, ids, now);
+}
+
 // Raises the configuration's generation number, so that the result overrides anything that other
 // members have committed under the old generation.
 void ChangeRequests::install_without_vote(ChangeToken token, const ConfigEdit& edit,
@@ -311,16 +396,17 @@ void ChangeRequests::tick(LocalTime now) {
     if (lookup.deadline_us > now.mono_us) {
       return false;
     }
-    const std::string& wanted = newcomer_of(lookup.change);
-    const Admissions::Newcomer* bound = admissions_.find_newcomer(wanted);
+    const bool is_site = lookup.change.is_datacenter;
+    const std::string wanted = (is_site ? "a node in " : "") + newcomer_of(lookup.change);
+    const bool is_bound = is_site || admissions_.find_newcomer(wanted) != nullptr;
     ports_.change_done(
         lookup.token,
-        bound != nullptr ? "ERR " + wanted +
-                               " is waiting to form a different cluster; start "
-                               "it with an empty directory and a member of this cluster as its seed"
-                         : "ERR no waiting node answers at " + wanted +
-                               "; start it with a member of this cluster as its seed, and give its "
-                               "node-name or numeric peer address",
+        is_bound ? "ERR " + wanted +
+                       " is waiting to form a different cluster; start "
+                       "it with an empty directory and a member of this cluster as its seed"
+                 : "ERR no waiting node answers at " + wanted +
+                       "; start it with a member of this cluster as its seed, and give its "
+                       "node-name or numeric peer address",
         0);
     return true;
   });

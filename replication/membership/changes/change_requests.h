@@ -17,7 +17,7 @@
 
 namespace kindred::membership {
 
-/// The arguments of RING JOIN, LEAVE, REMOVE or REPLACE.
+/// The arguments of RING JOIN, LEAVE, REMOVE, REPLACE or REPLICAS.
 struct RingChange {
   ChangeKind kind = ChangeKind::kJoin;
   /// The name, peer address or id of the affected member, or empty for this node. For a join, it is
@@ -27,6 +27,9 @@ struct RingChange {
   std::string replacement;  // For kReplace, the peer address of the new node.
   /// Whether to commit this change immediately instead of staging it for RING COMMIT.
   bool now = false;
+  /// Whether `node` names a data centre. All its nodes are affected, and N is changed to match.
+  bool is_datacenter = false;
+  uint8_t replicas = 0;  // The new N, for kReplicas.
 };
 
 /// Turns operators' commands, such as RING JOIN or KEYSPACE SET, into queued edits of the cluster
@@ -42,10 +45,12 @@ class ChangeRequests {
   /// this call, once the change is committed or staged. Partitions move afterwards.
   void request_change(ChangeToken token, const RingChange& change, LocalTime now);
   /// Removes the members named in `lost` even if that discards data, and restores the votes of
-  /// members whose data directories were replaced. It needs no majority. This implements RING
-  /// REMOVE ... FORCE and, if `lost` is empty, RING RECOVER. It reports the outcome like
-  /// request_change().
+  /// members whose data directories were replaced. It needs no majority. If a whole data centre is
+  /// removed, N is lowered to match. This implements RING REMOVE ... FORCE and, if `lost` is empty,
+  /// RING RECOVER. It reports the outcome like request_change().
   void recover(ChangeToken token, const std::vector<std::string>& lost, LocalTime now);
+  /// Calls recover() for all members of the named data centres.
+  void recover_datacenters(ChangeToken token, const std::vector<std::string>& lost, LocalTime now);
   /// These commit or discard all staged changes, and report the outcome like request_change().
   void commit_staged(ChangeToken token, LocalTime now);
   void clear_staged(ChangeToken token, LocalTime now);
@@ -77,6 +82,8 @@ class ChangeRequests {
 
   PendingConfigChange pending_change(ChangeToken token, ConfigEdit edit, LocalTime now);
   void look_up(const Lookup& lookup, LocalTime now);
+  void submit_for_datacenter(const Lookup& lookup, LocalTime now);
+  void await_hello(const Lookup& lookup);
   void install_without_vote(ChangeToken token, const ConfigEdit& edit, LocalTime now);
 
   const MembershipConfig& settings_;

@@ -44,6 +44,20 @@ bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, u
   return behind < std::max<uint32_t>(1, least);
 }
 
+/// Returns whether those replicas are also too few to form a majority within any data centre, which
+/// is the default read quorum with `quorum-scope local`.
+bool old_sites_cannot_serve(const ClusterConfig& config, std::span<const NodeId> owners,
+                            uint64_t epoch, const Progress& progress) {
+  return std::ranges::all_of(owners, [&](NodeId node) {
+    if (has_applied(node, epoch, progress)) {
+      return true;
+    }
+    const auto site = nodes_in(config, config.find_member(node)->datacenter, owners);
+    const auto is_behind = [&](NodeId each) { return !has_applied(each, epoch, progress); };
+    return std::ranges::count_if(site, is_behind) <= std::ssize(site) / 2;
+  });
+}
+
 bool all_bootstrapped(std::span<const NodeId> list, PartitionIndex partition, uint64_t epoch,
                       const Progress& progress) {
   return std::ranges::all_of(list, [&](NodeId node) {
@@ -52,12 +66,15 @@ bool all_bootstrapped(std::span<const NodeId> list, PartitionIndex partition, ui
   });
 }
 
-bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_epoch,
-                 uint32_t read_quorum, const Progress& progress) {
+bool may_advance(const Move& move, const ClusterConfig& config, uint32_t read_quorum,
+                 const Progress& progress) {
+  const std::span<const NodeId> owners = config.ring.owners(move.partition);
+  const uint64_t own_epoch = config.epoch_of(move.partition);
   return has_majority(owners, own_epoch, progress) &&
          has_majority(move.new_replicas, own_epoch, progress) &&
          (move.phase == MovePhase::kReadNew
-              ? old_replicas_cannot_serve(owners, own_epoch, read_quorum, progress)
+              ? old_replicas_cannot_serve(owners, own_epoch, read_quorum, progress) &&
+                    old_sites_cannot_serve(config, owners, own_epoch, progress)
               : all_bootstrapped(move.new_replicas, move.partition, own_epoch, progress));
 }
 
@@ -81,8 +98,7 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig
   bool has_advanced = false;
   for (const Move& move : config->moves) {
     const PartitionIndex partition = move.partition;
-    if (!may_advance(move, editor.owners(partition), config->epochs[partition], read_quorum,
-                     progress)) {
+    if (!may_advance(move, *config, read_quorum, progress)) {
       continue;
     }
     has_advanced = true;

@@ -8,6 +8,7 @@
 #include "replication/base/assert.h"
 #include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/ring_editor.h"
+#include "replication/membership/changes/site_plan.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/walk.h"
 
@@ -28,29 +29,30 @@ Ring first_layer(const Ring& ring) {
   return *std::move(first);
 }
 
-/// Chooses `wanted` replicas for a partition of a key pattern with its own replication factor. It
-/// takes the replicas of the default partition for the same slots, and truncates that list or
-/// appends fallback nodes. The first node stays the same, so Redis Cluster clients that route by
-/// slot still reach a replica.
-Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, PartitionIndex slots,
-                  std::size_t wanted) {
+/// Chooses the replicas for a partition of any layer. It takes the replicas of the default
+/// partition for the same slots, and truncates that list or appends fallback nodes. Unless the
+/// layer prefers a data centre, the first node stays the same, so Redis Cluster clients that route
+/// by slot still reach a replica.
+Owners layer_list(const Ring& first, std::span<const ClaimMember> claims,
+                  const ClusterConfig& config, PartitionIndex partition) {
+  const PartitionIndex slots = partition % first.partition_count();
+  const std::string_view leading = config.leader_datacenter_of(partition / first.partition_count());
+  const std::size_t wanted = config.replicas_of(partition);
   const auto owners = first.owners(slots);
-  Owners list(owners.begin(), owners.begin() + std::min(wanted, owners.size()));
-  if (wanted > list.size()) {
+  Owners list(owners.begin(), owners.end());
+  if (wanted > list.size() || !leading.empty()) {
     const Owners fallbacks = ring_walk(first, claims, slots);
     list.insert(list.end(), fallbacks.begin(), fallbacks.end());
-    list.resize(std::min(wanted, list.size()));
   }
+  if (!leading.empty()) {
+    return led_from(leading, config, list, wanted);
+  }
+  list.resize(std::min(wanted, list.size()));
   return list;
 }
 
 Ring target_ring(const Ring& from, const ClusterConfig& config) {
-  std::vector<ClaimMember> claims;
-  for (const Member& member : config.members) {
-    if (!member.is_leaving) {
-      claims.push_back({member.id, member.weight, member.zone});
-    }
-  }
+  const std::vector<ClaimMember> claims = claims_of(config.members);
   const uint32_t count = from.slot_partitions();
   if (config.layers.empty()) {
     return BalancedClaim().place(&from, claims, {count, config.replicas});
@@ -61,8 +63,7 @@ Ring target_ring(const Ring& from, const ClusterConfig& config) {
   target.ring = from;
   RingEditor editor(&target);
   for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
-    editor.set_owners(partition,
-                      layer_list(first, claims, partition % count, config.replicas_of(partition)));
+    editor.set_owners(partition, layer_list(first, claims, config, partition));
   }
   editor.assemble();
   return target.ring;
@@ -121,6 +122,15 @@ std::string add_member(const Member& joining, ClusterConfig* config) {
   }
   Member added = joining;
   added.is_leaving = false;
+  // A node without the directive must not become a site of its own, with a replica of every key.
+  if (added.datacenter.empty()) {
+    const std::vector<std::string> sites = datacenters_of(config->members);
+    if (sites.size() > 1 && !sites.front().empty()) {
+      return "ERR this cluster has several data centres; restart " + member_text(joining) +
+             " with the datacenter directive";
+    }
+    added.datacenter = sites.front();
+  }
   config->members.insert(std::ranges::upper_bound(config->members, added.id, {}, &Member::id),
                          std::move(added));
   return {};
@@ -238,10 +248,13 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
     remove_from_partition(change.node, partition, &editor);
   }
   assign_orphaned_partitions(&next, &editor);
-  for (Layer& layer : next.layers) {
+  for (uint32_t index = 0; index <= next.layers.size(); ++index) {
+    Layer& layer = next.layer_at(index);
     // Restart any lowering of a replication factor. It relies on moves that bring the remaining
     // replicas up to date, and this removal may have cancelled some of them.
     layer.reducing_to = 0;
+    // A short list no longer proves that the partition has never had more replicas.
+    layer.raised_from = 0;
   }
   if (change.kind == ChangeKind::kReplace) {
     reassign_replicas(*config, change.node, change.joining.id, &editor);
@@ -251,12 +264,74 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
   return {};
 }
 
+/// Changes the default replication factor. `config` may be partly changed after an error.
+std::string set_replicas(uint32_t replicas, ClusterConfig* config) {
+  if (replicas != config->replicas) {
+    uint8_t& most = config->default_layer.max_replicas;
+    most = std::max(most, static_cast<uint8_t>(config->replicas));
+    for (uint32_t layer = 0; layer <= config->layers.size(); ++layer) {
+      config->layer_at(layer).raised_from = config->layer_at(layer).max_replicas;
+    }
+    config->replicas = replicas;
+  }
+  // A keyspace whose own factor equalled the old default needs a layer now.
+  return add_layers(config);
+}
+
+/// Applies the kReplicas and kMatchReplicas changes. The former takes precedence for the default.
+std::string change_replicas(std::span<const StagedChange> changes, std::span<const Member> before,
+                            ClusterConfig* config) {
+  std::optional<uint32_t> replicas;
+  if (std::ranges::count(changes, ChangeKind::kMatchReplicas, &StagedChange::kind) != 0) {
+    replicas = matching_replicas(config->replicas, before, config->members);
+    for (Keyspace& keyspace : config->keyspaces) {
+      if (keyspace.replicas != 0) {
+        keyspace.replicas =
+            static_cast<uint8_t>(matching_replicas(keyspace.replicas, before, config->members));
+      }
+    }
+  }
+  for (const StagedChange& change : changes) {
+    if (change.kind == ChangeKind::kReplicas) {
+      replicas = change.replicas;
+    }
+  }
+  return replicas ? set_replicas(*replicas, config) : "";
+}
+
+std::string change_members(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+  switch (change.kind) {
+    case ChangeKind::kJoin:
+      return add_member(change.joining, config);
+    case ChangeKind::kLeave:
+      return mark_leaving(change.node, config);
+    case ChangeKind::kRemove:
+    case ChangeKind::kReplace:
+      return remove_member(change, may_lose, config);
+    case ChangeKind::kReplicas:
+    case ChangeKind::kMatchReplicas:
+      break;
+  }
+  return {};
+}
+
+/// Zones with the same name in different data centres are distinct.
+using Zones = std::set<std::pair<std::string_view, std::string_view>>;
+
 std::size_t zones_of(std::span<const NodeId> owners, const ClusterConfig& config) {
-  std::set<std::string> zones;
+  Zones zones;
   for (const NodeId owner : owners) {
-    zones.insert(config.find_member(owner)->zone);
+    const Member& member = *config.find_member(owner);
+    zones.emplace(member.datacenter, member.zone);
   }
   return zones.size();
+}
+
+/// Returns whether a layer has the placement that the keyspace asks for.
+bool fits_layer(const Keyspace& keyspace, const ClusterConfig& config, uint32_t layer) {
+  return (keyspace.replicas == 0 || keyspace.replicas == config.replicas_of_layer(layer)) &&
+         (keyspace.leader_datacenter.empty() ||
+          keyspace.leader_datacenter == config.leader_datacenter_of(layer));
 }
 
 /// Returns whether `config` keeps all layers (sets of partitions for key patterns) of `before` in
@@ -279,7 +354,8 @@ bool may_follow(const ClusterConfig& before, const ClusterConfig& config) {
   if (config.cluster_id != before.cluster_id || config.generation != before.generation ||
       config.epoch != before.epoch + 1 || config.flush_stamp < before.flush_stamp ||
       config.ring.slot_partitions() != before.ring.slot_partitions() ||
-      !has_layers_of(before, config) || config.replicas != before.replicas ||
+      !has_layers_of(before, config) ||
+      (config.replicas != before.replicas && config.default_layer.max_replicas == 0) ||
       config.tag_keys.empty() || !is_valid(config)) {
     return false;
   }
@@ -325,21 +401,31 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
       return "remove " + node;
     case ChangeKind::kReplace:
       return "replace " + node + " by " + member_text(change.joining);
+    case ChangeKind::kReplicas:
+      return "set replicas to " + std::to_string(change.replicas);
+    case ChangeKind::kMatchReplicas:
+      return "match replicas to the data centres";
   }
   return {};
 }
 
 std::string apply_change(const StagedChange& change, bool may_lose, ClusterConfig* config) {
-  switch (change.kind) {
-    case ChangeKind::kJoin:
-      return add_member(change.joining, config);
-    case ChangeKind::kLeave:
-      return mark_leaving(change.node, config);
-    case ChangeKind::kRemove:
-    case ChangeKind::kReplace:
-      return remove_member(change, may_lose, config);
+  return apply_changes({&change, 1}, may_lose, config);
+}
+
+std::string apply_changes(std::span<const StagedChange> changes, bool may_lose,
+                          ClusterConfig* config) {
+  ClusterConfig next = *config;
+  for (const StagedChange& change : changes) {
+    if (std::string error = change_members(change, may_lose, &next); !error.empty()) {
+      return error;
+    }
   }
-  return "ERR unknown kind of change";
+  std::string error = change_replicas(changes, config->members, &next);
+  if (error.empty()) {
+    *config = std::move(next);
+  }
+  return error;
 }
 
 std::string stage_change(const StagedChange& change, ClusterConfig* config) {
@@ -355,20 +441,19 @@ std::string stage_change(const StagedChange& change, ClusterConfig* config) {
   if (std::string error = apply_staged(&tried); !error.empty()) {
     return error;
   }
+  if (change.kind == ChangeKind::kReplicas) {
+    std::erase_if(config->staged, [&](const auto& earlier) { return earlier.kind == change.kind; });
+  }
   config->staged.push_back(change);
   return {};
 }
 
 std::string apply_staged(ClusterConfig* config) {
-  ClusterConfig next = *config;
-  for (const StagedChange& change : config->staged) {
-    if (std::string error = apply_change(change, false, &next); !error.empty()) {
-      return error;
-    }
+  std::string error = apply_changes(config->staged, false, config);
+  if (error.empty()) {
+    config->staged.clear();
   }
-  next.staged.clear();
-  *config = std::move(next);
-  return {};
+  return error;
 }
 
 std::string add_layers(ClusterConfig* given) {
@@ -390,29 +475,30 @@ std::string add_layers(ClusterConfig* given) {
     }
     const uint32_t parent_layer = enclosing_layer(patterns, row->pattern);
     const bool is_layer = std::ranges::find(patterns, row->pattern) != patterns.end();
-    if (row->replicas == 0 || is_layer ||
-        row->replicas == config->replicas_of_layer(parent_layer)) {
+    if (is_layer || fits_layer(*row, *config, parent_layer)) {
       continue;
     }
     const uint32_t most_layers = layers_max(config->ring.slot_partitions());
     if (config->layers.size() + 1 >= most_layers) {
       std::string error = "ERR at most " + std::to_string(most_layers - 1) +
-                          " patterns can have their own replication factor (n); already used by:";
+                          " patterns can have their own replication factor (n) or "
+                          "leader-datacenter; already used by:";
       for (const std::string& pattern : patterns) {
         error.append(" ").append(key_name(pattern));
       }
       return error + " (deleted keyspaces still count); omit N, or use one of these patterns";
     }
     RingEditor editor(config);
-    const uint32_t most =
-        parent_layer == 0 ? config->replicas : config->layers[parent_layer - 1].max_replicas;
-    config->layers.push_back({row->pattern, static_cast<uint8_t>(most), 0});
+    const Layer& parent = config->layer_at(parent_layer);
+    const uint32_t most = parent.max_replicas == 0 ? config->replicas : parent.max_replicas;
+    config->layers.push_back({row->pattern, static_cast<uint8_t>(most), 0, parent.raised_from});
     editor.add_layer(parent_layer);
     editor.assemble();
   }
-  for (uint32_t layer = 1; layer <= config->layers.size(); ++layer) {
-    uint8_t& most = config->layers[layer - 1].max_replicas;
-    most = std::max(most, static_cast<uint8_t>(config->replicas_of_layer(layer)));
+  for (uint32_t layer = 0; layer <= config->layers.size(); ++layer) {
+    if (uint8_t& most = config->layer_at(layer).max_replicas; most != 0) {
+      most = std::max(most, static_cast<uint8_t>(config->replicas_of_layer(layer)));
+    }
   }
   *given = std::move(changed);
   return {};
@@ -424,9 +510,9 @@ namespace {
 /// `reducing_to`, so that start_moves() makes the remaining replicas catch up. The second, after
 /// those moves, makes the lower factor final. Call this only while no partition is moving.
 void update_replica_reductions(ClusterConfig* config) {
-  for (uint32_t i = 0; i < config->layers.size(); ++i) {
-    Layer& layer = config->layers[i];
-    const auto wanted = static_cast<uint8_t>(config->replicas_of_layer(i + 1));
+  for (uint32_t i = 0; i <= config->layers.size(); ++i) {
+    Layer& layer = config->layer_at(i);
+    const auto wanted = static_cast<uint8_t>(config->replicas_of_layer(i));
     if (layer.reducing_to == wanted) {
       layer.max_replicas = wanted;
     }
@@ -447,7 +533,7 @@ void start_moves(ClusterConfig* config) {
     const auto wanted = target.owners(partition);
     Owners owners(wanted.begin(), wanted.end());
     const uint32_t layer = partition / config->ring.slot_partitions();
-    const bool all_catch_up = layer != 0 && config->layers[layer - 1].reducing_to != 0;
+    const bool all_catch_up = config->layer_at(layer).reducing_to != 0;
     if (std::ranges::equal(owners, editor.owners(partition)) && !all_catch_up) {
       continue;
     }
@@ -471,10 +557,12 @@ RingPlan plan_staged(const ClusterConfig& config) {
   }
   const Ring before = ring_after_moves(config);
   const Ring after = target_ring(ring_after_moves(next), next);
-  std::set<std::string> zones;
+  Zones zones;
+  std::set<std::string_view> sites;
   for (const Member& member : next.members) {
     if (can_hold(member)) {
-      zones.insert(member.zone);
+      zones.emplace(member.datacenter, member.zone);
+      sites.insert(member.datacenter);
     }
   }
   for (PartitionIndex partition = 0; partition < after.partition_count(); ++partition) {
@@ -488,11 +576,13 @@ RingPlan plan_staged(const ClusterConfig& config) {
     }
     const std::size_t zone_count = zones_of(to, next);
     const uint32_t wanted = next.replicas_of(partition);
-    if (to.size() < wanted || (zones.size() > 1 && zone_count < wanted)) {
+    if (to.size() < wanted || (zones.size() > sites.size() && zone_count < wanted)) {
       plan.crowded.push_back({partition, to.size(), zone_count});
     }
   }
   std::erase_if(plan.replicas_to_receive, [](const auto& entry) { return entry.second == 0; });
+  plan.replicas = next.replicas;
+  plan.warning = placement_warning(next);
   plan.members = std::move(next.members);
   return plan;
 }

@@ -34,15 +34,18 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
 /// `may_lose` allows removing the only replica of a partition.
 [[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
                                        ClusterConfig* config);
+/// Applies all the changes or none, like apply_change(). Replication factors change last.
+[[nodiscard]] std::string apply_changes(std::span<const StagedChange> changes, bool may_lose,
+                                        ClusterConfig* config);
 /// Stages a change if it is valid after those already staged. Returns errors like apply_change().
 [[nodiscard]] std::string stage_change(const StagedChange& change, ClusterConfig* config);
 /// Applies and clears all staged changes. Returns errors like apply_change().
 [[nodiscard]] std::string apply_staged(ClusterConfig* config);
 
-/// Adds a layer (a separate set of partitions) for each keyspace whose replication factor differs
-/// from that of the partitions that currently hold its keys. The new partitions start with the same
-/// replicas and moves as those partitions. Call this after changing keyspaces. Returns errors like
-/// apply_change().
+/// Adds a layer (a separate set of partitions) for each keyspace whose replication factor or leader
+/// site differs from that of the partitions that currently hold its keys. The new partitions start
+/// with the same replicas and moves as those partitions. Call this after changing keyspaces.
+/// Returns errors like apply_change().
 [[nodiscard]] std::string add_layers(ClusterConfig* config);
 
 /// Recomputes the assignment of partitions to members, excluding members that are leaving, and
@@ -65,6 +68,8 @@ struct RingPlan {
   };
   std::string error;  // Why the changes cannot be committed. If set, the other fields are empty.
   std::vector<Member> members;
+  uint32_t replicas = 0;             // The default replication factor.
+  std::string warning;               // Advice if that factor does not suit the members.
   std::vector<PartitionMove> moves;  // The partitions whose replicas change, in ascending order.
   std::map<NodeId, uint32_t>
       replicas_to_receive;  // The number of replicas that each node receives.

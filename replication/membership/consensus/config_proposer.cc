@@ -47,7 +47,7 @@ void ConfigProposer::propose(LocalTime now, bool recovers) {
   ++attempts_;
   attempt_.emplace(self_.config(), ballot, own_proposal_);
   resend_pause_us_ = kResendUs;
-  resend_us_ = now.mono_us + resend_pause_us_;
+  resend_us_ = now.mono_us + resend_pause_us_ + 2 * distance_us_;
   callbacks_.persist_vote(
       Prepared{self_.sender(), instance, ballot, acceptor_.accepted, acceptor_.cluster_config});
 }
@@ -101,9 +101,11 @@ void ConfigProposer::receive(const Refused& refused, LocalTime now) {
   highest_ballot_number_ = std::max(highest_ballot_number_, refused.promised.number);
   if (attempt_ && refused.ballot == attempt_->ballot()) {
     abandon();
-    // Back off exponentially, so that one of two competing proposers succeeds.
+    // Back off exponentially, so that one of two competing proposers succeeds. The other proposer
+    // needs two round trips.
     const uint64_t pause_us = std::min(kPauseUs << std::min<uint64_t>(attempts_, 8), kPauseUsMax);
-    propose_from_us_ = now.mono_us + kPauseUs + ports_.random() % pause_us;
+    propose_from_us_ =
+        now.mono_us + kPauseUs + 2 * distance_us_ + ports_.random() % (pause_us + distance_us_);
   }
 }
 
@@ -158,7 +160,7 @@ void ConfigProposer::abandon() {
 void ConfigProposer::tick(LocalTime now) {
   if (attempt_ && resend_us_ <= now.mono_us) {
     resend_pause_us_ = std::min(2 * resend_pause_us_, kResendUsMax);
-    resend_us_ = now.mono_us + resend_pause_us_;
+    resend_us_ = now.mono_us + resend_pause_us_ + 2 * distance_us_;
     const bool is_own_promise_synced = attempt_->is_accepting() || attempt_->answered() > 0;
     if (is_own_promise_synced) {
       send_proposal();

@@ -41,6 +41,8 @@ class ConfigProposer {
   /// Call this after voting for a proposal. If its proposer fails, this node later completes it.
   void schedule_recovery(LocalTime now);
   void abandon();
+  /// Sets the round-trip time to the farthest voter.
+  void set_distance(uint64_t distance_us) { distance_us_ = distance_us; }
 
   void receive(const Prepared& prepared);
   void receive(const Accepted& accepted);
@@ -75,6 +77,7 @@ class ConfigProposer {
   uint64_t highest_ballot_number_ = 0;
   uint64_t resend_us_ = Liveness::kNever;
   uint64_t resend_pause_us_ = 0;
+  uint64_t distance_us_ = 0;
   uint64_t propose_from_us_ = 0;  // The earliest time for the next proposal.
   uint64_t scheduled_us_ = Liveness::kNever;
   /// If this node has voted for a configuration and has not learned the outcome by this time, it

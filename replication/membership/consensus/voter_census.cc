@@ -74,6 +74,23 @@ std::string VoterCensus::names_of(Standing standing) const {
   return names;
 }
 
+/// Returns the arguments of RING REMOVE that name all members that are down.
+std::string VoterCensus::removal_arguments() const {
+  std::set<std::string> up;
+  std::set<std::string> down;
+  for (const Member& member : self_.config().members) {
+    (is_up(member.id) ? up : down).insert(member.datacenter);
+  }
+  std::string arguments = "DATACENTER";
+  for (const std::string& site : down) {
+    if (site.empty() || up.contains(site)) {
+      return names_of(Standing::kDown);
+    }
+    arguments.append(" ").append(site);
+  }
+  return arguments;
+}
+
 std::string VoterCensus::advice() const {
   if (has_majority()) {
     return "the members did not vote in time; check RING MEMBERS and their disks, and retry";
@@ -88,7 +105,7 @@ std::string VoterCensus::advice() const {
   return cause +
          "start the members that are down or, if they and their data are lost for good, run RING "
          "REMOVE " +
-         down + " FORCE";
+         removal_arguments() + " FORCE";
 }
 
 std::string VoterCensus::refusal(std::string_view action, std::string_view outcome) const {

@@ -48,6 +48,7 @@ class VoterCensus {
   Standing standing_of(const Member& member) const;
   /// Returns the members with this standing, separated by spaces, as RING REMOVE accepts them.
   std::string names_of(Standing standing) const;
+  std::string removal_arguments() const;
 
   LocalMember self_;
   const Liveness& liveness_;

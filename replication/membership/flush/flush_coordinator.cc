@@ -33,7 +33,7 @@ void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, LocalTime 
     return;
   }
   const FlushId id = ports_.random();
-  const uint64_t deadline_us = now.mono_us + timeout_us_;
+  const uint64_t deadline_us = deadline_after(now);
   if (!flushes_.begin(id, token, databases, std::move(live), deadline_us)) {
     ports_.flush_done(
         token, "TRYAGAIN too many flushes are in progress, nothing was flushed; retry shortly");
@@ -118,6 +118,10 @@ void FlushCoordinator::answer_collected(const PendingStamp& pending, Stamp highe
   }
 }
 
+uint64_t FlushCoordinator::deadline_after(LocalTime now) const {
+  return now.mono_us + timeout_us_ + kRoundTripsPerRequest * liveness_.farthest_us();
+}
+
 void FlushCoordinator::commit_flush(const Flushes::Collected& collected, LocalTime now) {
   // Each member acknowledges the flush once its configuration's `flush_stamp` has reached this
   // value. The value can exceed this flush's own timestamp if a flush of another database commits
@@ -131,7 +135,7 @@ void FlushCoordinator::commit_flush(const Flushes::Collected& collected, LocalTi
   const auto done = [this, collected, awaited](std::string_view error, uint64_t /*epoch*/) {
     flush_committed(collected.id, *awaited, error);
   };
-  submit_({apply, done, now.mono_us + timeout_us_}, now);
+  submit_({apply, done, deadline_after(now)}, now);
 }
 
 void FlushCoordinator::flush_committed(FlushId id, Stamp flush_stamp, std::string_view error) {

@@ -60,6 +60,7 @@ class FlushCoordinator {
   static constexpr std::size_t kPendingStampsMax = 1024;
 
   void collect_stamp(PendingStamp pending);
+  uint64_t deadline_after(LocalTime now) const;
   void commit_flush(const Flushes::Collected& collected, LocalTime now);
   void flush_committed(FlushId id, Stamp flush_stamp, std::string_view error);
   void await_flush(const AwaitedFlush& awaited);

@@ -5,6 +5,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/membership/addresses/identity.h"
+#include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/ring/claim.h"
@@ -17,15 +18,6 @@ constexpr uint64_t kSeedCheckUs = 10'000'000;
 constexpr uint64_t kWaitingLogUs = 5'000'000;
 /// Members reconnect to a wiped node within this time, even if its seeds do not list them.
 constexpr uint64_t kListenUs = 2'000'000;
-
-Ring first_ring(const std::vector<Member>& members, PlacementParams params) {
-  std::vector<ClaimMember> claims;
-  claims.reserve(members.size());
-  for (const Member& member : members) {
-    claims.push_back({member.id, member.weight, member.zone});
-  }
-  return BalancedClaim().place(nullptr, claims, params);
-}
 
 bool is_valid_hello(const Hello& hello) {
   return is_valid(hello.member) && hello.seeds.size() <= kMembersMax &&
@@ -63,9 +55,9 @@ void Discovery::start(LocalTime now) {
     return;
   }
   if (settings_.name.size() > kNameBytesMax || settings_.zone.size() > kNameBytesMax ||
-      settings_.weight > kWeightMax || settings_.replicas == 0 ||
-      settings_.replicas > kReplicasMax || settings_.peer_address.port == 0 ||
-      settings_.client_address.port == 0) {
+      settings_.datacenter.size() > kNameBytesMax || settings_.weight > kWeightMax ||
+      settings_.replicas == 0 || settings_.replicas > kReplicasMax ||
+      settings_.peer_address.port == 0 || settings_.client_address.port == 0) {
     store_.fail("this node's name, zone, weight, replicas or addresses are out of range");
     return;
   }
@@ -90,7 +82,8 @@ Member Discovery::self_as_member() const {
           .client_address = settings_.client_address,
           .peer_address = settings_.peer_address,
           .zone = settings_.zone,
-          .weight = settings_.weight};
+          .weight = settings_.weight,
+          .datacenter = settings_.datacenter};
 }
 
 void Discovery::begin_identity() {
@@ -257,8 +250,10 @@ void Discovery::form_cluster(std::vector<Member> members) {
   auto config = std::make_shared<ClusterConfig>();
   config->cluster_id = ports_.random();
   config->epoch = 1;
+  config->protocol_version = settings_.protocols.oldest;
   config->replicas = settings_.replicas;
-  config->ring = first_ring(members, {settings_.partition_count, settings_.replicas});
+  config->ring = BalancedClaim().place(nullptr, claims_of(members),
+                                       {settings_.partition_count, settings_.replicas});
   config->members = std::move(members);
   config->tag_keys.push_back(random_tag_key(ports_));
   config->keyspaces = settings_.keyspaces;
@@ -338,6 +333,9 @@ void Discovery::receive(const Address& from, const ConfigOffer& offer, LocalTime
   }
   if (!is_own_cluster(offer, now)) {
     return;  // The sender is looking for a member that once had this address.
+  }
+  if (const std::string error = protocol_error(config, settings_.protocols); !error.empty()) {
+    return store_.fail(error);
   }
   AddressBook& addresses = store_.record().addresses;
   for (const MemberAddress& entry : offer.addresses.entries) {
@@ -457,8 +455,11 @@ void Discovery::request_join(ChangeToken token, const std::string& member, bool 
         token,
         "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);
   } else {
+    // Only members measure distances, so a node that may be in another data centre has to guess.
+    constexpr uint64_t kUnknownTransitUs = 3'000'000;
+    const uint64_t transit_us = settings_.datacenter.empty() ? 0 : kUnknownTransitUs;
     joiner_.request_join(token, *address, self_as_member(), commit_now,
-                         settings_.request_deadline_us(now));
+                         settings_.request_deadline_us(now) + transit_us);
   }
 }
 

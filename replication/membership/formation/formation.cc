@@ -114,7 +114,7 @@ std::vector<Address> Formation::next_round(uint64_t mono_us) {
   }
   if (due.size() > kHellosPerRound) {
     // Each node begins after its own address, so that the nodes do not all greet the same peers.
-    std::ranges::rotate(due, std::ranges::upper_bound(due, self_.peer_address));
+    std::rotate(due.begin(), std::ranges::upper_bound(due, self_.peer_address), due.end());
     std::ranges::stable_sort(due, {}, [this](const Address& one) { return greeted_in_.at(one); });
     due.resize(kHellosPerRound);
     if (greeted_in_.contains(promised_address_) &&

@@ -155,6 +155,7 @@ void RestoreFormation::form_if_complete() {
     Member& member = members.emplace_back(found[0].member);
     // These fields decide the placement of data, so only an ordinary ring change may alter them.
     member.zone = before.zone;
+    member.datacenter = before.datacenter;
     member.weight = before.weight;
     member.is_leaving = before.is_leaving;
   }

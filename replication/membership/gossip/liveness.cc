@@ -13,6 +13,7 @@ constexpr uint8_t kBootstrappedFlag = 1;  // This value is part of the wire form
 void Liveness::set_members(const ClusterConfig& config, NodeId self, uint64_t prng_seed) {
   std::vector<MemberView> views;
   std::vector<NodeId> others;
+  const Member* own = config.find_member(self);
   for (const Member& member : config.members) {
     if (member.id == self) {
       continue;
@@ -21,6 +22,7 @@ void Liveness::set_members(const ClusterConfig& config, NodeId self, uint64_t pr
     views.push_back(known != nullptr ? *known : MemberView{});
     views.back().id = member.id;
     views.back().peer_address = member.peer_address;
+    views.back().distance.set_remote(own != nullptr && own->datacenter != member.datacenter);
     others.push_back(member.id);
   }
   views_ = std::move(views);
@@ -52,6 +54,7 @@ void Liveness::receive(const Gossip& gossip, LocalTime now, SwimEffects* effects
   swim_->receive(gossip.sender.node, gossip.message, now.mono_us, effects);
   for (std::size_t i = answered; i < effects->answers.size(); ++i) {
     take_clock(effects->answers[i], gossip.unix_ms, now);
+    take_distance(effects->answers[i], now, effects);
   }
   refresh(now);
 }
@@ -110,6 +113,26 @@ void Liveness::refresh(LocalTime now) {
       view.clock.reset();
     }
   }
+}
+
+void Liveness::take_distance(const SwimEffects::Answer& answer, LocalTime now,
+                             SwimEffects* effects) {
+  DistanceEstimator& distance = std::ranges::find(views_, answer.member, &MemberView::id)->distance;
+  if (distance.add(answer.round_trip_us)) {
+    swim_->set_distance(answer.member, distance.distance_us());
+    effects->new_distances.push_back(answer.member);
+  }
+  if (distance.needs_samples()) {
+    swim_->measure(answer.member, now.mono_us, effects);
+  }
+}
+
+uint64_t Liveness::farthest_us() const {
+  uint64_t farthest = 0;
+  for (const MemberView& view : views_) {
+    farthest = std::max(farthest, view.distance.distance_us());
+  }
+  return farthest;
 }
 
 void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms,

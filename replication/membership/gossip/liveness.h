@@ -8,6 +8,7 @@
 
 #include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
+#include "replication/membership/gossip/distance.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/messages.h"
 
@@ -28,6 +29,7 @@ struct MemberView {
   Rumour gossip;                  // The latest gossip about the member.
   std::optional<ClockReading> clock;  // The member's clock, if measured since it came up.
   double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
+  DistanceEstimator distance = {};  // It keeps its value while the member is down.
 };
 
 /// This node's view of which members are up. It wraps the SWIM failure detector, and also records
@@ -80,6 +82,8 @@ class Liveness {
   std::string_view why_down(NodeId member) const;
   /// Returns the number of live members, including this node.
   std::size_t up_count() const;
+  /// Returns the largest distance of any member, or 0 if all are on the same LAN.
+  uint64_t farthest_us() const;
   /// Returns this node's SWIM incarnation number, which versions the gossip about it, or 0 before
   /// set_members().
   uint64_t incarnation() const { return swim_ ? swim_->incarnation() : 0; }
@@ -87,6 +91,7 @@ class Liveness {
 
  private:
   void refresh(LocalTime now);
+  void take_distance(const SwimEffects::Answer& answer, LocalTime now, SwimEffects* effects);
   void take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms, LocalTime now);
 
   std::optional<Swim> swim_;

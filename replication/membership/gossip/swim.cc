@@ -91,6 +91,14 @@ void Swim::probe_unless_up(NodeId member, uint64_t now_us, SwimEffects* effects)
   end_step();
 }
 
+void Swim::measure(NodeId member, uint64_t now_us, SwimEffects* effects) {
+  begin_step(now_us, effects);
+  if (SwimPeer* peer = find_peer(member); peer != nullptr && !is_congested()) {
+    send_probe(*peer);
+  }
+  end_step();
+}
+
 void Swim::expect(NodeId member, uint64_t now_us, SwimEffects* effects) {
   begin_step(now_us, effects);
   SwimPeer* peer = find_peer(member);
@@ -220,7 +228,7 @@ uint64_t Swim::deadline() const {
       next = std::min(next, probe.sent_us + late_us(*peer));
     }
     if (!probe.is_evaluated) {
-      next = std::min(next, probe.sent_us + config_.period_us);
+      next = std::min(next, probe.sent_us + suspect_after_us(*peer));
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0) {
       next = std::min(next, link_deadline_us(*peer));
@@ -341,7 +349,7 @@ void Swim::expire_probes() {
     if (!probe.helpers_asked && probe.sent_us + late_us(*peer) <= now_us_) {
       probe_indirectly(probe);
     }
-    if (!probe.is_evaluated && probe.sent_us + config_.period_us <= now_us_) {
+    if (!probe.is_evaluated && probe.sent_us + suspect_after_us(*peer) <= now_us_) {
       check_probe(probe);
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0 &&
@@ -368,7 +376,7 @@ void Swim::expire_suspicions() {
     if (answered_since_suspected(*peer)) {
       // The suspected member still answers our probes, so do not declare it dead. Our probes tell
       // it of the suspicion, and we give it more time to announce that it is alive.
-      peer->suspicion_ends_us = now_us_ + suspicion_us();
+      peer->suspicion_ends_us = now_us_ + suspicion_us(*peer);
       suspected_.push_back(id);
       probe_early(*peer);
     } else {
@@ -386,8 +394,13 @@ bool Swim::answered_since_suspected(const SwimPeer& peer) const {
 }
 
 uint64_t Swim::late_us(const SwimPeer& peer) const {
-  return std::clamp(peer.answers.elapsed_us_at(late_deviations_), config_.late_us_min,
-                    config_.late_us_max);
+  return std::clamp(peer.answers.elapsed_us_at(late_deviations_),
+                    config_.late_us_min + peer.distance_us, config_.late_us_max + peer.distance_us);
+}
+
+// The time allows for a direct probe and an indirect one.
+uint64_t Swim::suspect_after_us(const SwimPeer& peer) const {
+  return config_.period_us + 2 * peer.distance_us;
 }
 
 uint64_t Swim::link_deadline_us(const SwimPeer& peer) const {
@@ -396,8 +409,9 @@ uint64_t Swim::link_deadline_us(const SwimPeer& peer) const {
                     config_.link_timeout_us_max);
 }
 
-uint64_t Swim::suspicion_us() const {
-  return config_.suspicion_us + config_.suspicion_per_doubling_us * std::bit_width(peers_.size());
+uint64_t Swim::suspicion_us(const SwimPeer& peer) const {
+  return peer.distance_us + config_.suspicion_us +
+         config_.suspicion_per_doubling_us * std::bit_width(peers_.size());
 }
 
 uint64_t Swim::random() {
@@ -572,8 +586,8 @@ void Swim::answered(SwimPeer& peer, uint64_t sequence) {
   }
   const uint64_t answer_us = now_us_ - done.back().sent_us;
   peer.answers.add(answer_us);
-  slowness_ = std::clamp(slowness_ + (answer_us > config_.late_us_max ? kSlowAnswerWeight : -1), 0,
-                         2 * kCongestedSlowness);
+  const bool is_slow = answer_us > config_.late_us_max + peer.distance_us;
+  slowness_ = std::clamp(slowness_ + (is_slow ? kSlowAnswerWeight : -1), 0, 2 * kCongestedSlowness);
   effects_->answers.push_back({member, answer_us + paused_us_ - done.back().slept_us});
   std::erase_if(probes_, [&](const Probe& probe) {
     return probe.member == member && probe.sequence <= sequence;
@@ -724,7 +738,7 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
     should_contact = peer.link == LinkState::kUp &&
                      now_us_ < peer.answered_us + config_.link_timeout_us_max + config_.period_us;
     peer.suspicion_began_us = now_us_;
-    peer.suspicion_ends_us = now_us_ + suspicion_us();
+    peer.suspicion_ends_us = now_us_ + suspicion_us(peer);
     if (std::ranges::find(suspected_, rumour.node) == suspected_.end()) {
       suspected_.push_back(rumour.node);
     }

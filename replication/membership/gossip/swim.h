@@ -61,6 +61,8 @@ struct SwimEffects {
   std::vector<Send> sends;  // Delivery need not be reliable.
   std::vector<Change> changes;
   std::vector<Answer> answers;
+  /// The members whose distance has changed. Liveness derives this list from `answers`.
+  std::vector<NodeId> new_distances;
 };
 
 struct SwimConfig {
@@ -105,6 +107,7 @@ struct SwimPeer {
   LinkState link = LinkState::kUnknown;
   bool is_up = false;
   AccrualEstimator answers;
+  uint64_t distance_us = 0;  // The network's round-trip time, or 0 on a LAN.
   /// The time of the last reply, on a clock that stops while this process is paused.
   uint64_t answered_us = 0;
   uint64_t unanswered_since_us = 0;  // The time of the oldest unanswered probe, or 0 for none.
@@ -163,6 +166,12 @@ class Swim {
   void receive(NodeId from, const SwimMessage& message, uint64_t now_us, SwimEffects* effects);
   /// Probes a member early unless its link is known to be up, for example after a new connection.
   void probe_unless_up(NodeId member, uint64_t now_us, SwimEffects* effects);
+  /// Probes a member at once to measure its response time, unless the cluster seems overloaded.
+  void measure(NodeId member, uint64_t now_us, SwimEffects* effects);
+  /// Sets the round-trip time to allow for a member, which must be monitored.
+  void set_distance(NodeId member, uint64_t distance_us) {
+    find_peer(member)->distance_us = distance_us;
+  }
   /// Probes a member that has just joined. If nothing is known about it yet, it counts as up until
   /// its link breaks or the probe times out.
   void expect(NodeId member, uint64_t now_us, SwimEffects* effects);
@@ -224,8 +233,9 @@ class Swim {
   void expire_suspicions();
   bool answered_since_suspected(const SwimPeer& peer) const;
   uint64_t late_us(const SwimPeer& peer) const;
+  uint64_t suspect_after_us(const SwimPeer& peer) const;
   uint64_t link_deadline_us(const SwimPeer& peer) const;
-  uint64_t suspicion_us() const;
+  uint64_t suspicion_us(const SwimPeer& peer) const;
   uint64_t random();
 
   // Message and rumour handling.

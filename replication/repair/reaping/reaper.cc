@@ -28,9 +28,20 @@ uint64_t Reaper::next_id() {
   return core::counted_id(core_.config.shard_index, core::IdKind::kReap, ++counter_);
 }
 
+bool Reaper::has_active_round() const {
+  return is_cycle_ && std::ranges::any_of(rounds_, [](const ActiveRound& batch) {
+           return batch.phase != Phase::kIdle;
+         });
+}
+
+Reaper::ActiveRound* Reaper::find_round(uint64_t request) {
+  const auto found = std::ranges::find(rounds_, request, &ActiveRound::request);
+  return request != 0 && found != rounds_.end() ? &*found : nullptr;
+}
+
 bool Reaper::active() const {
-  return active_round_.phase != Phase::kIdle || !due_.empty() || voter_.active() ||
-         lookup_.active() || eraser_.active();
+  return has_active_round() || !due_.empty() || voter_.active() || lookup_.active() ||
+         eraser_.active();
 }
 
 void Reaper::start_cycle(Now now) {
@@ -84,32 +95,41 @@ void Reaper::tick(Now now) {
   }
   eraser_.tick();
   lookup_.tick(now);
-  if (active_round_.phase == Phase::kScanning && active_round_.request == 0) {
-    if (core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
-      read_page(now);
-    } else {
-      active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
-    }
-  }
-  if (active_round_.phase == Phase::kAnnouncing) {
-    resend_commit(now);
-  } else if (active_round_.phase != Phase::kIdle && now.mono_us > active_round_.deadline_us) {
-    give_up(active_round_.waiting.empty() ? core_.self : active_round_.waiting.front());
+  for (ActiveRound& batch : rounds_) {
+    advance(batch, now);
   }
   resume(now);
 }
 
-void Reaper::resume(Now now) {
-  while (active_round_.phase == Phase::kIdle && !due_.empty()) {
-    const uint16_t partition = due_.front();
-    due_.pop_front();
-    // Keep all tombstones during a key migration. A tombstone in the key's new slot stops the
-    // migration from restoring the deleted key from its old slot.
-    if (!core_.topology.cluster().key_migration.is_under_way()) {
-      begin(partition, now);
+void Reaper::advance(ActiveRound& batch, Now now) {
+  if (batch.phase == Phase::kScanning && batch.request == 0) {
+    if (core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
+      read_page(batch, now);
+    } else {
+      batch.deadline_us = now.mono_us + kAnswerWithinUs;
     }
   }
-  if (is_cycle_ && active_round_.phase == Phase::kIdle) {
+  if (batch.phase == Phase::kAnnouncing) {
+    resend_commit(batch, now);
+  } else if (batch.phase != Phase::kIdle && now.mono_us > batch.deadline_us) {
+    give_up(batch, batch.waiting.empty() ? core_.self : batch.waiting.front());
+  }
+}
+
+void Reaper::resume(Now now) {
+  const size_t concurrent = core_.topology.farthest_us() != 0 ? rounds_.size() : 1;
+  for (ActiveRound& batch : std::span(rounds_).first(concurrent)) {
+    while (batch.phase == Phase::kIdle && !due_.empty()) {
+      const uint16_t partition = due_.front();
+      due_.pop_front();
+      // Keep all tombstones during a key migration. A tombstone in the key's new slot stops the
+      // migration from restoring the deleted key from its old slot.
+      if (!core_.topology.cluster().key_migration.is_under_way()) {
+        begin(batch, partition, now);
+      }
+    }
+  }
+  if (is_cycle_ && !has_active_round()) {
     is_cycle_ = false;
     core_.metrics.reap_waiting = waiting_;
     core_.metrics.reap_held_up_by = held_up_by_;
@@ -131,44 +151,44 @@ NodeId Reaper::find_blocking_node(uint16_t partition) const {
   return 0;
 }
 
-void Reaper::begin(uint16_t partition, Now now) {
+void Reaper::begin(ActiveRound& batch, uint16_t partition, Now now) {
   if (const NodeId missing = find_blocking_node(partition); missing != 0) {
     ++waiting_;
     held_up_by_ = missing;
     return;
   }
-  active_round_ = ActiveRound{};
-  active_round_.phase = Phase::kScanning;
-  active_round_.partition = partition;
-  active_round_.epoch = core_.topology.epoch(partition);
-  active_round_.config_version = core_.topology.cluster_config_version();
-  active_round_.actor = core_.replicas.at(partition).actor;
-  active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
+  batch = ActiveRound{};
+  batch.phase = Phase::kScanning;
+  batch.partition = partition;
+  batch.epoch = core_.topology.epoch(partition);
+  batch.config_version = core_.topology.cluster_config_version();
+  batch.actor = core_.replicas.at(partition).actor;
+  batch.deadline_us = now.mono_us + kAnswerWithinUs;
   Pass& pass = passes_[partition];
   if (!pass.is_begun) {
     pass = Pass{};
     pass.is_begun = true;
     pass.cursor.seek_to_first(partition, core_.topology.partitions());
   }
-  active_round_.cursor = pass.cursor;
+  batch.cursor = pass.cursor;
 }
 
 /// Returns whether the configuration and the local replica are unchanged since the cleanup of this
 /// batch of tombstones began.
-bool Reaper::is_round_current() const {
-  const core::LocalReplica& replica = core_.replicas.at(active_round_.partition);
-  return core_.topology.epoch(active_round_.partition) == active_round_.epoch &&
-         core_.topology.cluster_config_version() == active_round_.config_version &&
-         core_.replicas.serves(active_round_.partition) && replica.actor == active_round_.actor;
+bool Reaper::is_round_current(const ActiveRound& batch) const {
+  const core::LocalReplica& replica = core_.replicas.at(batch.partition);
+  return core_.topology.epoch(batch.partition) == batch.epoch &&
+         core_.topology.cluster_config_version() == batch.config_version &&
+         core_.replicas.serves(batch.partition) && replica.actor == batch.actor;
 }
 
-void Reaper::read_page(Now now) {
-  FetchRange range = active_round_.cursor.range(active_round_.partition, next_id());
-  range.entries_max = passes_[active_round_.partition].is_dense ? kItemsMax : kPageEntriesMax;
+void Reaper::read_page(ActiveRound& batch, Now now) {
+  FetchRange range = batch.cursor.range(batch.partition, next_id());
+  range.entries_max = passes_[batch.partition].is_dense ? kItemsMax : kPageEntriesMax;
   range.bytes_max = kPageBytesMax;
   range.values_wanted = false;
-  active_round_.request = range.id;
-  active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
+  batch.request = range.id;
+  batch.deadline_us = now.mono_us + kAnswerWithinUs;
   core_.ports.read_range(range, range.id);
 }
 
@@ -176,38 +196,40 @@ void Reaper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> ent
                            Now now) {
   if (eraser_.awaits_range(id)) {
     eraser_.on_range_read(ok, entries, done, now);
-  } else if (id == active_round_.request && active_round_.phase == Phase::kScanning) {
-    active_round_.request = 0;
-    take_page(ok, entries, done, now);
+  } else if (ActiveRound* batch = find_round(id);
+             batch != nullptr && batch->phase == Phase::kScanning) {
+    batch->request = 0;
+    take_page(*batch, ok, entries, done, now);
     resume(now);
   }
 }
 
-void Reaper::take_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now) {
-  if (!ok || (entries.empty() && !done) || !is_round_current()) {
-    return give_up(core_.self);
+void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> entries, bool done,
+                       Now now) {
+  if (!ok || (entries.empty() && !done) || !is_round_current(batch)) {
+    return give_up(batch, core_.self);
   }
   core_.budget.spend(entropy::BackgroundWork::kReaping,
                      entries.size() * entropy::BackgroundBudget::kBytesPerKey);
   size_t taken = 0;
-  while (taken < entries.size() && active_round_.items.size() < kItemsMax) {
+  while (taken < entries.size() && batch.items.size() < kItemsMax) {
     if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
-      active_round_.items.push_back(std::move(*item));
+      batch.items.push_back(std::move(*item));
     }
     ++taken;
   }
   if (taken != 0) {
-    active_round_.cursor.seek_after(entries[taken - 1].key);
+    batch.cursor.seek_after(entries[taken - 1].key);
   }
-  passes_[active_round_.partition].is_dense = !active_round_.items.empty();
-  active_round_.is_last = done && taken == entries.size();
-  if (!active_round_.is_last && active_round_.items.size() < kItemsMax) {
+  passes_[batch.partition].is_dense = !batch.items.empty();
+  batch.is_last = done && taken == entries.size();
+  if (!batch.is_last && batch.items.size() < kItemsMax) {
     return;  // The next tick continues the scan.
   }
-  if (active_round_.items.empty()) {
-    return finish_round(now);
+  if (batch.items.empty()) {
+    return finish_round(batch, now);
   }
-  prepare(now);
+  prepare(batch, now);
 }
 
 uint64_t Reaper::expired_grace_ms() const {
@@ -250,70 +272,70 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
   return item;
 }
 
-void Reaper::prepare(Now now) {
-  const core::RoundMark& mark = core_.replicas.at(active_round_.partition).mark;
-  active_round_.base = mark.round;
+void Reaper::prepare(ActiveRound& batch, Now now) {
+  const core::RoundMark& mark = core_.replicas.at(batch.partition).mark;
+  batch.base = mark.round;
   // Each batch of tombstones is removed in a round that is identified by a timestamp. Choose one
   // above those of all earlier rounds and all data being removed, so that any version with a higher
   // timestamp is known to be unaffected.
   Stamp above = std::max({mark.clean, mark.round, mark.hint_round_min, highest_seen_});
-  for (const Item& item : active_round_.items) {
+  for (const Item& item : batch.items) {
     above = std::max(above, item.highest);
   }
-  active_round_.round = core_.clock.next(now.cluster_ms, above);
-  if (active_round_.round == 0 || !core_.round_marks.is_credible(active_round_.round)) {
-    return give_up(core_.self);
+  batch.round = core_.clock.next(now.cluster_ms, above);
+  if (batch.round == 0 || !core_.round_marks.is_credible(batch.round)) {
+    return give_up(batch, core_.self);
   }
-  auto owners = core_.topology.owners(active_round_.partition);
-  call(Phase::kPreparing, owners, now);
+  auto owners = core_.topology.owners(batch.partition);
+  call(batch, Phase::kPreparing, owners, now);
 }
 
 /// Starts a phase by sending its request to all `nodes`, which may include this node.
-void Reaper::call(Phase phase, std::span<const NodeId> nodes, Now now) {
-  active_round_.phase = phase;
-  active_round_.request = next_id();
-  active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
-  active_round_.waiting.assign(nodes.begin(), nodes.end());
-  send_calls(now);
+void Reaper::call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now) {
+  batch.phase = phase;
+  batch.request = next_id();
+  batch.deadline_us = now.mono_us + kAnswerWithinUs + core_.topology.farthest_us();
+  batch.waiting.assign(nodes.begin(), nodes.end());
+  send_calls(batch, now);
 }
 
 /// Resends the commit until the deadline, because a replica that misses it keeps the tombstones and
 /// may spread them again. Giving up is safe. The replica's vote showed that it has the deletions,
 /// and it learns of the commit from the next message about the partition.
-void Reaper::resend_commit(Now now) {
-  if (now.mono_us > active_round_.deadline_us) {
-    return finish_round(now);
+void Reaper::resend_commit(ActiveRound& batch, Now now) {
+  if (now.mono_us > batch.deadline_us) {
+    return finish_round(batch, now);
   }
-  if (now.mono_us >= active_round_.resend_at_us) {
-    send_calls(now);
+  if (now.mono_us >= batch.resend_at_us) {
+    send_calls(batch, now);
   }
 }
 
 /// Sends the current phase's request to the nodes that have not replied.
-void Reaper::send_calls(Now now) {
-  const Phase phase = active_round_.phase;
-  active_round_.resend_at_us = now.mono_us + kResendCommitUs;
+void Reaper::send_calls(ActiveRound& batch, Now now) {
+  const Phase phase = batch.phase;
+  batch.resend_at_us = now.mono_us + kResendCommitUs + core_.topology.farthest_us();
   RoundCall message;
-  message.id = active_round_.request;
+  message.id = batch.request;
   message.part = phase == Phase::kPreparing       ? RoundStep::kPrepare
                  : phase == Phase::kBlockingHints ? RoundStep::kFenceHints
                                                   : RoundStep::kCommit;
-  message.epoch = active_round_.epoch;
-  message.config_version = active_round_.config_version;
-  message.partition = active_round_.partition;
-  message.round = active_round_.round;
-  message.base = active_round_.base;
+  message.epoch = batch.epoch;
+  message.config_version = batch.config_version;
+  message.partition = batch.partition;
+  message.round = batch.round;
+  message.base = batch.base;
   std::vector<ReapItem> items;
-  for (const Item& item : active_round_.items) {
+  for (const Item& item : batch.items) {
     if (item.is_agreed && phase != Phase::kBlockingHints) {
       items.push_back({item.key.ref(), item.digest, item.is_drop});
     }
   }
   message.items = items;
   if (message.part == RoundStep::kCommit) {
-    message.in_use = active_round_.in_use;
+    message.in_use = batch.in_use;
   }
-  const std::vector<NodeId> asked = active_round_.waiting;
+  const std::vector<NodeId> asked = batch.waiting;
   for (const NodeId node : asked) {
     if (node == core_.self) {
       voter_.on_call(node, message, now);
@@ -349,75 +371,73 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
   if (lookup_.on_reply(reply, now)) {
     return;
   }
-  const auto it = std::ranges::find(active_round_.waiting, from);
-  if (active_round_.phase == Phase::kIdle || reply.id != active_round_.request ||
-      it == active_round_.waiting.end()) {
+  ActiveRound* found = find_round(reply.id);
+  if (found == nullptr || std::erase(found->waiting, from) == 0) {
     return;
   }
-  active_round_.waiting.erase(it);
+  ActiveRound& batch = *found;
   if (core_.round_marks.is_credible(reply.rounds.clean)) {
     highest_seen_ = std::max(highest_seen_, reply.rounds.clean);
   }
-  core_.round_marks.observe_commit(active_round_.partition, reply.rounds.committed);
-  if (active_round_.phase == Phase::kAnnouncing) {
-    if (active_round_.waiting.empty()) {
-      finish_round(now);
+  core_.round_marks.observe_commit(batch.partition, reply.rounds.committed);
+  if (batch.phase == Phase::kAnnouncing) {
+    if (batch.waiting.empty()) {
+      finish_round(batch, now);
     }
     return resume(now);
   }
-  if (reply.status != RoundStatus::kOk || !is_round_current()) {
-    give_up(from);
-  } else if (active_round_.phase == Phase::kPreparing) {
-    take_vote(from, reply);
+  if (reply.status != RoundStatus::kOk || !is_round_current(batch)) {
+    give_up(batch, from);
+  } else if (batch.phase == Phase::kPreparing) {
+    take_vote(batch, from, reply);
   }
-  if (active_round_.phase != Phase::kIdle && active_round_.waiting.empty()) {
-    phase_done(now);
+  if (batch.phase != Phase::kIdle && batch.waiting.empty()) {
+    phase_done(batch, now);
   }
   resume(now);
 }
 
-void Reaper::take_vote(NodeId from, const RoundReply& reply) {
-  if (reply.agreed.size() != active_round_.items.size()) {
-    return give_up(from);
+void Reaper::take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply) {
+  if (reply.agreed.size() != batch.items.size()) {
+    return give_up(batch, from);
   }
-  for (size_t i = 0; i < active_round_.items.size(); ++i) {
-    Item& item = active_round_.items[i];
+  for (size_t i = 0; i < batch.items.size(); ++i) {
+    Item& item = batch.items[i];
     item.is_agreed = item.is_agreed && reply.agreed[i] != '\0';
   }
-  active_round_.in_use.insert(std::ranges::upper_bound(active_round_.in_use, reply.actor),
-                              reply.actor);
-  if (std::ranges::none_of(active_round_.items, &Item::is_agreed)) {
-    give_up(from);  // The replicas differ, so anti-entropy must run first.
+  batch.in_use.insert(std::ranges::upper_bound(batch.in_use, reply.actor), reply.actor);
+  if (std::ranges::none_of(batch.items, &Item::is_agreed)) {
+    give_up(batch, from);  // The replicas differ, so anti-entropy must run first.
   }
 }
 
-void Reaper::phase_done(Now now) {
+void Reaper::phase_done(ActiveRound& batch, Now now) {
   KINDRED_ASSERT(
-      active_round_.waiting.empty() && is_round_current(),
+      batch.waiting.empty() && is_round_current(batch),
       "Tombstone cleanup advances only if all nodes agreed under one cluster configuration.");
-  switch (active_round_.phase) {
+  switch (batch.phase) {
     case Phase::kPreparing: {
       std::vector<NodeId> members;
       for (const membership::Member& member : core_.topology.cluster().members) {
         members.push_back(member.id);
       }
-      return call(Phase::kBlockingHints, members, now);
+      return call(batch, Phase::kBlockingHints, members, now);
     }
     case Phase::kBlockingHints: {
       // Commit locally first. The removal of these tombstones is final once this replica has stored
       // the cleanup round's number.
       const NodeId own[] = {core_.self};
-      return call(Phase::kCommitting, own, now);
+      return call(batch, Phase::kCommitting, own, now);
     }
     case Phase::kCommitting: {
       ++core_.metrics.reap_rounds;
-      const auto owners = core_.topology.owners(active_round_.partition);
+      const auto owners = core_.topology.owners(batch.partition);
       std::vector<NodeId> others(owners.begin(), owners.end());
       std::erase(others, core_.self);
       if (others.empty()) {
-        return finish_round(now);
+        return finish_round(batch, now);
       }
-      return call(Phase::kAnnouncing, others, now);
+      return call(batch, Phase::kAnnouncing, others, now);
     }
     case Phase::kAnnouncing:  // on_reply() ends this phase itself.
     case Phase::kIdle:
@@ -426,34 +446,34 @@ void Reaper::phase_done(Now now) {
   }
 }
 
-void Reaper::give_up(NodeId because_of) {
+void Reaper::give_up(ActiveRound& batch, NodeId because_of) {
   ++waiting_;
   held_up_by_ = because_of;
-  Pass& pass = passes_[active_round_.partition];
+  Pass& pass = passes_[batch.partition];
   pass.next_due_ms = 0;  // The next scan of the partition retries these keys.
-  pass.is_begun = !active_round_.is_last;
+  pass.is_begun = !batch.is_last;
   // Continue after those keys, so that they do not block the rest of the partition.
-  pass.cursor = active_round_.cursor;
-  active_round_ = ActiveRound{};
+  pass.cursor = batch.cursor;
+  batch = ActiveRound{};
 }
 
-void Reaper::finish_round(Now now) {
-  Pass& pass = passes_[active_round_.partition];
-  pass.is_begun = !active_round_.is_last;
-  pass.cursor = active_round_.cursor;
-  const bool all_agreed = std::ranges::all_of(active_round_.items, &Item::is_agreed);
+void Reaper::finish_round(ActiveRound& batch, Now now) {
+  Pass& pass = passes_[batch.partition];
+  pass.is_begun = !batch.is_last;
+  pass.cursor = batch.cursor;
+  const bool all_agreed = std::ranges::all_of(batch.items, &Item::is_agreed);
   pass.next_due_ms = all_agreed ? pass.next_due_ms : 0;
-  if (active_round_.is_last) {
+  if (batch.is_last) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
     const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kIdleMsMax});
     pass.paused_until_us = all_agreed ? now.mono_us + expired_grace_ms() * core::kUsPerMs : 0;
     pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
-    pass.dead_left = core_.replicas.at(active_round_.partition).count.dead(now.cluster_ms);
+    pass.dead_left = core_.replicas.at(batch.partition).count.dead(now.cluster_ms);
   } else {
-    due_.push_back(active_round_.partition);
+    due_.push_back(batch.partition);
   }
-  active_round_ = ActiveRound{};
+  batch = ActiveRound{};
 }
 
 void Reaper::config_changed() {
@@ -464,14 +484,16 @@ void Reaper::config_changed() {
 }
 
 void Reaper::on_peer_down(NodeId peer, Now now) {
-  if (std::ranges::find(active_round_.waiting, peer) != active_round_.waiting.end()) {
-    if (active_round_.phase == Phase::kAnnouncing) {
-      finish_round(now);  // The removal is already committed.
-    } else {
-      give_up(peer);
+  for (ActiveRound& batch : rounds_) {
+    if (std::ranges::find(batch.waiting, peer) != batch.waiting.end()) {
+      if (batch.phase == Phase::kAnnouncing) {
+        finish_round(batch, now);  // The removal is already committed.
+      } else {
+        give_up(batch, peer);
+      }
     }
-    resume(now);
   }
+  resume(now);
 }
 
 }  // namespace kindred::repair

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -18,7 +19,7 @@ namespace kindred::repair {
 /// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries. Each
 /// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
 /// the partition must agree. The partition's first replica coordinates the rounds, one at a time
-/// per shard.
+/// per shard. Across a WAN, where a round takes three round trips, several partitions run at once.
 ///
 /// In each round, the coordinator scans for candidates, the replicas vote on them, all members
 /// confirm that they hold no hints for the partition, and the coordinator commits and announces the
@@ -62,7 +63,7 @@ class Reaper {
     bool is_drop = false;
     bool is_agreed = true;
   };
-  /// The state of the tombstone cleanup round in progress.
+  /// The state of a tombstone cleanup round in progress.
   struct ActiveRound {
     Phase phase = Phase::kIdle;
     uint16_t partition = 0;
@@ -82,23 +83,27 @@ class Reaper {
   };
 
   uint64_t next_id();
+  bool has_active_round() const;
+  ActiveRound* find_round(uint64_t request);
+  void advance(ActiveRound& batch, Now now);
   void resume(Now now);
-  void begin(uint16_t partition, Now now);
+  void begin(ActiveRound& batch, uint16_t partition, Now now);
   bool is_due(uint16_t partition, Now now);
   NodeId find_blocking_node(uint16_t partition) const;
-  bool is_round_current() const;
+  bool is_round_current(const ActiveRound& batch) const;
   uint64_t expired_grace_ms() const;
-  void read_page(Now now);
-  void take_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+  void read_page(ActiveRound& batch, Now now);
+  void take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> entries, bool done,
+                 Now now);
   std::optional<Item> reap_candidate(const RangeEntry& entry, Now now);
-  void prepare(Now now);
-  void take_vote(NodeId from, const RoundReply& reply);
-  void call(Phase phase, std::span<const NodeId> nodes, Now now);
-  void send_calls(Now now);
-  void resend_commit(Now now);
-  void phase_done(Now now);
-  void give_up(NodeId because_of);
-  void finish_round(Now now);
+  void prepare(ActiveRound& batch, Now now);
+  void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
+  void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);
+  void send_calls(ActiveRound& batch, Now now);
+  void resend_commit(ActiveRound& batch, Now now);
+  void phase_done(ActiveRound& batch, Now now);
+  void give_up(ActiveRound& batch, NodeId because_of);
+  void finish_round(ActiveRound& batch, Now now);
   void process_local_replies(Now now);
 
   core::ShardCore& core_;
@@ -108,7 +113,7 @@ class Reaper {
   /// The request id counter. It starts at a different value after each restart, so that replies to
   /// an earlier process match no request.
   uint64_t counter_;
-  ActiveRound active_round_;
+  std::array<ActiveRound, 16> rounds_;
   std::deque<uint16_t> due_;
   struct Pass {
     KeyCursor cursor;       // The position at which the next scan resumes.

@@ -40,7 +40,8 @@ void RoundLookup::request_unknown(Now now) {
 void RoundLookup::request_missing(Now now) {
   if (requests_.empty()) {
     const uint64_t members = core_.topology.cluster().members.size();
-    retry_at_us_ = now.mono_us + std::max(kLookupRetryUs, kLookupRetryPerMemberUs * members);
+    retry_at_us_ = now.mono_us + std::max(kLookupRetryUs, kLookupRetryPerMemberUs * members) +
+                   2 * core_.topology.farthest_us();
   }
   std::vector<bool> is_in_flight(core_.replicas.size());
   for (const auto& [id, partition] : requests_) {

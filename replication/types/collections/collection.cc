@@ -134,7 +134,8 @@ bool Collection::has_passed_expiry(uint64_t now_ms) const {
     return is_fully_expired(now_ms);
   }
   return std::ranges::any_of(expiry_markers_,
-                             [now_ms](const Sibling& marker) { return marker.expired(now_ms); });
+                             [now_ms](const Sibling& marker) { return marker.expired(now_ms); }) &&
+         expiry_times().last_passed_expiry_ms(now_ms) != 0;
 }
 
 bool Collection::is_fully_expired(uint64_t now_ms) const {

@@ -77,6 +77,18 @@ class NameFilter {
   std::vector<uint8_t> seen_;
 };
 
+bool records_past_expiry(const Sibling& sibling, const ExpiryTimes& expiry, uint64_t now_ms) {
+  return sibling.type == kTypeExpiryMarker && sibling.expired(now_ms) &&
+         expiry.is_in_effect(sibling);
+}
+
+/// Inserts a TTL marker at the front. The last new entry gets the write id that DPUT returns to the
+/// client, and that entry must be the element.
+Sibling& insert_marker(State* state, uint64_t expiry_ms) {
+  const Sibling marker{{}, expiry_ms, {}, kTypeExpiryMarker, /*is_register=*/true};
+  return *state->siblings.insert(state->siblings.begin(), marker);
+}
+
 }  // namespace
 
 /// The upper 36 bits hash all but the name's last two bytes, which form the lower 16. Consecutive
@@ -209,14 +221,14 @@ size_t remove_elements(State* state, uint8_t type, std::span<const std::string_v
   const DataType& codec = data_type(type);
   std::vector<bool> existed(names.size());
   erase_siblings(*state, [&](const Sibling& sibling) {
-    if (sibling.type != type || !expiry.is_alive(sibling, now_ms)) {
+    if (sibling.type != type) {
       return false;
     }
     const size_t index = wanted.find(codec.decode(sibling).name);
     if (index == Names::kNone) {
       return false;
     }
-    existed[index] = true;
+    existed[index] = existed[index] || expiry.is_alive(sibling, now_ms);
     return true;
   });
   return static_cast<size_t>(std::ranges::count(existed, true));
@@ -241,12 +253,10 @@ size_t put_elements(State* state, uint8_t type, std::span<const Element> element
   return written - existing;
 }
 
-void remove_living(State* state, uint64_t now_ms) {
+void remove_contents(State* state, uint64_t now_ms) {
   const ExpiryTimes expiry(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
-    return sibling.type == kTypeExpiryMarker
-               ? sibling.expire_at_ms > now_ms
-               : sibling.type == kTypeString || expiry.is_alive(sibling, now_ms);
+    return !records_past_expiry(sibling, expiry, now_ms);
   });
 }
 
@@ -254,7 +264,7 @@ void drop_dead_elements(State* state, uint64_t now_ms) {
   const ExpiryTimes expiry(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
     return sibling.type == kTypeExpiryMarker
-               ? sibling.expire_at_ms <= now_ms
+               ? sibling.expire_at_ms <= now_ms || !expiry.is_in_effect(sibling)
                : sibling.type != kTypeString && !expiry.is_alive(sibling, now_ms);
   });
 }
@@ -264,15 +274,28 @@ void drop_elements(State* state) {
 }
 
 void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
-  erase_siblings(*state, [now_ms](const Sibling& sibling) {
-    return sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms;
+  // A cancelled marker would take effect again if it outlived the marker that cancelled it.
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker && !records_past_expiry(sibling, expiry, now_ms);
   });
   if (expiry_ms != 0) {
-    const Sibling marker{{}, expiry_ms, {}, kTypeExpiryMarker, /*is_register=*/true};
-    // Insert the TTL marker at the front. The last new entry gets the write id that DPUT returns to
-    // the client, and that entry must be the element.
-    state->siblings.insert(state->siblings.begin(), marker);
+    insert_marker(state, expiry_ms);
   }
+}
+
+void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
+  const Stamp last_expiry = stamp_at_ms(ExpiryTimes(*state).last_passed_expiry_ms(now_ms));
+  Stamp running_since = 0;
+  for (const Sibling& sibling : state->siblings) {
+    if (sibling.type == kTypeExpiryMarker && !sibling.expired(now_ms) &&
+        sibling.ttl_set_at() >= last_expiry &&
+        (running_since == 0 || sibling.ttl_set_at() < running_since)) {
+      running_since = sibling.ttl_set_at();
+    }
+  }
+  set_collection_expiry(state, 0, now_ms);
+  insert_marker(state, expiry_ms).ttl_stamp = running_since;
 }
 
 }  // namespace kindred::types

@@ -72,13 +72,13 @@ class Elements {
 
 /// Writes the elements and returns how many are new. If a name is repeated, the last one wins.
 size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms);
-/// Removes the named elements and returns how many existed.
+/// Removes the named elements and returns how many existed. Expired versions are removed too,
+/// because a TTL change that has yet to arrive could revive them.
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms);
-/// Implements DEL by removing all unexpired data. Expired elements stay, as does the TTL marker
-/// that records their expiry time. Other replicas may hold more expired elements, which would
-/// reappear without that marker.
-void remove_living(State* state, uint64_t now_ms);
+/// Implements DEL. Only the TTL markers that record a past expiry stay, because other replicas may
+/// hold more expired elements, which would reappear without them.
+void remove_contents(State* state, uint64_t now_ms);
 /// Removes expired elements and the TTL markers that expired them. `state` must have been read from
 /// a quorum of replicas, or it could have missed a PERSIST or a later EXPIRE.
 void drop_dead_elements(State* state, uint64_t now_ms);
@@ -87,5 +87,8 @@ void drop_elements(State* state);
 /// Sets a collection's expiry time to `expiry_ms`, or removes its TTL if that is 0. The time is
 /// stored in a TTL marker, a special entry alongside the elements.
 void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
+/// Like set_collection_expiry(), but the new marker also cancels the expiry times that other sites
+/// have set while this TTL was kept running (docs/design/leaderless-writes.md).
+void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
 
 }  // namespace kindred::types

@@ -10,6 +10,27 @@ namespace kindred::types {
 
 namespace {
 
+/// This bit of a marker's stored expiry time means that Sibling::ttl_stamp follows.
+constexpr uint64_t kMarkerHasTtlStamp = uint64_t{1} << 63;
+
+void put_marker(std::string* bytes, const Sibling& marker) {
+  pages::put_fixed(bytes, marker.dot.stamp);
+  pages::put_fixed(bytes, marker.dot.actor);
+  pages::put_fixed(bytes, std::min(marker.expire_at_ms, kMarkerHasTtlStamp - 1) |
+                              (marker.ttl_stamp != 0 ? kMarkerHasTtlStamp : 0));
+  if (marker.ttl_stamp != 0) {
+    pages::put_fixed(bytes, marker.ttl_stamp);
+  }
+}
+
+Sibling take_marker(pages::VarintReader& reader) {
+  const Dot dot{reader.fixed(), reader.fixed()};
+  const uint64_t expiry = reader.fixed();
+  Sibling marker{dot, expiry & ~kMarkerHasTtlStamp, {}, kTypeExpiryMarker, /*is_register=*/true};
+  marker.ttl_stamp = (expiry & kMarkerHasTtlStamp) != 0 ? reader.fixed() : 0;
+  return marker;
+}
+
 /// Sorts the writes by page number, and adds an erasure for each replaced page that is not written.
 void complete_writes(pages::PageSave* save) {
   using Write = pages::PageWrites::Write;
@@ -49,9 +70,7 @@ std::string StoredCollection::describe(const Collection& all) {
     pages::put_sized(&bytes, all.chunk_header_.bytes());
   }
   for (const Sibling& marker : all.expiry_markers_) {
-    for (const uint64_t number : {marker.dot.stamp, marker.dot.actor, marker.expire_at_ms}) {
-      pages::put_fixed(&bytes, number);
-    }
+    put_marker(&bytes, marker);
   }
   return bytes;
 }
@@ -82,11 +101,7 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
     all.chunk_header_ = Value::copied(reader.sized());
   }
   while (!reader.at_end()) {
-    all.expiry_markers_.push_back({.dot = {reader.fixed(), reader.fixed()},
-                                   .expire_at_ms = reader.fixed(),
-                                   .value = {},
-                                   .type = kTypeExpiryMarker,
-                                   .is_register = true});
+    all.expiry_markers_.push_back(take_marker(reader));
   }
   if (!reader.ok() || file == 0 || !all.type_->is_collection() || all.primary_.size() == 0) {
     return std::nullopt;

@@ -20,7 +20,9 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   // A collection that has expired only in part is hashed with its expired elements, because a paged
   // collection could not leave them out without reading its pages.
   const uint64_t passed_ms = expiry.last_passed_expiry_ms(now_ms);
-  const bool hashes_all = expiry.has_expiry_markers() && state.has_live_sibling(now_ms);
+  const bool hashes_all =
+      std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type) != 0 &&
+      state.has_live_sibling(now_ms);
   State seen;
   seen.floor = state.floor;
   for (const Sibling& sibling : state.siblings) {
@@ -28,7 +30,7 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
     // EXPIRE.
     if (hashes_all || expiry.is_alive(sibling, now_ms) ||
         (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms)) {
-      seen.siblings.emplace_back().dot = sibling.dot;
+      seen.siblings.emplace_back().dot = sibling.last_change();
     }
   }
   return digest(seen) + (hashes_all ? passed_ms : 0);

@@ -69,7 +69,8 @@ class LargeStringWrite {
     if (StringEdit::is_edit(operation_) && allows_chunks(context_.keyspace)) {
       return split_and_edit();
     }
-    return is_ttl_change(operation_) ? split_and_change_ttl() : std::nullopt;
+    // A split rewrites the value, which could undo a concurrent SET or DEL.
+    return is_ttl_change(operation_) && !context_.merges_ttl ? split_and_change_ttl() : std::nullopt;
   }
 
  private:
@@ -170,7 +171,9 @@ class LargeStringWrite {
   /// write replaces that version, so it is never stored.
   Outcome run_on_ordinary(State state) {
     StagedKey ordinary(std::move(state));
-    Outcome outcome = ordinary.run(operation_, context_);
+    StagingContext rewriting = context_;
+    rewriting.merges_ttl = false;
+    Outcome outcome = ordinary.run(operation_, rewriting);
     if (!outcome.dot.is_zero()) {
       key_ = std::move(ordinary);
     }

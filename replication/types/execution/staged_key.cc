@@ -87,7 +87,8 @@ Difference difference_of_states(const State& before, const State& after) {
 /// or keeps so few of its old elements that its full state is smaller.
 std::optional<Difference> changed_elements(const StagedKey& before, const StagedKey& after) {
   const Collection* all = after.collection();
-  if (all == nullptr && (before.is_large() || !has_elements(after.head()))) {
+  if (all == nullptr &&
+      (before.is_large() || !has_elements(after.head()) || strings_in(after.head()) > 0)) {
     return std::nullopt;
   }
   const Dot oldest =
@@ -138,6 +139,15 @@ bool acquires_lock(const Operation& operation) {
 bool changes_ttl(const Operation& operation) {
   return operation.modification == Modification::kExpire ||
          operation.modification == Modification::kPersist;
+}
+
+/// Returns when the TTL was set that the operation's new string inherits, or 0 if it inherits none.
+Stamp inherited_ttl_stamp(const Operation& operation, const State& state, uint64_t now_ms) {
+  const bool resets_ttl =
+      operation.kind == OpKind::kSet ||
+      (operation.modification == Modification::kSet && !operation.has_flag(op_flag::kKeepExpiry));
+  const Sibling* old = resets_ttl ? nullptr : winner(state, now_ms);
+  return old != nullptr && old->type == kTypeString ? old->ttl_set_at() : 0;
 }
 
 Mutation compute_set(const Operation& operation, bool exists, const StagingContext& context) {
@@ -200,9 +210,13 @@ Mutation compute_write(const Operation& operation, const State& state,
   const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
   const bool is_simple = operation.modification == Modification::kElements ||
                          omitted.siblings > 0 || state.siblings.empty() ||
-                         (is_one_string && state.siblings.front().is_register) ||
+                         (is_one_string && state.siblings.front().is_register &&
+                          !(context.merges_ttl && changes_ttl(operation))) ||
                          is_collection(state, time.earliest_now_ms);
-  if (!is_simple) {
+  const bool deletes_expired = context.coverage == ReadCoverage::kPart &&
+                               operation.modification == Modification::kDelete &&
+                               !state.has_live_sibling(time.now_ms);
+  if (!is_simple && !deletes_expired) {
     return compute_on_siblings(operation, state, context);
   }
   if (acquires_lock(operation) && operation.expire_at_ms != 0 &&
@@ -212,7 +226,7 @@ Mutation compute_write(const Operation& operation, const State& state,
     return {};
   }
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
-                      time, default_ttl_ms(context), ReadCoverage::kQuorum, omitted);
+                      time, default_ttl_ms(context), context.coverage, omitted);
   return compute_in_workspace(workspace, operation, context.limits);
 }
 
@@ -227,7 +241,7 @@ Mutation compute_by_moving(const Operation& operation, State* state, const Omitt
     return compute_write(operation, *state, omitted, context);
   }
   Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
-                      omitted);
+                      context.coverage, omitted);
   Mutation mutation = compute_in_workspace(workspace, operation, context.limits);
   if (mutation.effect == Mutation::Effect::kNothing) {
     state->siblings = workspace.release();
@@ -252,10 +266,20 @@ void stamp_mutation(Mutation& mutation, const StagingContext& context, State* st
   } else if (mutation.effect == Mutation::Effect::kKeepSiblings) {
     dot.stamp += living_strings(*state, now_ms);
   }
-  if (apply_mutation(dot, context.keyspace, mutation, now_ms, state)) {
+  if (mutation.effect == Mutation::Effect::kKeepSiblings && context.merges_ttl) {
+    change_ttl(*state, dot, mutation.expire_at_ms, now_ms);
+    mutation.outcome.dot = dot;
+  } else if (apply_mutation(dot, context.keyspace, mutation, now_ms, state)) {
     mutation.outcome.dot = dot;
   }
   state->own();
+}
+
+/// Returns whether the mutation adds elements of another type beside the expired ones of `all`.
+bool is_retyped(const Collection& all, const Mutation& mutation) {
+  return std::ranges::any_of(mutation.elements.left, [&all](const Sibling& sibling) {
+    return sibling.type != all.type() && sibling.type != kTypeExpiryMarker;
+  });
 }
 
 /// Copies the result of a command back into the large collection `all`. `read` holds the elements
@@ -398,7 +422,13 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
     }
     small_ = std::move(copy);
   }
+  const Stamp ttl_stamp = context.merges_ttl && mutation.effect == Mutation::Effect::kRegister
+                              ? inherited_ttl_stamp(operation, head(), context.time.now_ms)
+                              : 0;
   stamp_mutation(mutation, context, small_.get());
+  if (ttl_stamp != 0) {
+    small_->siblings.back().ttl_stamp = ttl_stamp;
+  }
   promote_if_large(context);
   return std::move(mutation.outcome);
 }
@@ -408,16 +438,21 @@ Outcome StagedKey::write_large(const Operation& operation, const StagingContext&
   CollectionSubset subset(*large_);
   const bool is_subset = !has_ended && subset.add(operation);
   const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
-  State part = is_subset                                       ? subset.state()
-               : large_->is_fully_expired(context.time.now_ms) ? large_->summary()
-                                                               : large_->full_state();
+  // A summary omits the expired elements, which a write without a quorum has to keep.
+  const bool keeps_expired =
+      context.coverage == ReadCoverage::kPart && operation.modification == Modification::kElements;
+  State part = is_subset ? subset.state()
+               : !keeps_expired && large_->is_fully_expired(context.time.now_ms)
+                   ? large_->summary()
+                   : large_->full_state();
   const Siblings read = part.siblings;
   Mutation mutation = compute_by_moving(operation, &part, omitted, context);
   if (mutation.effect == Mutation::Effect::kNothing) {
     return std::move(mutation.outcome);
   }
-  const bool replaces_all =
-      has_ended || mutation.effect != Mutation::Effect::kElements || mutation.elements.drops_unread;
+  const bool replaces_all = (has_ended && !keeps_expired) || is_retyped(*large_, mutation) ||
+                            mutation.effect != Mutation::Effect::kElements ||
+                            mutation.elements.drops_unread;
   stamp_mutation(mutation, context, &part);
   if (replaces_all || (omitted.siblings == 0 && 2 * part.siblings.size() < read.size())) {
     assign(std::move(part), context);

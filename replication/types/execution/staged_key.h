@@ -23,6 +23,10 @@ struct StagingContext {
   /// every timestamp already in the key.
   ActorId actor = 0;
   Stamp stamp_above = 0;
+  /// True if other replicas may change the key without this node's knowledge, because there is no
+  /// leader or quorums are local. A string's TTL then merges separately from its value.
+  bool merges_ttl = false;
+  ReadCoverage coverage = ReadCoverage::kQuorum;
 };
 
 /// The update that the leader sends to replicas after changing a key. See KeyEffect for the meaning
@@ -34,9 +38,9 @@ struct StagedEffect {
   std::string locators = {};  // Set for a delta; see Collection::join().
 };
 
-/// The state of a key as its partition's leader sees it, including writes that are not committed
-/// yet. The object owns its values. Copying it takes constant time and gives an independent
-/// snapshot.
+/// The state of a key as the node that executes its writes sees it, including writes that are not
+/// committed yet. The object owns its values. Copying it takes constant time and gives an
+/// independent snapshot.
 class StagedKey {
  public:
   /// Creates the state of a key that was never written.
@@ -47,8 +51,8 @@ class StagedKey {
       : large_(std::move(collection)) {}
 
   /// Executes a kRead, kSet, kModify, kPut or kRemove operation on this key. Scripts, transactions
-  /// (Modification::kProcedure) and key migrations are not supported. The outcome is the same as
-  /// for an operation that runs without a leader, and owns its values. Its `dot` is the highest
+  /// (Modification::kProcedure) and key migrations are not supported. The outcome owns its values.
+  /// Its `dot` is the highest
   /// write id that the operation used, or zero if the key did not change.
   /// On a large collection, or with very many arguments, it may throw pages::PageFault, and then
   /// changes nothing. So may effect_since() and full_state().

@@ -38,10 +38,10 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
 }
 
 Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
-                     const OmittedElements& omitted)
+                     ReadCoverage coverage, const OmittedElements& omitted)
     : time_(time),
       ttl_ms_(ttl_ms),
-      coverage_(ReadCoverage::kQuorum),
+      coverage_(coverage),
       omitted_(omitted),
       may_have_ttl_markers_(false) {
   state_.siblings = std::move(elements);
@@ -111,14 +111,32 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   }
   const Sibling* old = value_at(is_lock ? time_.earliest_now_ms : time_.now_ms);
   // A HyperLogLog counts as a collection here, although clients see it as a string.
-  const bool is_collection = collection_.has_value();
+  bool is_collection = collection_.has_value();
   Mutation mutation = mutate(operation, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
       ttl_ms_ != 0 && resets_ttl(operation, old)) {
     mutation.expire_at_ms = time_.now_ms + ttl_ms_;
   }
-  apply(mutation, is_collection);
+  if (old == nullptr && operation.modification == Modification::kDelete && may_revive()) {
+    mutation.effect = Mutation::Effect::kDelete;
+    is_collection = has_elements(state_);
+  }
+  apply(mutation, is_collection, limits.other_sites);
   return std::move(mutation.outcome);
+}
+
+/// Returns whether a key that looks expired has data that an unseen TTL change could bring back.
+bool Workspace::may_revive() const {
+  return coverage_ == ReadCoverage::kPart && key_size(state_).elements > 0;
+}
+
+/// Removes what a new collection must not inherit from the key's earlier contents.
+void Workspace::begin_collection() {
+  if (coverage_ == ReadCoverage::kQuorum) {
+    return state_.siblings.clear();
+  }
+  erase_siblings(state_, [](const Sibling& sibling) { return sibling.type == kTypeString; });
+  update_expiry(0);
 }
 
 /// Modifies the elements in place, because a batch may have many requests for one large collection.
@@ -146,9 +164,10 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   if (exists && replaces && action.has_flag(op_flag::kIfAbsent)) {
     return {};
   }
-  if (!exists && coverage_ == ReadCoverage::kQuorum) {
-    state_.siblings.clear();
+  if (!exists) {
+    begin_collection();
   }
+  const size_t versions_before = state_.siblings.size();
   const OmittedElements omitted = omitted_;
   const bool dropped_before = drops_omitted_;
   if (replaces) {
@@ -163,7 +182,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   Outcome outcome = is_versioned_write ? replace_versions(request, action.context, &state_,
                                                           time_.now_ms, limits_here)
                                        : type.write(request, &state_, time_.now_ms, limits_here);
-  if (!outcome.applied) {
+  // A removal that found only expired versions reports no change, but must still be stored.
+  if (!outcome.applied &&
+      (coverage_ == ReadCoverage::kQuorum || state_.siblings.size() == versions_before)) {
     omitted_ = omitted;
     drops_omitted_ = dropped_before;
     return outcome;
@@ -194,7 +215,7 @@ size_t Workspace::copied_bytes() const {
 
 /// Applies a mutation to the working state. On a collection, DEL removes only the elements that
 /// were read, so concurrent additions survive, and a TTL change only replaces the TTL marker.
-void Workspace::apply(const Mutation& mutation, bool is_collection) {
+void Workspace::apply(const Mutation& mutation, bool is_collection, OtherSites other_sites) {
   using Effect = Mutation::Effect;
   if (mutation.effect == Effect::kNothing) {
     return;
@@ -217,12 +238,16 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
     case Effect::kDelete:
       drop_omitted();
       if (is_collection_update_) {
-        remove_living(&state_, time_.now_ms);
+        remove_contents(&state_, time_.now_ms);
       } else {
         state_.siblings.clear();
       }
       break;
     case Effect::kKeepSiblings:
+      if (is_collection_update_ && other_sites != OtherSites::kNone) {
+        renew_collection_expiry(&state_, mutation.expire_at_ms, time_.now_ms);
+        break;
+      }
       if (is_collection_update_) {
         update_expiry(mutation.expire_at_ms);
         break;

@@ -41,7 +41,7 @@ class Workspace {
             const OmittedElements& omitted = OmittedElements());
   /// Creates a workspace by moving a collection's elements into it, which avoids a copy. The
   /// collection must not be empty, and its expiry time must not have passed.
-  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
+  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms, ReadCoverage coverage,
             const OmittedElements& omitted);
 
   /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
@@ -68,7 +68,9 @@ class Workspace {
   void begin_write();
   void update_expiry(uint64_t expiry_ms);
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
-  void apply(const Mutation& mutation, bool is_collection);
+  void begin_collection();
+  bool may_revive() const;
+  void apply(const Mutation& mutation, bool is_collection, OtherSites other_sites);
 
   State state_;
   mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.

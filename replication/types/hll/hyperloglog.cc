@@ -134,6 +134,40 @@ class IsLiveHyperLogLog {
   uint64_t now_ms_;
 };
 
+/// Stores a PFADD without rewriting the key's oldest versions, because their registers would then
+/// survive a concurrent DEL at another site. Returns false if it is time to combine all versions.
+bool add_as_own_version(const ElementRequest& request, State* state, uint64_t now_ms,
+                        OtherSites other_sites) {
+  constexpr size_t kKeptVersions = 8;
+  constexpr uint64_t kKeptMs = 60'000;
+  const IsLiveHyperLogLog is_counted(*state, now_ms);
+  HyperLogLog added;
+  size_t versions = 0;
+  Dot last_kept;
+  for (const Sibling& sibling : state->siblings) {
+    if (!is_counted(sibling)) {
+      continue;
+    }
+    if (++versions <= kKeptVersions) {
+      last_kept = sibling.dot;
+    } else {
+      static_cast<void>(added.merge(sibling.value.bytes()));  // The caller has validated it.
+    }
+  }
+  if (versions > kKeptVersions && other_sites == OtherSites::kReachable &&
+      stamp_unix_ms(last_kept.stamp) + kKeptMs < now_ms) {
+    return false;
+  }
+  for (const std::string_view argument : request.arguments) {
+    added.add(argument);
+  }
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.dot > last_kept && is_counted(sibling);
+  });
+  state->siblings.push_back(new_element(kTypeHyperLogLog, {added.payload(), {}}));
+  return true;
+}
+
 Outcome hyperloglog_error(HyperLogLogError error) {
   Outcome outcome;
   outcome.integer = error;
@@ -296,7 +330,8 @@ Value merged_hyperloglog(const State& state, uint64_t now_ms) {
   return Value::copied(all.payload());
 }
 
-Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t now_ms) {
+Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t now_ms,
+                          OtherSites other_sites) {
   const IsLiveHyperLogLog is_counted(*state, now_ms);
   HyperLogLog log;
   bool is_changed = true;  // Creating the key counts as a change, even without elements.
@@ -323,6 +358,10 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
   }
   if (request.what == ElementRequest::What::kAddHashed && !is_changed) {
     return {};
+  }
+  if (other_sites != OtherSites::kNone && request.what == ElementRequest::What::kAddHashed &&
+      strings_in(*state) == 0 && add_as_own_version(request, state, now_ms, other_sites)) {
+    return write_outcome(1);
   }
   const std::string payload = log.payload();
   erase_siblings(*state, is_counted);

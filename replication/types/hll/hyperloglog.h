@@ -10,6 +10,7 @@
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/element_request.h"
+#include "replication/types/mutation.h"
 
 namespace kindred::types {
 
@@ -61,6 +62,7 @@ class HyperLogLog {
 
 /// Executes PFADD or PFMERGE. The key must be missing or appear to clients as a string.
 [[nodiscard]] Outcome write_hyperloglog(const ElementRequest& request, State* state,
-                                        uint64_t now_ms);
+                                        uint64_t now_ms,
+                                        OtherSites other_sites = OtherSites::kNone);
 
 }  // namespace kindred::types

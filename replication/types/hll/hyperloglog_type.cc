@@ -27,8 +27,8 @@ class HyperLogLogType final : public DataType {
   }
 
   Outcome write(const ElementRequest& request, State* state, uint64_t now_ms,
-                const MutationLimits&) const override {
-    return write_hyperloglog(request, state, now_ms);
+                const MutationLimits& limits) const override {
+    return write_hyperloglog(request, state, now_ms, limits.other_sites);
   }
 
   LeaderlessMode leaderless_mode(const ElementWriteHead&) const override {

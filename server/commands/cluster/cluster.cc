@@ -1,7 +1,9 @@
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "replication/core/sites.h"
 #include "replication/ring/slot.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
@@ -20,6 +22,8 @@ struct SlotMapView {
   NodeId self = 0;
   std::vector<session::MemberStatus> statuses;
   std::vector<session::HeldRange> ranges;
+  /// The members in this node's data centre. Cluster clients are not told about the others.
+  std::vector<std::reference_wrapper<const membership::Member>> members;
 };
 
 SlotMapView view_of(Call& call) {
@@ -28,8 +32,14 @@ SlotMapView view_of(Call& call) {
   view.self = call.service().self();
   view.statuses = call.service().member_statuses();
   if (view.cluster != nullptr) {
-    view.ranges = session::held_ranges(view.cluster->ring, call.service().first_live_holders());
-    // Drop slot ranges whose node is not a member. That can happen because first_live_holders() may
+    const core::Sites sites(*view.cluster, view.self);
+    for (const membership::Member& member : view.cluster->members) {
+      if (sites.is_local(member.id)) {
+        view.members.emplace_back(member);
+      }
+    }
+    view.ranges = session::held_ranges(view.cluster->ring, call.service().advertised_nodes());
+    // Drop slot ranges whose node is not a member. That can happen because advertised_nodes() may
     // be based on a slightly older or newer cluster configuration than `view.cluster`.
     std::erase_if(view.ranges, [&](const session::HeldRange& range) {
       return view.cluster->find_member(range.holder) == nullptr;
@@ -123,9 +133,9 @@ std::string cluster_info_text(const SlotMapView& view, session::NodeService& ser
   const size_t slots_ok =
       view.cluster != nullptr ? count_available_slots(view.cluster->ring, unavailable) : 0;
   size_t holders = 0;
-  const size_t known = view.cluster != nullptr ? view.cluster->members.size() : 1;
+  const size_t known = view.cluster != nullptr ? view.members.size() : 1;
   if (view.cluster != nullptr) {
-    for (const membership::Member& member : view.cluster->members) {
+    for (const membership::Member& member : view.members) {
       holders += ranges_of(view, member.id) != 0 ? 1 : 0;
     }
   }
@@ -217,7 +227,7 @@ void run_cluster_nodes(Call& call) {
   const SlotMapView view = view_of(call);
   std::string text;
   if (view.cluster != nullptr) {
-    for (const membership::Member& member : view.cluster->members) {
+    for (const membership::Member& member : view.members) {
       text += node_line(view, member);
     }
   }
@@ -242,8 +252,8 @@ void run_cluster_shards(Call& call) {
   if (view.cluster == nullptr) {
     return reply.array(0);
   }
-  reply.array(view.cluster->members.size());
-  for (const membership::Member& member : view.cluster->members) {
+  reply.array(view.members.size());
+  for (const membership::Member& member : view.members) {
     write_shard(reply, view, member);
   }
 }

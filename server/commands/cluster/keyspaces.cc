@@ -4,6 +4,7 @@
 
 #include <map>
 #include "replication/keyspace/keyspace_parser.h"
+#include "replication/membership/changes/site_plan.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/handlers.h"
 #include "server/report/field_codec.h"
@@ -26,7 +27,8 @@ void change_keyspaces(Call& call, const session::KeyspaceRequest& change) {
 
 /// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
 void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
-  reply.map(keyspace.together ? 8 : 7);
+  const bool has_leader_site = !keyspace.leader_datacenter.empty();
+  reply.map(7 + (keyspace.together ? 1 : 0) + (keyspace.scope ? 1 : 0) + (has_leader_site ? 1 : 0));
   session::write_text_field(reply, "pattern", key_name(keyspace.pattern));
   session::write_number_field(reply, "n", keyspace.replicas);
   session::write_number_field(reply, "r", keyspace.read);
@@ -36,6 +38,12 @@ void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   session::write_number_field(reply, "ttl", keyspace.ttl_ms);
   if (keyspace.together) {
     session::write_number_field(reply, "together", *keyspace.together);
+  }
+  if (keyspace.scope) {
+    session::write_text_field(reply, "quorum-scope", scope_name(*keyspace.scope));
+  }
+  if (has_leader_site) {
+    session::write_text_field(reply, "leader-datacenter", keyspace.leader_datacenter);
   }
 }
 
@@ -54,6 +62,11 @@ void run_keyspace_set(Call& call) {
       &request.keyspace, call.database_id());
   if (!error.empty()) {
     return call.error("ERR " + error);
+  }
+  if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
+    if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
+      return call.error(unknown);
+    }
   }
   change_keyspaces(call, request);
 }
@@ -155,7 +168,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .needs_cluster = true,
      .arity = 2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of nodes",
      .summary = "Lists the key patterns whose transactions would run faster in one partition.",
      .tips = "nondeterministic_output"},
@@ -165,7 +178,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .needs_cluster = true,
      .arity = -3,
      .flags = kKeyspaceChangeFlags,
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of keyspaces",
      .summary = "Removes keyspace settings and returns the number removed. No keys are deleted.",
      .syntax = "pattern [pattern ...]",
@@ -175,17 +188,17 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .needs_cluster = true,
      .arity = 3,
      .flags = kKeyspaceQueryFlags,
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(log N) in the number of keyspaces",
      .summary = "Returns the settings for a key pattern.",
      .syntax = "pattern"},
-    help_subcommand("keyspace|help", "0.1.0"),
+    help_subcommand("keyspace|help", "0.9.0"),
     {.name = "keyspace|list",
      .run = run_keyspace_list,
      .needs_cluster = true,
      .arity = 2,
      .flags = kKeyspaceQueryFlags,
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of keyspaces",
      .summary = "Lists the keyspaces of the selected database."},
     {.name = "keyspace|set",
@@ -194,19 +207,20 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .needs_cluster = true,
      .arity = -3,
      .flags = kKeyspaceChangeFlags,
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of partitions",
      .summary = "Configures the keys that match a pattern, which is a key name or a prefix "
                 "followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
-               "[TTL milliseconds] [TOGETHER parts]",
+               "[TTL milliseconds] [TOGETHER parts] [QUORUM-SCOPE <GLOBAL | LOCAL>] "
+               "[LEADER-DATACENTER name]",
      .audited = true},
 };
 
 constexpr CommandSpec kKeyspacesCommands[] = {
     {.name = "keyspace",
      .arity = -2,
-     .since = "0.1.0",
+     .since = "0.9.0",
      .summary =
          "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
      .subcommands = kKeyspaceSubcommands},

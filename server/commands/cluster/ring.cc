@@ -1,7 +1,6 @@
 // The RING command table and most of its reporting subcommands. ring_changes.cc has the subcommands
 // that change the ring.
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <optional>
 #include <span>
@@ -18,26 +17,14 @@ namespace kindred::commands {
 
 namespace {
 
-/// Returns the value of a numeric directive, or 0 if it is not a number.
-uint64_t directive_number(Call& call, std::string_view name) {
-  uint64_t number = 0;
-  for (const auto& [key, value] : call.service().config_get({std::string(name)})) {
-    std::from_chars(value.data(), value.data() + value.size(), number);
-  }
-  return number;
-}
-
-std::string directive_text(Call& call, std::string_view name) {
-  const auto found = call.service().config_get({std::string(name)});
-  return found.empty() ? std::string() : found.front().second;
-}
-
 void render_ring_status(Call& call, session::RingMetrics& metrics) {
   const session::RingView view = session::ring_view(call);
+  const session::SessionSettings& settings = call.hub().settings();
   session::write_ring_status(call.reply(), view,
-                             {.read_quorum = directive_number(call, "read-quorum"),
-                              .write_quorum = directive_number(call, "write-quorum"),
-                              .sloppy_quorum = directive_text(call, "sloppy-quorum") == "yes",
+                             {.read_quorum = settings.read_quorum,
+                              .write_quorum = settings.write_quorum,
+                              .scope = settings.quorum_scope,
+                              .sloppy_quorum = settings.sloppy_quorum,
                               .hints = session::hint_count(metrics)});
 }
 
@@ -204,7 +191,7 @@ constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
           .needs_cluster = true,
           .arity = 2,
           .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
-          .since = "0.1.0",
+          .since = "0.9.0",
           .complexity = complexity,
           .summary = summary,
           .tips = kNondeterministic};
@@ -219,7 +206,7 @@ constexpr CommandSpec ring_report(std::string_view name, CommandHandler run,
           .arity = -2,
           .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kLoading,
                     CommandFlag::kStale, CommandFlag::kSkipSlowlog, CommandFlag::kNoMulti},
-          .since = "0.1.0",
+          .since = "0.9.0",
           .complexity = "O(N) in the number of members",
           .summary = summary,
           .syntax = syntax,
@@ -249,7 +236,7 @@ constexpr CommandSpec ring_change(std::string_view name, CommandHandler run, int
           .arity = arity,
           .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
                     CommandFlag::kNoMulti},
-          .since = "0.1.0",
+          .since = "0.9.0",
           .complexity = "O(N) in the number of partitions",
           .summary = summary,
           .syntax = syntax,
@@ -263,7 +250,7 @@ constexpr CommandSpec kRingSubcommands[] = {
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the size of the data",
      .summary = "Backs up the cluster. A backup without a name is subject to backup-keep.",
      .syntax = "[name]",
@@ -278,7 +265,7 @@ constexpr CommandSpec kRingSubcommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
                CommandFlag::kNoMulti},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of partitions",
      .summary = "Returns OK if a node, by default this one, can stop safely, or an error that "
                 "lists the partitions that would lose their quorum.",
@@ -296,7 +283,7 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "Hands this node's work to the others, and returns when it can be stopped. Without "
                 "FORCE, it refuses if a partition would lose its quorum.",
                 "[FORCE]"),
-    help_subcommand("ring|help", "0.1.0"),
+    help_subcommand("ring|help", "0.9.0"),
     ring_query("ring|hints", run_ring_hints,
                "Lists the writes that this node holds for unreachable nodes (hints), by target.",
                "O(N) in the number of members"),
@@ -312,13 +299,15 @@ constexpr CommandSpec kRingSubcommands[] = {
                  "[COUNT count] [BY <REQUESTS | BYTES>]"),
     ring_change("ring|join", run_ring_join, -3,
                 "Stages the addition of a node. Run it on a member with the new node's address, or "
-                "on the new node with any member's address. "
+                "on the new node with any member's address. DATACENTER adds all waiting nodes of a "
+                "data centre, and raises N to match. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
-                "host:peerport [NOW]"),
+                "<host:peerport | DATACENTER name> [NOW]"),
     ring_change("ring|leave", run_ring_leave, -2,
                 "Stages the graceful removal of a node, by default this one, with data handoff. "
+                "DATACENTER removes all nodes of a data centre, and lowers N to match. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
-                "[node] [NOW]"),
+                "[node | DATACENTER name] [NOW]"),
     ring_query("ring|members", run_ring_members,
                "Lists the members with their state and their share of the partitions.",
                "O(N) in the number of partitions"),
@@ -330,7 +319,7 @@ constexpr CommandSpec kRingSubcommands[] = {
      .needs_cluster = true,
      .arity = 3,
      .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of members",
      .summary = "Lists a key's replicas and then the nodes that stand in for unreachable replicas, "
                 "in order of preference.",
@@ -345,16 +334,17 @@ constexpr CommandSpec kRingSubcommands[] = {
                 ""),
     ring_change("ring|remove", run_ring_remove, -3,
                 "Stages the removal of a dead node. FORCE removes one or more at once, even "
-                "without a majority. "
+                "without a majority. With DATACENTER, the names are those of data centres, and N "
+                "is lowered to match. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
-                "node [node ...] [FORCE] [NOW]"),
+                "[DATACENTER] name [name ...] [FORCE] [NOW]"),
     {.name = "ring|repair",
      .run = run_ring_repair,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .complexity = "O(N) in the number of partitions and differing keys",
      .summary = "Compares this node's partitions, or one of them, with their other replicas and "
                 "repairs any differences.",
@@ -364,6 +354,11 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "Stages the replacement of a dead node by a node that is waiting to join. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
                 "dead host:peerport [NOW]"),
+    ring_change(
+        "ring|replicas", run_ring_replicas, -3,
+        "Stages a change of N, the default number of replicas in all data centres together. "
+        "NOW also commits the change, so that no RING COMMIT is needed.",
+        "count [NOW]"),
     ring_report("ring|report", run_ring_report,
                 "Describes the health of the whole cluster, with the effect and the remedy of each "
                 "problem.",
@@ -385,7 +380,7 @@ constexpr CommandSpec kRingCommands[] = {
     {.name = "ring",
      .arity = -2,
      .flags = {CommandFlag::kAdmin},
-     .since = "0.1.0",
+     .since = "0.9.0",
      .summary = "Inspects and changes cluster membership and partition ownership.",
      .subcommands = kRingSubcommands},
 };

@@ -5,6 +5,7 @@
 
 #include "protocol/command/errors.h"
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/ring/claim.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -30,7 +31,7 @@ void change_ring(Call& call, const session::RingRequest& change) {
 
 /// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
 /// failure, writes an error reply and returns nullopt. With FORCE, there may be any number of
-/// names.
+/// names. A command that takes one node also accepts DATACENTER and the name of one.
 std::optional<session::RingRequest> ring_request(Call& call, session::RingRequest::Kind kind,
                                                  size_t nodes_min, size_t nodes_max) {
   session::RingRequest request;
@@ -46,17 +47,19 @@ std::optional<session::RingRequest> ring_request(Call& call, session::RingReques
       break;
     }
   }
-  const size_t nodes = end - 2;
+  request.is_datacenter = nodes_max == 1 && end > 3 && is_word(call.arg(2), "datacenter");
+  const size_t first = request.is_datacenter ? 3 : 2;
+  const size_t nodes = end - first;
   const bool is_forced = request.kind == session::RingRequest::kRecover;
   if (nodes < nodes_min || (nodes > nodes_max && !is_forced)) {
     return reject_arguments(call, "ERR syntax error; see RING HELP");
   }
   if (is_forced) {
-    const auto lost = call.args().subspan(2, nodes);
+    const auto lost = call.args().subspan(first, nodes);
     request.lost.assign(lost.begin(), lost.end());
     return request;
   }
-  request.node = nodes > 0 ? call.arg(2) : std::string_view();
+  request.node = nodes > 0 ? call.arg(first) : std::string_view();
   request.replacement = nodes > 1 ? call.arg(3) : std::string_view();
   return request;
 }
@@ -80,12 +83,15 @@ void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& clust
                 const session::RingView& view, const membership::RingPlan& plan,
                 uint64_t bytes_per_replica) {
   reply.array(1);
-  reply.map(5);
+  reply.map(8);
   reply.bulk("changes");
   reply.array(cluster.staged.size());
   for (const membership::StagedChange& change : cluster.staged) {
     reply.bulk(membership::change_text(change, cluster));
   }
+  session::write_number_field(reply, "replicas", plan.replicas);
+  session::write_datacenters(reply, plan.members, plan.replicas);
+  session::write_text_field(reply, "warning", plan.warning);
   session::write_number_field(reply, "partitions_that_move", plan.moves.size());
   reply.bulk("transfers");
   reply.array(plan.replicas_to_receive.size());
@@ -121,14 +127,14 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
   if (view.cluster->staged.empty()) {
     return call.reply().array(0);
   }
-  membership::RingPlan plan = membership::plan_staged(*view.cluster);
+  const membership::RingPlan plan = membership::plan_staged(*view.cluster);
   if (!plan.error.empty()) {
     return call.error(plan.error + "; RING CLEAR discards the staged changes");
   }
   const uint64_t bytes_per_replica = metrics.copies == 0 ? 0 : metrics.data_bytes / metrics.copies;
   // Include joining and leaving nodes, so that the reply can show their names.
   membership::ClusterConfig planned;
-  planned.members = std::move(plan.members);
+  planned.members = plan.members;
   for (const membership::Member& member : view.cluster->members) {
     if (planned.find_member(member.id) == nullptr) {
       planned.members.push_back(member);
@@ -178,6 +184,25 @@ void run_ring_remove(Call& call) {
 
 void run_ring_replace(Call& call) {
   run_ring_change(call, session::RingRequest::kReplace, 2, 2);
+}
+
+void run_ring_replicas(Call& call) {
+  session::RingRequest request;
+  request.kind = session::RingRequest::kReplicas;
+  request.now = call.arg_count() == 4 && is_word(call.arg(3), "now");
+  if (call.arg_count() > 3 && !request.now) {
+    return call.error("ERR syntax error; see RING HELP");
+  }
+  const auto replicas = integer_argument(call, 2);
+  if (!replicas) {
+    return;
+  }
+  if (*replicas < 1 || *replicas > kReplicasMax) {
+    return call.error("ERR the number of replicas must be from 1 to " +
+                      std::to_string(kReplicasMax));
+  }
+  request.replicas = static_cast<uint8_t>(*replicas);
+  change_ring(call, request);
 }
 
 void run_ring_recover(Call& call) {

@@ -124,18 +124,17 @@ void raise_quorum(session::SessionHub& hub, const Operation& operation, QuorumSp
   const auto given = [](uint8_t replicas) {
     return replicas == QuorumSpec::kAsConfigured ? uint8_t{0} : replicas;
   };
-  const auto raise = [&](uint8_t* part, uint8_t requested, uint8_t of_keyspace, uint8_t of_node) {
-    *part = requested > std::max(given(*part), of_keyspace != 0 ? of_keyspace : of_node) ? requested
-                                                                                         : *part;
+  const auto raise = [&](uint8_t* part, uint8_t requested, uint8_t core::QuorumDefaults::*setting) {
+    if (requested > given(*part) &&
+        requested > hub.gateway().smallest_quorums(operation.key).*setting) {
+      *part = requested;
+    }
   };
   const QuorumSpec& own = operation.quorum;
   const session::SessionSettings& settings = hub.settings();
-  const Keyspace* const keyspace = hub.gateway().keyspace_of(operation.key);
-  raise(&overall->r, std::max(given(own.r), own.pr), keyspace != nullptr ? keyspace->read : 0,
-        settings.read_quorum);
-  raise(&overall->w, std::max({given(own.w), given(own.dw), own.pw}),
-        keyspace != nullptr ? keyspace->write : 0, settings.write_quorum);
-  raise(&overall->dw, given(own.dw), 0, settings.durable_quorum);
+  raise(&overall->r, std::max(given(own.r), own.pr), &core::QuorumDefaults::read);
+  raise(&overall->w, std::max({given(own.w), given(own.dw), own.pw}), &core::QuorumDefaults::write);
+  raise(&overall->dw, given(own.dw), &core::QuorumDefaults::durable);
   if (own.timeout_ms > std::max(overall->timeout_ms, settings.request_timeout_ms)) {
     overall->timeout_ms = own.timeout_ms;
   }
@@ -214,7 +213,8 @@ void run_later_segment(Call& call) {
   session::Session& session = call.session();
   session::QueuePlan plan = session::plan_segment(session, session.transaction().position());
   session.transaction().set_next_segment(plan.end, run_later_segment);
-  if (plan.commands.empty()) {
+  call.hub().stats().exec_not_isolated += plan.runs_key_by_key ? 1 : 0;
+  if (plan.commands.empty() || plan.runs_key_by_key) {
     return call.no_reply();
   }
   auto input = std::make_shared<session::ProcedureCall::Input>();
@@ -278,7 +278,8 @@ void run_exec(Call& call) {
       plan.commands.size() == 1 &&
       (plan.footprint.keys <= 1 || session::is_script_call(*plan.commands.front().second.spec)) &&
       !plan.has_other_effects && session.replies().in_flight() == 1;
-  if (session.watches().empty() && (plan.commands.empty() || is_trivial)) {
+  call.hub().stats().exec_not_isolated += plan.runs_key_by_key ? 1 : 0;
+  if (session.watches().empty() && (plan.commands.empty() || is_trivial || plan.runs_key_by_key)) {
     start_transaction(call);
   } else {
     exec_at_leader(call, plan);

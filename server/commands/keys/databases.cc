@@ -62,7 +62,9 @@ void run_flush(Call& call) {
     return call.error(error_text::kSyntax);
   }
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
-  call.session().last_write().clear();
+  if (flushes_all) {
+    call.session().write_history().clear();
+  }
   const DatabaseSet databases = flushes_all ? kAllDatabases : only_database(call.database_id());
   call.start(
       std::make_unique<DatabaseTask>([databases](session::NodeService& service, ClientToken token) {

@@ -9,6 +9,7 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/keys/wait.h"
 
 namespace kindred::commands {
 
@@ -117,55 +118,6 @@ bool expire_conditions(Call& call, types::string_change::ExpireConditions* terms
   return true;
 }
 
-/// Implements WAIT. It asks the coordinator of the last written key to replicate the key and count
-/// the replicas. It uses short repeated attempts, so that it stops soon after a client disconnects.
-class Wait final : public session::Task {
- public:
-  Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}
-
-  void start(Call& call) override { ask(call); }
-
-  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    const uint64_t now_ms = call.now_ms();
-    reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
-                                      ? outcome.integer
-                                      : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
-    // Ask again only if this attempt used at least half of its timeout. A quicker answer means that
-    // no more replicas were left to wait for, so the count would not grow.
-    const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
-    const bool may_grow = is_wanted && now_ms - sent_at_ms_ >= attempt_ms_ / 2;
-    if (reached_ >= replicas_ || now_ms >= until_ms_ || !may_grow) {
-      return call.reply().integer(reached_);
-    }
-    ask(call);
-  }
-
- private:
-  static constexpr uint64_t kAttemptMs = 1000;
-
-  void ask(Call& call) {
-    sent_at_ms_ = call.now_ms();
-    const uint64_t left_ms = until_ms_ > sent_at_ms_ ? until_ms_ - sent_at_ms_ : 1;
-    attempt_ms_ = std::min(left_ms, kAttemptMs);
-    Operation operation;
-    operation.kind = OpKind::kWaitForReplicas;
-    operation.key = call.hub().gateway().layout().client_key(call.session().last_write().database(),
-                                                             call.session().last_write().key());
-    operation.set_replicas_wanted(replicas_);
-    if (const Dot& dot = call.session().last_write().dot(); !dot.is_zero()) {
-      operation.context.covered.add_dot(dot);
-    }
-    operation.quorum.timeout_ms = static_cast<uint32_t>(attempt_ms_);
-    call.ask(operation, 0);
-  }
-
-  int64_t replicas_;
-  uint64_t until_ms_;
-  uint64_t sent_at_ms_ = 0;
-  uint64_t attempt_ms_ = 0;
-  int64_t reached_ = 0;
-};
-
 /// Reads a key's metadata without its value.
 void read_key_metadata(Call& call, session::OutcomeRenderer render) {
   Operation operation = call.operation(OpKind::kRead);
@@ -238,7 +190,7 @@ void run_wait(Call& call) {
   if (*timeout_ms > std::numeric_limits<int64_t>::max() - static_cast<int64_t>(now_ms)) {
     return call.error("ERR timeout is out of range");
   }
-  if (call.session().last_write().key().empty()) {
+  if (call.session().write_history().writes().empty()) {
     return call.reply().integer(0);
   }
   const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
@@ -386,8 +338,8 @@ constexpr CommandSpec kKeysCommands[] = {
      .categories = {AclCategory::kConnection},
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Waits until the connection's last write has reached a number of additional "
-                "replicas, and returns how many it has reached.",
+     .summary = "Waits until the connection's writes have reached a number of additional "
+                "replicas, and returns how many they have reached.",
      .syntax = "numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
 };

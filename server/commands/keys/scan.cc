@@ -92,6 +92,8 @@ class KeyScan : public session::Task {
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
   virtual void take(ScannedKey& key) = 0;
+  /// Returns a prefix that all wanted keys have.
+  virtual std::string key_prefix() const { return {}; }
   /// Returns the size of the keys that have been collected for the reply.
   virtual size_t kept_bytes() const { return 0; }
   /// Called after each page to decide whether to continue. cursor() is 0 after the last page.
@@ -111,7 +113,8 @@ class KeyScan : public session::Task {
           .cursor = cursor_,
           .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
                                         skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
-          .timeout_ms = page_timeout_ms()};
+          .timeout_ms = page_timeout_ms(),
+          .within = full_pattern(call.database_id(), key_prefix() + "*")};
       call.call_service([&](session::NodeService& service, ClientToken token) {
         service.submit_scan(token, request);
       });
@@ -176,6 +179,10 @@ class FilteredScan : public KeyScan {
     if (filter_.passes(key)) {
       keys_.add(key.key);
     }
+  }
+  std::string key_prefix() const final {
+    return filter_.pattern ? filter_.pattern->substr(0, filter_.pattern->find_first_of("*?[\\"))
+                           : "";
   }
   size_t kept_bytes() const final { return keys_.size(); }
 

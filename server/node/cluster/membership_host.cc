@@ -85,6 +85,8 @@ void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone
     change.node = request.node;
     change.replacement = request.replacement;
     change.now = request.now;
+    change.is_datacenter = request.is_datacenter;
+    change.replicas = request.replicas;
     membership_.changes().request_change(token, change, local_time());
   };
   switch (request.kind) {
@@ -95,7 +97,14 @@ void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone
       membership_.changes().clear_staged(token, local_time());
       break;
     case session::RingRequest::kRecover:
-      membership_.changes().recover(token, request.lost, local_time());
+      if (request.is_datacenter) {
+        membership_.changes().recover_datacenters(token, request.lost, local_time());
+      } else {
+        membership_.changes().recover(token, request.lost, local_time());
+      }
+      break;
+    case session::RingRequest::kReplicas:
+      stage(membership::ChangeKind::kReplicas);
       break;
     case session::RingRequest::kJoin:
       stage(membership::ChangeKind::kJoin);
@@ -178,6 +187,7 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.peer_address =
       announced(context_.config->announce_peer_port, context_.config->effective_peer_port());
   config.zone = context_.config->zone;
+  config.datacenter = context_.config->datacenter;
   config.weight = context_.config->weight;
   for (const config::SeedAddress& seed : context_.config->seeds) {
     if (io::is_numeric(seed.host)) {

@@ -25,6 +25,7 @@ class MembershipListener {
   virtual void cluster_changed(const membership::ClusterConfig* before,
                                bool replicas_bootstrapping) = 0;
   virtual void alive_changed(NodeId member, bool is_up) = 0;
+  virtual void distance_changed(NodeId member, uint64_t distance_us) = 0;
   /// Called after each input to the state machine, once the node has joined a cluster.
   virtual void membership_stepped() = 0;
   virtual void left(std::string_view why, bool restarts_empty) = 0;
@@ -97,6 +98,9 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
     change_done(token, error, 0);
   }
   void alive_changed(NodeId member, bool is_up) override { listener_.alive_changed(member, is_up); }
+  void distance_changed(NodeId member, uint64_t distance_us) override {
+    listener_.distance_changed(member, distance_us);
+  }
   void left(std::string_view why, bool restarts_empty) override {
     listener_.left(why, restarts_empty);
   }

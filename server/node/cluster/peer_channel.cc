@@ -4,6 +4,7 @@
 #include <utility>
 #include "replication/atomic/progress_ids.h"
 #include "replication/core/backlog_detector.h"
+#include "replication/core/sites.h"
 #include "replication/membership/addresses/identity.h"
 #include "server/config/resources.h"
 
@@ -36,6 +37,33 @@ void PeerChannel::set_cluster(std::shared_ptr<const membership::ClusterConfig> c
     peer_addresses_[member.id] = member.peer_address;
   }
   links_->set_cluster(cluster_config_->cluster_id);
+  std::erase_if(distances_us_, [this](const auto& one) {
+    return cluster_config_->find_member(one.first) == nullptr;
+  });
+  update_remote_peers();
+}
+
+void PeerChannel::set_distance(NodeId member, uint64_t distance_us) {
+  distances_us_[member] = distance_us;
+  if (links_ && cluster_config_ != nullptr) {
+    update_remote_peers();
+  }
+}
+
+void PeerChannel::update_remote_peers() {
+  const core::Sites sites(*cluster_config_, self_);
+  std::map<membership::Address, uint64_t> remote;
+  for (const membership::Member& member : cluster_config_->members) {
+    if (!sites.is_local(member.id)) {
+      remote[member.peer_address] = distances_us_[member.id];
+    }
+  }
+  links_->set_remote_peers(remote);
+}
+
+metrics::WanTraffic PeerChannel::wan_traffic(NodeId member) const {
+  const membership::Address* address = peer_address_of(member);
+  return links_ && address != nullptr ? links_->wan_traffic(*address) : metrics::WanTraffic{};
 }
 
 bool PeerChannel::admit(const peer::LinkHello& from) {

@@ -32,6 +32,10 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   peers::PeerLinks& links() { return *links_; }
 
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self);
+  /// Passes a member's measured round-trip time to its link.
+  void set_distance(NodeId member, uint64_t distance_us);
+  /// Returns the bytes exchanged with a member, or zeros if it is in this node's data centre.
+  metrics::WanTraffic wan_traffic(NodeId member) const;
   /// Returns whether frames with this hello are meant for this node, and do not merely claim to
   /// come from a member. If so, it remembers where to reply, because a new member may send requests
   /// before this node has a cluster configuration that lists it.
@@ -61,10 +65,12 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
  private:
   /// Prepares the link to a peer and returns its address, or null if nothing can be sent.
   const membership::Address* route_to(NodeId peer);
+  void update_remote_peers();
 
   const NodeContext& context_;
   std::optional<peers::PeerLinks> links_;
   std::map<NodeId, membership::Address> peer_addresses_;
+  std::map<NodeId, uint64_t> distances_us_;
   std::shared_ptr<const membership::ClusterConfig> cluster_config_;
   NodeId self_ = 0;
   uint64_t reported_busy_us_ = 0;

@@ -39,6 +39,7 @@ bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Fram
     case peer::FrameKind::kPart:
     case peer::FrameKind::kPartsKept:
     case peer::FrameKind::kPartsSkipped:
+    case peer::FrameKind::kBatchesFollow:
       break;  // PeerLinks handles these frames itself.
     case peer::FrameKind::kChallenge:
     case peer::FrameKind::kAnswer:

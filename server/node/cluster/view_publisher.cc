@@ -9,6 +9,7 @@ namespace kindred::node {
 
 std::shared_ptr<const worker::ClusterView> ViewPublisher::reset() {
   members_of_view_.reset();
+  sites_ = core::Sites(*channel_.cluster_config(), channel_.self_id());
   view_ = std::make_shared<const worker::ClusterView>(
       worker::ClusterView{channel_.cluster_config(),
                           channel_.self_id(),
@@ -48,11 +49,13 @@ void ViewPublisher::refresh() {
   worker::ClusterView view{channel_.cluster_config(),        channel_.self_id(),
                            first_live_holders(members),      context_.state.is_ready,
                            health_.unavailable_partitions(), health_.serves_any_key()};
+  view.advertised_nodes = advertised_nodes(members);
   members_of_view_ = std::move(members);
   if (view.cluster_config == view_->cluster_config && view.ready == view_->ready &&
       view.serves_any_key == view_->serves_any_key &&
       view.unavailable_partitions == view_->unavailable_partitions &&
-      view.first_live_holders == view_->first_live_holders) {
+      view.first_live_holders == view_->first_live_holders &&
+      view.advertised_nodes == view_->advertised_nodes) {
     return;
   }
   view_ = std::make_shared<const worker::ClusterView>(std::move(view));
@@ -79,8 +82,9 @@ ViewPublisher::LiveMembers ViewPublisher::live_members() const {
 std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
   const LiveMembers members = live_members();
   const std::span<const NodeId> owners = channel_.cluster_config()->serving_replicas(partition);
+  const LiveMembers local = in_own_site(members);
   std::vector<NodeId> reachable;
-  for (const std::vector<NodeId>* wanted : {&members.preferred, &members.live}) {
+  for (const std::vector<NodeId>* wanted : {&local.preferred, &members.preferred, &members.live}) {
     for (const NodeId owner : owners) {
       const bool is_new = std::find(reachable.begin(), reachable.end(), owner) == reachable.end();
       if (is_new && std::find(wanted->begin(), wanted->end(), owner) != wanted->end()) {
@@ -89,6 +93,32 @@ std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
     }
   }
   return reachable;
+}
+
+/// The results are sorted, so that all nodes of the data centre list them in the same order.
+ViewPublisher::LiveMembers ViewPublisher::in_own_site(LiveMembers members) const {
+  for (std::vector<NodeId>* nodes : {&members.preferred, &members.live}) {
+    std::erase_if(*nodes, [this](NodeId node) { return !sites_.is_local(node); });
+    std::ranges::sort(*nodes);
+  }
+  return members;
+}
+
+/// Clients are never directed to another data centre, because they would ask that node for the next
+/// slot map and stay there. Any local node can forward the requests of a partition.
+std::vector<NodeId> ViewPublisher::advertised_nodes(const LiveMembers& members) const {
+  if (!sites_.has_remote()) {
+    return first_live_holders(members);
+  }
+  const LiveMembers local = in_own_site(members);
+  const std::vector<NodeId>& usable = local.preferred.empty() ? local.live : local.preferred;
+  std::vector<NodeId> nodes = first_live_holders({usable, usable});
+  for (size_t partition = 0; partition < nodes.size(); ++partition) {
+    if (nodes[partition] == 0) {
+      nodes[partition] = usable[partition % usable.size()];
+    }
+  }
+  return nodes;
 }
 
 std::vector<NodeId> ViewPublisher::first_live_holders(const LiveMembers& members) const {

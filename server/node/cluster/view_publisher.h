@@ -4,6 +4,7 @@
 #include <optional>
 #include <vector>
 
+#include "replication/core/sites.h"
 #include "replication/health/cluster_health.h"
 #include "replication/membership/membership.h"
 #include "server/node/cluster/control_channel.h"
@@ -32,16 +33,20 @@ class ViewPublisher {
   void refresh();
   LiveMembers live_members() const;
   /// Returns the live nodes that store the partition. Nodes that are still copying their data come
-  /// last, because their key counts may be incomplete. So do drained nodes.
+  /// last, because their key counts may be incomplete. So do drained nodes. Of the others, those in
+  /// this data centre come first.
   std::vector<NodeId> reachable_replicas(uint16_t partition);
 
  private:
   std::vector<NodeId> first_live_holders(const LiveMembers& members) const;
+  std::vector<NodeId> advertised_nodes(const LiveMembers& members) const;
+  LiveMembers in_own_site(LiveMembers members) const;
 
   const NodeContext& context_;
   ControlChannel& channel_;
   const membership::Membership& membership_;
   const health::ClusterHealth& health_;
+  core::Sites sites_;
   std::shared_ptr<const worker::ClusterView> view_ = std::make_shared<const worker::ClusterView>();
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
 };

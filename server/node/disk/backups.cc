@@ -6,6 +6,7 @@
 
 #include "protocol/peer/control/peer_messages.h"
 #include "server/io/random_number.h"
+#include "server/worker/settings.h"
 
 namespace kindred::node {
 namespace {
@@ -64,7 +65,7 @@ void Backups::begin(const std::string& name, Done done) {
   done_ = std::move(done);
   schedule_.note_attempt(now_ms);
   snapshot::ClusterPorts& ports = *this;
-  coordinator_.emplace(ports, std::move(plan), config.write_quorum, backup_clock_ms());
+  coordinator_.emplace(ports, std::move(plan), worker::quorum_defaults(config), backup_clock_ms());
   after_event();
 }
 

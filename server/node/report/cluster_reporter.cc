@@ -44,6 +44,7 @@ report::Observation ClusterReporter::observe(const session::SurveyResult& result
   const Now now = context_.workers.main().state().refresh_now();
   report::Observation seen;
   seen.cluster = health_.local().cluster;
+  seen.self = health_.local().self;
   seen.own_name = membership_.record().name;
   seen.time_ms = now.cluster_ms;
   seen.quorum = worker::quorum_defaults(*context_.config);

@@ -6,6 +6,7 @@
 #include <numeric>
 
 #include "server/config/machine.h"
+#include "server/node/report/site_statuses.h"
 #include "server/report/field_codec.h"
 #include "server/worker/reports.h"
 
@@ -22,8 +23,12 @@ uint64_t anonymous_memory_bytes() {
   return (resident - shared) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
 }
 
-/// Returns a report that holds only this worker's counts.
-report::NodeReport describe_worker(worker::Worker& worker) {
+struct WorkerReport {
+  report::NodeReport counts;  // A report that holds only this worker's counts.
+  core::SiteBacklogs backlogs;
+};
+
+WorkerReport describe_worker(worker::Worker& worker) {
   shard::Shard& shard = worker.driver()->shard();
   const worker::ClusterView& view = *worker.state().view;
   report::NodeReport part;
@@ -48,17 +53,17 @@ report::NodeReport describe_worker(worker::Worker& worker) {
       part.led_partitions.push_back(partition);
     }
   }
-  return part;
+  return {part, shard.site_backlogs()};
 }
 
 report::NodeReport with_workers(report::NodeReport node, const session::RingMetrics& ring,
-                                const std::vector<report::NodeReport>& parts) {
+                                const std::vector<WorkerReport>& parts) {
   node.data_bytes = ring.data_bytes;
   for (const session::HintSummary& hints : ring.hints) {
     node.hints.push_back({hints.target, hints.hints, hints.bytes, hints.oldest_ms});
   }
   std::ranges::sort(node.hints, {}, &report::HeldHints::target);
-  for (const report::NodeReport& part : parts) {
+  for (const auto& [part, backlogs] : parts) {
     node.clients += part.clients;
     node.in_doubt_transactions += part.in_doubt_transactions;
     node.keys += part.keys;
@@ -85,10 +90,14 @@ void LocalReporter::answer_status(std::string_view, const Surveys::Respond& resp
     return respond(report::encode(describe_node()));
   }
   worker::sum_ring_metrics(context_.workers, [this, respond](const session::RingMetrics& ring) {
-    context_.workers.gather<report::NodeReport>(
+    context_.workers.gather<WorkerReport>(
         [](worker::Worker& worker, const auto& answer) { answer(describe_worker(worker)); },
-        [this, respond, ring](const std::vector<report::NodeReport>& parts) {
-          respond(report::encode(with_workers(describe_node(), ring, parts)));
+        [this, respond, ring](const std::vector<WorkerReport>& parts) {
+          core::SiteBacklogs backlogs;
+          for (const WorkerReport& part : parts) {
+            core::add_backlogs(part.backlogs, &backlogs);
+          }
+          respond(report::encode(with_workers(describe_node(backlogs), ring, parts)));
         });
   });
 }
@@ -123,7 +132,7 @@ void LocalReporter::answer_slow_log(std::string_view request, const Surveys::Res
       });
 }
 
-report::NodeReport LocalReporter::describe_node() const {
+report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlogs) const {
   const config::Config& config = *context_.config;
   report::NodeReport node;
   node.condition = sources_.health.state().local().report;
@@ -141,9 +150,11 @@ report::NodeReport LocalReporter::describe_node() const {
   node.clients_max = config.maxclients;
   node.load = sampler_.recent_load();
   node.transfer = sampler_.transfer();
+  node.sites = site_statuses(sources_.membership, sources_.channel, backlogs,
+                             context_.workers.main().state().refresh_now().cluster_ms);
   for (const membership::Member& waiting : sources_.membership.waiting_nodes()) {
-    node.waiting.push_back(
-        {waiting.name, membership::address_text(waiting.peer_address), waiting.zone});
+    node.waiting.push_back({waiting.name, membership::address_text(waiting.peer_address),
+                            waiting.zone, waiting.datacenter});
   }
   const metrics::BackupMetrics backups = sources_.backups.metrics();
   node.backup = {backups.last_success_s * 1000, config.backup_interval_s, backups.is_running,

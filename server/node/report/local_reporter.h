@@ -19,6 +19,7 @@ class LocalReporter {
     const membership::Membership& membership;
     const HealthHost& health;
     const Backups& backups;
+    PeerChannel& channel;
   };
 
   /// Registers the new object with `queries`.
@@ -32,7 +33,7 @@ class LocalReporter {
   void answer_history(std::string_view request, const Surveys::Respond& respond);
   void answer_slow_log(std::string_view request, const Surveys::Respond& respond);
   /// Returns the part of the report that needs no help from the workers.
-  report::NodeReport describe_node() const;
+  report::NodeReport describe_node(const core::SiteBacklogs& backlogs = {}) const;
   int64_t clock_offset_ms() const;
 
   const NodeContext& context_;

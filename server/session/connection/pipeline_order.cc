@@ -14,7 +14,8 @@ bool PipelineOrder::admits(const Footprint& footprint) const {
   }
   return std::ranges::all_of(footprint.partitions, [&](const auto& used) {
     const auto chain = chains_.find(used.first);
-    return chain == chains_.end() || (chain->second.home == home && !chain->second.is_ended);
+    return chain == chains_.end() || (chain->second.home == home && !chain->second.is_ended &&
+                                      chain->second.is_local == footprint.is_local);
   });
 }
 
@@ -24,7 +25,7 @@ uint64_t PipelineOrder::add(const Entry& entry, const Footprint& footprint) {
     ++unconfined_;
     unconfined_home_ = entry.home;
   }
-  const Chain chain{entry.id, entry.home, entry.ends_chain};
+  const Chain chain{entry.id, entry.home, entry.ends_chain, footprint.is_local};
   const uint64_t predecessor = std::exchange(chains_[entry.home], chain).last_id;
   for (const auto& used : footprint.partitions) {
     chains_[used.first] = chain;

@@ -64,6 +64,7 @@ class PipelineOrder {
     uint64_t last_id = 0;
     uint16_t home = 0;
     bool is_ended = false;
+    bool is_local = false;  // Local transactions run at another node, and form their own chains.
   };
 
   boost::container::flat_map<uint16_t, Chain> chains_;  // Keyed by partition.

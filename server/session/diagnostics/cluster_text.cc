@@ -14,13 +14,12 @@ std::string node_name_hex(NodeId id) {
   return std::string(24, '0') + hex(id);
 }
 
-std::vector<HeldRange> held_ranges(const Ring& ring,
-                                   const std::vector<NodeId>& first_live_holders) {
+std::vector<HeldRange> held_ranges(const Ring& ring, const std::vector<NodeId>& advertised_nodes) {
   std::vector<HeldRange> ranges;
   for (PartitionIndex partition = 0;
-       partition < std::min<std::size_t>(first_live_holders.size(), ring.slot_partitions());
+       partition < std::min<std::size_t>(advertised_nodes.size(), ring.slot_partitions());
        ++partition) {
-    const NodeId holder = first_live_holders[partition];
+    const NodeId holder = advertised_nodes[partition];
     if (holder == 0) {
       continue;
     }

@@ -25,6 +25,6 @@ struct HeldRange {
 /// Returns the slot ranges that have a live replica, in ascending order. Adjacent ranges of the
 /// same node are merged.
 [[nodiscard]] std::vector<HeldRange> held_ranges(const Ring& ring,
-                                                 const std::vector<NodeId>& first_live_holders);
+                                                 const std::vector<NodeId>& advertised_nodes);
 
 }  // namespace kindred::session

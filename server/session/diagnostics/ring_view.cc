@@ -6,6 +6,8 @@
 #include <map>
 #include <numeric>
 #include "replication/causal/actor.h"
+#include "replication/membership/changes/site_plan.h"
+#include "replication/ring/share.h"
 #include "replication/ring/walk.h"
 #include "server/session/call.h"
 #include "server/session/service/ring_metrics.h"
@@ -17,7 +19,7 @@ namespace {
 void write_preference(resp::ReplyWriter& reply, const RingView& view, NodeId id,
                       std::string_view role) {
   const membership::Member* member = view.cluster->find_member(id);
-  reply.map(5);
+  reply.map(6);
   write_text_field(reply, "node", view.name_of(id));
   write_text_field(
       reply, "address",
@@ -25,6 +27,8 @@ void write_preference(resp::ReplyWriter& reply, const RingView& view, NodeId id,
   write_text_field(reply, "zone", member == nullptr ? std::string_view() : member->zone);
   write_text_field(reply, "state", view.is_up(id) ? "up" : "down");
   write_text_field(reply, "role", role);
+  write_text_field(reply, "datacenter",
+                   member == nullptr ? std::string_view() : member->datacenter);
 }
 
 }  // namespace
@@ -101,10 +105,7 @@ void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
       }
     }
   }
-  std::vector<ClaimMember> members;
-  for (const membership::Member& member : cluster.members) {
-    members.push_back({.id = member.id, .weight = member.weight, .zone = member.zone});
-  }
+  const std::vector<ClaimMember> members = membership::claims_of(cluster.members);
   const size_t owners = listed.size();
   for (const NodeId node : ring_walk(cluster.ring, members, partition)) {
     if (std::ranges::count(std::span(listed).first(owners), node, &Listed::node) == 0) {
@@ -209,11 +210,12 @@ void write_members(resp::ReplyWriter& reply, const RingView& view) {
   reply.array(cluster.members.size());
   for (const membership::Member& member : cluster.members) {
     const MemberLoad& load = total.by_node[member.id];
-    reply.map(15);
+    reply.map(16);
     write_text_field(reply, "node", view.name_of(member.id));
     write_text_field(reply, "id", membership::id_text(member.id));
     write_text_field(reply, "address", membership::address_text(member.client_address));
     write_text_field(reply, "peer_address", membership::address_text(member.peer_address));
+    write_text_field(reply, "datacenter", member.datacenter);
     write_text_field(reply, "zone", member.zone);
     write_number_field(reply, "weight", member.weight);
     write_text_field(reply, "state", state_of(view, member));
@@ -222,6 +224,20 @@ void write_members(resp::ReplyWriter& reply, const RingView& view) {
     write_number_field(reply, "arriving", load.arriving);
     write_text_field(reply, "share_percent", share_text(load.partitions, total.replicas));
     write_gossip(reply, view, member.id);
+  }
+}
+
+void write_datacenters(resp::ReplyWriter& reply, std::span<const membership::Member> members,
+                       uint32_t replicas) {
+  const SiteShares sites = site_shares(membership::claims_of(members), replicas);
+  reply.bulk("datacenters");
+  reply.array(sites.size());
+  for (const auto& [name, share] : sites) {
+    reply.map(4);
+    write_text_field(reply, "name", name);
+    write_number_field(reply, "nodes", share.nodes);
+    write_number_field(reply, "replicas_min", share.least);
+    write_number_field(reply, "replicas_max", share.most);
   }
 }
 
@@ -235,7 +251,7 @@ void write_ring_status(resp::ReplyWriter& reply, const RingView& view,
                        const RingStatusFacts& facts) {
   const membership::ClusterConfig& cluster = *view.cluster;
   reply.array(1);
-  reply.map(16);
+  reply.map(18);
   write_text_field(reply, "cluster_id", membership::id_text(cluster.cluster_id));
   write_text_field(reply, "node", view.name_of(view.self));
   write_number_field(reply, "generation", cluster.generation);
@@ -245,12 +261,16 @@ void write_ring_status(resp::ReplyWriter& reply, const RingView& view,
   write_number_field(reply, "layers", cluster.ring.layers());
   write_number_field(reply, "strategy", 3);
   write_number_field(reply, "replicas", cluster.replicas);
-  write_number_field(reply, "read_quorum", facts.read_quorum);
-  write_number_field(reply, "write_quorum", facts.write_quorum);
+  write_number_field(reply, "read_quorum",
+                     nominal_quorum(cluster, view.self, facts.scope, facts.read_quorum));
+  write_number_field(reply, "write_quorum",
+                     nominal_quorum(cluster, view.self, facts.scope, facts.write_quorum));
+  write_text_field(reply, "quorum_scope", scope_name(facts.scope));
   write_text_field(reply, "sloppy_quorum", facts.sloppy_quorum ? "yes" : "no");
   write_number_field(reply, "pending_transfers", cluster.moves.size());
   write_number_field(reply, "staged_changes", cluster.staged.size());
   write_number_field(reply, "hints", facts.hints);
+  write_datacenters(reply, cluster.members, cluster.replicas);
   reply.bulk("members");
   write_members(reply, view);
 }

@@ -41,10 +41,15 @@ void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
 /// Writes the reply to RING MEMBERS, an array of maps.
 void write_members(resp::ReplyWriter& reply, const RingView& view);
 
+/// Writes the field `datacenters`, which shows how N replicas are divided among the members' sites.
+void write_datacenters(resp::ReplyWriter& reply, std::span<const membership::Member> members,
+                       uint32_t replicas);
+
 /// The values that RING STATUS reports in addition to the ring.
 struct RingStatusFacts {
-  uint64_t read_quorum = 0;
-  uint64_t write_quorum = 0;
+  uint32_t read_quorum = 0;
+  uint32_t write_quorum = 0;
+  QuorumScope scope = QuorumScope::kGlobal;
   bool sloppy_quorum = false;
   uint64_t hints = 0;  // The number of writes that this node holds for delivery to other nodes.
 };

@@ -29,7 +29,8 @@ void ScriptSession::begin(Setup setup) {
   session_.internal_.is_in_procedure = setup_.keys != nullptr;
   session_.internal_.store_overlay = setup_.keys != nullptr ? &setup_.keys->overlay() : nullptr;
   session_.internal_.frozen_now_ms = setup_.keys != nullptr ? setup_.keys->now_ms() : 0;
-  session_.last_write().clear();
+  session_.write_history().clear();
+  session_.write_history().set_keeps_earlier(session_.hub().gateway().has_several_sites());
 }
 
 bool ScriptSession::end() {
@@ -105,7 +106,6 @@ bool ScriptSession::poll() {
   }
   is_awaited_ = session_.slots().empty() || !slot().ready;
   if (!is_awaited_) {
-    session_.last_write().copy_key();
     pop_slot();
   }
   return !is_awaited_;

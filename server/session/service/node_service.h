@@ -152,9 +152,9 @@ class NodeService {
   virtual std::shared_ptr<const membership::ClusterConfig> cluster() = 0;
   virtual NodeId self() = 0;
   virtual std::vector<MemberStatus> member_statuses() = 0;
-  /// Returns, for each partition, the first of its replica nodes that is up and has a complete copy
-  /// of the data, or 0 if there is none.
-  virtual std::vector<NodeId> first_live_holders() = 0;
+  /// Returns, for each partition, the node in this data centre to which cluster clients should send
+  /// its commands, or 0 if there is none.
+  virtual std::vector<NodeId> advertised_nodes() = 0;
   /// Returns the partitions that lack a quorum as far as this node knows, in ascending order.
   virtual std::vector<PartitionIndex> unavailable_partitions() = 0;
   /// Returns true if this node reaches enough members to read or write some key.

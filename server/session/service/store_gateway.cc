@@ -1,6 +1,10 @@
 #include "server/session/service/store_gateway.h"
 
+#include <algorithm>
+
 #include "server/session/service/token.h"
+
+#include "replication/core/replica_group.h"
 
 namespace kindred::session {
 
@@ -23,6 +27,9 @@ void StoreGateway::refresh(const std::function<void()>& on_flush) {
       on_flush();
     }
     router_.set_cluster(cluster_);
+    has_several_sites_ = std::ranges::any_of(cluster_->members, [this](const auto& member) {
+      return member.datacenter != cluster_->members.front().datacenter;
+    });
   }
 }
 
@@ -31,6 +38,15 @@ const Keyspace* StoreGateway::keyspace_of(const KeyRef& key) const {
     return nullptr;
   }
   return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
+}
+
+bool StoreGateway::has_local_scope(const KeyRef& key) const {
+  if (!has_several_sites_) {
+    return false;
+  }
+  const Keyspace* keyspace = keyspace_of(key);
+  return (keyspace != nullptr && keyspace->scope ? *keyspace->scope : settings_.quorum_scope) ==
+         QuorumScope::kLocal;
 }
 
 void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
@@ -57,13 +73,26 @@ bool StoreGateway::overlaps_read_quorum(const Operation& write) const {
   if (cluster_ == nullptr || !is_write(write.kind)) {
     return true;
   }
-  const Keyspace* keyspace = keyspace_of(write.key);
-  const size_t read =
-      keyspace != nullptr && keyspace->read != 0 ? keyspace->read : settings_.read_quorum;
-  const size_t written = write.quorum.w != QuorumSpec::kAsConfigured   ? write.quorum.w
-                         : keyspace != nullptr && keyspace->write != 0 ? keyspace->write
-                                                                       : settings_.write_quorum;
-  return read + written > cluster_->serving_replicas(write.key.partition).size();
+  const core::QuorumDefaults quorum = smallest_quorums(write.key);
+  const size_t written =
+      write.quorum.w != QuorumSpec::kAsConfigured
+          ? core::smallest_quorum(*cluster_, write.key.partition, write.quorum.w, quorum.scope)
+          : quorum.write;
+  return quorum.read + written > cluster_->serving_replicas(write.key.partition).size();
+}
+
+core::QuorumDefaults StoreGateway::quorum_defaults() const {
+  return {settings_.read_quorum, settings_.write_quorum, settings_.durable_quorum,
+          settings_.sloppy_quorum, settings_.quorum_scope};
+}
+
+core::QuorumDefaults StoreGateway::smallest_quorums(const KeyRef& key) const {
+  core::QuorumDefaults quorum = core::with_keyspace(quorum_defaults(), keyspace_of(key));
+  if (cluster_ != nullptr) {
+    quorum.read = core::smallest_quorum(*cluster_, key.partition, quorum.read, quorum.scope);
+    quorum.write = core::smallest_quorum(*cluster_, key.partition, quorum.write, quorum.scope);
+  }
+  return quorum;
 }
 
 void StoreGateway::operation_done(ClientToken token, Outcome&& outcome) {

@@ -45,6 +45,9 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Returns the keyspace settings that apply to a key, or null if no keyspace matches. The pointer
   /// is valid until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
+  bool has_several_sites() const { return has_several_sites_; }
+  /// Returns whether the cluster has several data centres and the key's quorum scope is local.
+  bool has_local_scope(const KeyRef& key) const;
   /// Returns the codec for causal contexts, the version tokens that DGET returns and DPUT accepts.
   /// Returns null if the node has not joined a cluster.
   context::ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
@@ -55,6 +58,9 @@ class StoreGateway final : private colocation::RoutePorts {
   void operation_done(ClientToken token, Outcome&& outcome);
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;
+  /// Returns the key's configured quorums as numbers. With local scope, they are the smallest of
+  /// any data centre.
+  core::QuorumDefaults smallest_quorums(const KeyRef& key) const;
   /// Returns a bit mask that says what writes must report: the keyspace event classes that any node
   /// has enabled, and kWantChangedKeys if any node needs cache invalidations.
   uint32_t wanted_changes() const {
@@ -73,7 +79,7 @@ class StoreGateway final : private colocation::RoutePorts {
   void run_in_background(ClientToken token, std::function<void()> job) override {
     service_->run_in_background(token, std::move(job));
   }
-  uint8_t write_quorum() override { return settings_.write_quorum; }
+  core::QuorumDefaults quorum_defaults() const override;
   void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
   void finish(ClientToken token, Outcome& outcome);
 
@@ -85,6 +91,7 @@ class StoreGateway final : private colocation::RoutePorts {
   uint64_t config_changes_ = 0;
   uint64_t now_ms_ = 0;
   bool ready_ = false;
+  bool has_several_sites_ = false;
   std::optional<context::ContextCodec> contexts_;
   colocation::KeyRouter router_{*this, record::kKeyCodec};
   Notifications notifications_;

@@ -19,6 +19,9 @@ struct Footprint {
   KeyRef home;
   size_t keys = 0;  // The number of keys, including duplicates.
   size_t home_keys = 0;
+  /// True for a transaction on one key that runs at a replica in the client's site, not at the
+  /// leader.
+  bool is_local = false;
   /// The number of keys in each partition.
   boost::container::small_flat_map<uint16_t, size_t, 4> partitions;
 

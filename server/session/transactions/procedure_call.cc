@@ -74,7 +74,7 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
       footprint_(footprint),
       is_exclusive_(is_exclusive || footprint.keys == 0 ||
                     input_->queue.queued_bytes() >= kLargeValueBytes),
-      write_order_(session.last_write().next_order()) {
+      write_order_(session.write_history().next_order()) {
   if (footprint.keys != 0) {
     key_ = {footprint.home.database, std::string(footprint.home.key)};
   }
@@ -157,9 +157,10 @@ void ProcedureCall::submit(Call& call) {
   Operation operation = procedure_operation(
       hub_.gateway().layout().client_key(key_->database, key_->name), std::move(*encoded_));
   operation.quorum = input_->quorum;
+  operation.flags |= footprint_.is_local ? op_flag::kMergeable : 0;
   prepare(&operation);
   call.slot().timeout_ms = operation.quorum.timeout_ms;
-  call.ask(operation, 0, /*is_last_write=*/false);
+  call.ask(operation, 0, /*is_recorded=*/false);
 }
 
 void ProcedureCall::repeat(Call& call) {
@@ -199,7 +200,7 @@ void ProcedureCall::resend(Call& call) {
   }
   stamp_request(call, &request);
   request.predecessor = 0;
-  write_order_ = session_.last_write().next_order();
+  write_order_ = session_.write_history().next_order();
   send(call);
 }
 
@@ -231,7 +232,7 @@ bool ProcedureCall::works_without_majority() const {
     const ProcedureCommand& command = request.commands.front();
     return is_bare_per_key() || is_pure_read(*command.spec, command.args);
   }
-  return request.watched.empty() && hub_.settings().sloppy_quorum &&
+  return !footprint_.is_local && request.watched.empty() && hub_.settings().sloppy_quorum &&
          input_->quorum.as_configured() &&
          std::ranges::all_of(request.commands, [](const ProcedureCommand& command) {
            return is_mergeable_write(*command.spec, command.args) ||
@@ -255,8 +256,9 @@ bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
   }
   // NOREPLICAS can also mean that a majority of the replicas is up but W asks for more. A
   // transaction must then fail instead of giving up atomicity.
-  const bool has_majority = outcome.needed <= hub_.settings().write_quorum &&
-                            outcome.seen > hub_.gateway().cluster()->replicas / 2;
+  const uint32_t replicas = hub_.gateway().cluster()->replicas;
+  const bool has_majority = outcome.needed <= quorum_size(hub_.settings().write_quorum, replicas) &&
+                            outcome.seen > replicas / 2;
   return outcome.code == OutcomeCode::kKeyInDoubt ||
          (outcome.code == OutcomeCode::kNoReplicas && !(request.is_transaction && has_majority));
 }
@@ -384,11 +386,10 @@ void ProcedureCall::resume_locally(Call& call) {
   if (progress != CommandRunner::Progress::kEnded) {
     return;
   }
-  if (Session* const used = local_->session();
-      used != nullptr && !used->last_write().key().empty()) {
-    session_.last_write().note_finished(write_order_,
-                                        {used->last_write().database(), used->last_write().key()},
-                                        used->last_write().dot());
+  if (Session* const used = local_->session(); used != nullptr) {
+    for (const WriteHistory::Write& write : used->write_history().writes()) {
+      session_.write_history().note_finished(write_order_, write.database, write.key, write.dot);
+    }
   }
   ProcedureResult result = std::move(local_->result());
   local_.reset();

@@ -14,6 +14,9 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   request->id = hub.scripts().next_request_id();
   request->layout_digest = hub.gateway().layout().digest();
   request->wanted_changes = hub.gateway().wanted_changes();
+  if (hub.gateway().has_several_sites()) {
+    request->wanted_changes |= notifications::kWantChangedKeys;  // WAIT needs all written keys.
+  }
   request->is_first = call.session().replies().is_first(call.sequence());
   request->is_ordered = request->is_first;
   request->traces |= is_observed(call.session());
@@ -51,7 +54,10 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   if (result->keys.empty()) {
     return true;
   }
-  call.session().last_write().note_finished(write_order, result->keys.back(), outcome.dot);
+  for (const KeyName& key : result->keys) {
+    call.session().write_history().note_finished(
+        write_order, key.database, key.name, &key == &result->keys.back() ? outcome.dot : Dot{});
+  }
   if ((hub.gateway().wanted_changes() & notifications::kWantChangedKeys) != 0) {
     changes.all_keys |= (request.wanted_changes & notifications::kWantChangedKeys) == 0;
     for (KeyName& key : result->keys) {

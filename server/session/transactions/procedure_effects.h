@@ -18,7 +18,7 @@ void stamp_request(Call& call, ProcedureRequest* request);
 /// Decodes the leader's response into `result`. If the request committed, this also queues its
 /// keyspace events and cache invalidations, and records its last write for WAIT. If the response is
 /// malformed, writes an error reply and returns false. `write_order` comes from
-/// LastWrite::next_order().
+/// WriteHistory::next_order().
 [[nodiscard]] bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_order,
                                  Outcome& outcome, ProcedureResult* result);
 

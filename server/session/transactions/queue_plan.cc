@@ -1,6 +1,9 @@
 #include "server/session/transactions/queue_plan.h"
 
+#include <algorithm>
+
 #include "protocol/resp/number.h"
+#include "server/session/command_routing.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 
@@ -101,10 +104,37 @@ class SegmentPlanner {
   bool is_ended_ = false;
 };
 
+bool uses_only(const ProcedureCommand& command, uint8_t database, std::string_view key) {
+  bool is_same =
+      is_on_keys(*command.spec) && !computes_keys(*command.spec) && command.database == database;
+  commands::for_each_key(*command.spec, command.args,
+                         [&](size_t index) { is_same = is_same && command.args[index] == key; });
+  return is_same;
+}
+
+/// Keeps the segment away from the leaders if none of its commands needs one.
+void plan_locally(Session& session, QueuePlan* plan) {
+  const auto is_local = [&](const auto& entry) {
+    return stays_in_site(session, entry.second.database, *entry.second.spec, entry.second.args);
+  };
+  if (!session.watches().empty() || plan->commands.empty() ||
+      !std::ranges::all_of(plan->commands, is_local)) {
+    return;
+  }
+  const KeyRef& home = plan->footprint.home;
+  plan->footprint.is_local =
+      plan->footprint.keys != 0 && std::ranges::all_of(plan->commands, [&](const auto& entry) {
+        return uses_only(entry.second, home.database, home.key);
+      });
+  plan->runs_key_by_key = !plan->footprint.is_local;
+}
+
 }  // namespace
 
 QueuePlan plan_segment(Session& session, size_t start) {
-  return SegmentPlanner(session, start).plan();
+  QueuePlan plan = SegmentPlanner(session, start).plan();
+  plan_locally(session, &plan);
+  return plan;
 }
 
 }  // namespace kindred::session

@@ -26,6 +26,9 @@ struct QueuePlan {
   bool needs_overlay = false;
   bool has_other_effects = false;  // Whether a keyless command such as PUBLISH has visible effects.
   bool changes_tracking = false;
+  /// True if the commands use several keys and must stay in the client's site, which cannot run
+  /// them atomically. If they use only one, Footprint::is_local is set instead.
+  bool runs_key_by_key = false;
 };
 
 /// Plans the next group of commands to run atomically, starting at index `start` of the session's

@@ -41,6 +41,7 @@ std::string together_command(const std::string& pattern, const Keyspaces& keyspa
   }
   if (settings.pattern != pattern) {
     settings.replicas = 0;
+    settings.leader_datacenter.clear();
   }
   settings.pattern = pattern_argument(pattern);
   settings.together.reset();
@@ -60,7 +61,7 @@ std::optional<TogetherAdvice> together_advice(const std::string& pattern,
                      "these keys fit on one node.";
   const auto narrower = std::ranges::find_if(keyspaces, [&](const Keyspace& other) {
     return other.pattern != pattern && is_within(other.pattern, pattern) &&
-           (other.together || other.replicas != 0);
+           (other.together || other.replicas != 0 || !other.leader_datacenter.empty());
   });
   if (narrower != keyspaces.end()) {
     text += " Narrower keyspaces with their own placement, such as " +

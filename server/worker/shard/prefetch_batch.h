@@ -12,9 +12,10 @@ namespace kindred::worker {
 /// frame must outlive the buffered messages. This class is not thread-safe.
 class PrefetchBatch {
  public:
-  /// Buffers a Replicate or Fetch message, and returns false for other kinds. Requires !is_full().
+  /// Buffers a Replicate or Fetch message, and returns false for other kinds. A relayed message is
+  /// not buffered, because its route does not outlive the next message. Requires !is_full().
   [[nodiscard]] bool take(const Message& message) {
-    if (const auto* write = std::get_if<Replicate>(&message)) {
+    if (const auto* write = std::get_if<Replicate>(&message); write && write->route == nullptr) {
       keep(*write, write->key);
     } else if (const auto* fetch = std::get_if<Fetch>(&message)) {
       keep(*fetch, fetch->key);

@@ -103,8 +103,9 @@ bool ShardDriver::shed_if_behind(NodeId from, const Message& message) {
   if (core::TableId::kind_of(write->id) == core::IdKind::kExchangedKey) {
     return false;  // A repair waits for its writes, so it slows down by itself.
   }
+  const NodeId sender = shard_.pass_on(from, message, worker_.now);
   if (write->id != 0) {
-    send(from, ReplicateAck{.id = write->id, .status = AckStatus::kBehind});
+    send(sender, ReplicateAck{.id = write->id, .status = AckStatus::kBehind});
   }
   worker_.shared.shed_writes.fetch_add(1, std::memory_order_relaxed);
   return true;
@@ -353,7 +354,8 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
 void ShardDriver::note_large(NodeId from, const Message& message) {
   const auto begin = [&](MessageId id, size_t bytes) {
     if (bytes > peer::kPartBytes && id != 0) {
-      large_work_.begin(from, id, bytes, worker_.now.mono_us);
+      const NodeId origin = relayed_for(message);
+      large_work_.begin(origin != 0 ? origin : from, id, bytes, worker_.now.mono_us);
     }
   };
   if (const auto* write = std::get_if<Replicate>(&message)) {
@@ -385,7 +387,10 @@ void ShardDriver::send_large(NodeId to, const Message& message) {
     send_buffered(to);
   }
   peer::LargeFrame frame = peer::large_frame_of(message, origin_);
-  frame.key_hash = frame.size() >= kReportedFrameBytes ? large_key_hash_ : 0;
+  frame.is_relayed = relayed_for(message) != 0;
+  if (frame.size() >= kReportedFrameBytes) {
+    frame.key_hash = write != nullptr ? write->key.hash : large_key_hash_;
+  }
   if (const auto* leader = std::get_if<LeaderMessage>(&message);
       leader != nullptr && frame.size() > peer::kPartBytes) {
     worker_.shared.transfers.record(leader->id, io::Loop::mono_us());

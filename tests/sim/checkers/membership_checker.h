@@ -42,6 +42,7 @@ class MembershipChecker {
 
   /// Compares the failure detections with the faults at the end of the run.
   void check();
+  bool believes_up(Number observer, NodeId id) const { return believed_up_[observer].contains(id); }
 
  private:
   struct Pair {

@@ -112,12 +112,32 @@ void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome*
   }
   KeyHistory& history = keys_[write.key];
   const bool orders = !write.is_put() && write.applied && write.is_strict &&
-                      write.modification != Modification::kExpire &&
-                      write.modification != Modification::kPersist;
-  if (orders && write.invoked_us >= history.newest_register_us) {
-    history.newest_register_us = write.invoked_us;
-    history.newest_register = number;
+                      !write.changes_ttl();
+  for (uint32_t site = 0; orders && site < plan_.sites.count; ++site) {
+    uint32_t& newest = history.newest_register[site];
+    if (is_visible_at(write, site) &&
+        (newest == kNone || write.invoked_us >= writes_[newest].invoked_us)) {
+      newest = number;
+    }
   }
+}
+
+/// Returns true if the site's quorums overlap the quorum that acknowledged the write.
+bool Oracle::is_visible_at(const Write& write, uint32_t site) const {
+  return write.is_strict && (write.site == site || !plan_.is_local(write.key));
+}
+
+/// Returns true if `earlier` had been acknowledged, and was visible to `later`, when `later` began.
+bool Oracle::precedes(const Write& earlier, const Write& later) const {
+  return earlier.acked_us < later.invoked_us && is_visible_at(earlier, later.site);
+}
+
+/// Returns true if the write was acknowledged, unless it may exist only in a site that is lost.
+bool Oracle::must_survive(const Write& write) const {
+  const bool may_be_lost = write.is_strict
+                               ? plan_.is_local(write.key) && plan_.sites.will_lose(write.site)
+                               : plan_.sites.change == SiteChange::kLoss;
+  return write.write_result == WriteResult::kAcked && !may_be_lost;
 }
 
 /// Makes the dot that a reply names the last of the write's dots.
@@ -129,8 +149,9 @@ void Oracle::bind_reply(Write& write, const Dot& dot) {
   } else if (write.write_result == WriteResult::kUnknown) {
     return;  // The write's last attempt could not be stored.
   } else {
-    const auto later = std::find_if(dots.begin(), dots.end(), [&dot](const DotRecord& other) {
-      return other.is_logged && other.dot.actor == dot.actor && other.dot > dot;
+    const auto later = std::find_if(dots.begin(), dots.end(), [&](const DotRecord& other) {
+      const bool is_batch = other.is_logged || write.kind == OpKind::kModify;
+      return is_batch && other.dot.actor == dot.actor && other.dot > dot;
     });
     if (later == dots.end()) {
       return fail("a reply names a dot that nobody stored: " + name(write));
@@ -158,6 +179,9 @@ void Oracle::bind(uint32_t key, uint32_t dot_number, uint32_t write_number) {
                 name(writes_[record.write]));
   }
   record.write = write_number;
+  if (write.changes_ttl() && !record.has_value) {
+    record.past = record.direct = nullptr;  // The TTL was changed in place, which replaces nothing.
+  }
   // Only one node may coordinate a SET, but a leader may also repeat the SET through its log.
   const bool is_second = std::ranges::any_of(write.dots, [&](uint32_t number) {
     const DotRecord& other = keys_[key].dots[number];
@@ -391,11 +415,10 @@ SeenWrites Oracle::shown(uint32_t key, const State& state) {
   return result;
 }
 
-void Oracle::begin_read(ReadCheck& check, uint32_t key, uint64_t now_us) const {
+void Oracle::begin_read(ReadCheck& check, uint32_t key, uint32_t site, uint64_t now_us) const {
   check.key = key;
   check.invoked_us = now_us;
-  check.newest_register_us = keys_[key].newest_register_us;
-  check.newest_register = keys_[key].newest_register;
+  check.newest_register = keys_[key].newest_register[site];
 }
 
 /// What a plain GET would show of `state` must not be older than a register write that was
@@ -421,7 +444,7 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
   if (key_class == KeyClass::kShortLived) {
     check_not_expired(state, now_us);
   }
-  if (!plan_.is_strict(check.key) || !check.is_quorum || check.newest_register == kNone ||
+  if (!plan_.is_strict_within_site(check.key) || !check.is_quorum || check.newest_register == kNone ||
       key_class == KeyClass::kExpiry) {
     return;
   }
@@ -439,7 +462,7 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
         std::any_of(history.writes.begin(), history.writes.end(), [&](uint32_t number) {
           const Write& other = writes_[number];
           return shows_nothing(other) && other.write_result != WriteResult::kRefused &&
-                 (other.acked_us >= newest.invoked_us || !other.is_strict);
+                 !precedes(other, newest);
         });
     if (!is_right) {
       fail("stale read: returned nil after this write was acknowledged: " + name(newest));
@@ -450,8 +473,7 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
     return;  // check_values() has reported the unknown version.
   }
   const DotRecord& dot = history.dots[top];
-  if (dot.write == kNone || writes_[dot.write].acked_us >= newest.invoked_us ||
-      !writes_[dot.write].is_strict) {
+  if (dot.write == kNone || !precedes(writes_[dot.write], newest)) {
     return;
   }
   if (dot.is_put && may_be_gone_beside(newest, top)) {
@@ -482,8 +504,7 @@ bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
     const bool is_above = std::all_of(newest.dots.begin(), newest.dots.end(),
                                       [&](uint32_t one) { return dots[one].dot < other.dot; });
     return (covers || is_above) &&
-           (author == kNone || writes_[author].acked_us >= newest.invoked_us ||
-            !writes_[author].is_strict);
+           (author == kNone || !precedes(writes_[author], newest));
   });
 }
 
@@ -577,11 +598,12 @@ bool Oracle::may_have_expired(const Write& write, uint64_t now_us) const {
 
 /// Returns true if an acknowledged write created a version after all deletions and flushes had
 /// ended.
-bool Oracle::must_be_live(uint32_t key) const {
-  if (key >= plan_.common_keys() || !plan_.is_strict(key) || plan_.quorum.is_sloppy ||
+bool Oracle::must_be_live(uint32_t key, uint32_t site) const {
+  if (key >= plan_.common_keys() || !plan_.is_strict_within_site(key) || plan_.quorum.is_sloppy ||
       plan_.keys[key] == KeyClass::kShortLived) {
     return false;
   }
+  const auto is_remote = [&](const Write& write) { return plan_.is_local(key) && write.site != site; };
   uint64_t deletes_over_us = 0;
   for (const Flush& flush : flushes_) {
     deletes_over_us =
@@ -590,7 +612,7 @@ bool Oracle::must_be_live(uint32_t key) const {
   for (const uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
     if (write.may_delete() && write.write_result != WriteResult::kRefused) {
-      deletes_over_us = std::max(deletes_over_us, write.acked_us);
+      deletes_over_us = std::max(deletes_over_us, is_remote(write) ? kNever : write.acked_us);
     }
   }
   return std::any_of(keys_[key].writes.begin(), keys_[key].writes.end(), [&](uint32_t number) {
@@ -600,7 +622,7 @@ bool Oracle::must_be_live(uint32_t key) const {
                                write.modification == Modification::kIncrement ||
                                write.modification == Modification::kAppend;
     return makes_version && write.write_result == WriteResult::kAcked && write.applied &&
-           write.invoked_us > deletes_over_us;
+           !is_remote(write) && write.invoked_us > deletes_over_us;
   });
 }
 
@@ -612,11 +634,11 @@ bool Oracle::may_delete_since(uint32_t key, uint64_t since_us) const {
          });
 }
 
-ScanCheck Oracle::begin_scan(uint64_t now_us) const {
+ScanCheck Oracle::begin_scan(uint32_t site, uint64_t now_us) const {
   ScanCheck check;
   check.began_us = now_us;
   for (uint32_t key = 0; key < keys_.size(); ++key) {
-    check.must_show.push_back(must_be_live(key));
+    check.must_show.push_back(must_be_live(key, site));
   }
   check.seen.resize(keys_.size());
   return check;
@@ -647,10 +669,8 @@ bool Oracle::is_covered(const KeyHistory& history, uint32_t dot,
 void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
                         const SeenWrites& seen_writes) {
   const KeyHistory& history = keys_[key];
-  const bool is_rewritten =
-      write.modification == Modification::kExpire || write.modification == Modification::kPersist;
-  if (write.write_result != WriteResult::kAcked || !write.applied || write.dots.empty() ||
-      is_rewritten) {
+  if (!must_survive(write) || !write.applied || write.dots.empty() ||
+      write.changes_ttl()) {
     return;
   }
   const DotRecord& last = history.dots[write.dots.back()];
@@ -690,8 +710,8 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
     return fail("phantom: a floor that nobody wrote over " + name(write));
   }
   const uint32_t over = history.dots[floor].write;
-  const bool is_ordered = over != kNone && write.is_strict && writes_[over].is_strict;
-  if (plan_.is_strict(key) && is_ordered && writes_[over].acked_us < write.invoked_us &&
+  const bool is_ordered = over != kNone && write.is_strict && precedes(writes_[over], write);
+  if (plan_.is_strict_within_site(key) && is_ordered &&
       plan_.keys[key] != KeyClass::kExpiry) {
     fail("wrong order: a write is hidden by " + name(writes_[over]) +
          ", which was acknowledged before it began: " + name(write));
@@ -716,11 +736,11 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
     }
     for (const DotRecord& later : history.dots) {
       const bool acked =
-          later.write != kNone && writes_[later.write].write_result == WriteResult::kAcked &&
+          later.write != kNone && must_survive(writes_[later.write]) &&
           (!later.is_logged || &later == &history.dots[writes_[later.write].dots.back()]);
       // During a network partition, a DEL may be repeated with a higher timestamp, like a SET. It
       // does not remove a DPUT that arrived between the attempts.
-      const bool is_spared = acked && dot.is_put && !writes_[later.write].is_strict &&
+      const bool is_spared = acked && dot.is_put && (!writes_[later.write].is_strict || plan_.is_local(key)) &&
                              writes_[later.write].modification == Modification::kDelete &&
                              writes_[dot.write].invoked_us > writes_[later.write].invoked_us;
       if (acked && !is_spared && knows(later.direct, number) && later.write != dot.write &&
@@ -757,14 +777,14 @@ void Oracle::check_replaced(uint32_t key, const Sibling& sibling, const State& s
     return number == kNone ? nullptr : &writes_[number];
   };
   const Write* earlier = write_of(sibling);
-  if (plan_.has_registers(key) || !plan_.is_strict(key) || earlier == nullptr ||
+  if (plan_.has_registers(key) || !plan_.is_strict_within_site(key) || earlier == nullptr ||
       earlier->write_result != WriteResult::kAcked || !earlier->is_strict) {
     return;
   }
   for (const Sibling& other : state.siblings) {
     const Write* later = write_of(other);
     if (later != nullptr && !later->is_put() && later->write_result == WriteResult::kAcked &&
-        earlier->acked_us < later->invoked_us) {
+        precedes(*earlier, *later) && (later->is_strict || !plan_.quorum.is_sloppy)) {
       return fail("false concurrency: " + name(*earlier) + " beside " + name(*later) +
                   ", which began after it was acknowledged");
     }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <limits>
 #include <map>
@@ -33,6 +34,7 @@ enum class WriteResult : uint8_t { kOpen, kAcked, kRefused, kUnknown };
 struct Write {
   uint32_t number = 0;
   uint32_t key = 0;
+  uint32_t site = 0;  // The site of the node that received the request.
   OpKind kind = OpKind::kSet;
   Modification modification = Modification::kNone;
   std::string value;  // The value, if any, which is unique among the key's writes.
@@ -47,11 +49,14 @@ struct Write {
   SeenWrites past;             // For DPUT and DDEL, the causal past of the client's context.
   SeenWrites direct;           // For DPUT and DDEL, the versions that the client had read.
   std::vector<uint32_t> dots;  // The dots that were issued for this write.
-  /// True if a later write in the same log entry overwrote this one. `dots` then ends with the
+  /// True if a later write in the same batch overwrote this one. `dots` then ends with the
   /// later write's dot.
   bool is_coalesced = false;
 
   bool is_put() const { return kind == OpKind::kPut || kind == OpKind::kRemove; }
+  bool changes_ttl() const {
+    return modification == Modification::kExpire || modification == Modification::kPersist;
+  }
   bool may_delete() const {
     return kind == OpKind::kRemove || modification == Modification::kDelete ||
            modification == Modification::kGetDelete;
@@ -87,8 +92,7 @@ struct StoreCause {
 struct ReadCheck {
   uint32_t key = 0;
   uint64_t invoked_us = 0;
-  /// The latest start time among the SETs and DELs that were acknowledged before this read began.
-  uint64_t newest_register_us = 0;
+  /// The SET or DEL that began last among the acknowledged ones that this read must see.
   uint32_t newest_register = kNone;
   bool is_quorum = true;
 };
@@ -150,7 +154,7 @@ class Oracle {
   void check_claims(uint32_t key, const CausalContext& context, const SeenWrites& seen_writes,
                     const std::string& whose);
 
-  void begin_read(ReadCheck& check, uint32_t key, uint64_t now_us) const;
+  void begin_read(ReadCheck& check, uint32_t key, uint32_t site, uint64_t now_us) const;
   /// Checks a read. `state` must exclude the versions that had expired by the answering node's
   /// clock.
   void check_read(const ReadCheck& check, const State& state, uint64_t now_us);
@@ -158,7 +162,7 @@ class Oracle {
   /// Checks the value that the conflict resolver returned for `state`, if there was one.
   void check_resolved(uint32_t key, const State& state, bool is_told, std::string_view returned);
 
-  [[nodiscard]] ScanCheck begin_scan(uint64_t now_us) const;
+  [[nodiscard]] ScanCheck begin_scan(uint32_t site, uint64_t now_us) const;
   void end_scan(const ScanCheck& check);
 
   /// Records the expiry time that the receiving node computed for a write.
@@ -216,8 +220,8 @@ class Oracle {
     SeenWrites reaped_dots;  // The versions that were reaped because they had expired.
     /// The writes seen by replicas that reaped the key. Their nodes may have left since.
     SeenWrites reaped_writes;
-    uint64_t newest_register_us = 0;  // The latest start time of an acknowledged register write.
-    uint32_t newest_register = kNone;
+    /// For each site, the register write that began last among those that its reads must see.
+    std::array<uint32_t, SitePlan::kCountMax> newest_register = {kNone, kNone, kNone};
   };
   struct Flush {
     uint64_t began_us = 0;
@@ -232,7 +236,10 @@ class Oracle {
   void bind(uint32_t key, uint32_t dot_number, uint32_t write_number);
   void check_values(uint32_t key, const State& state, const char* where);
   void check_tokens(const std::string& value);
-  bool must_be_live(uint32_t key) const;
+  bool is_visible_at(const Write& write, uint32_t site) const;
+  bool precedes(const Write& earlier, const Write& later) const;
+  bool must_survive(const Write& write) const;
+  bool must_be_live(uint32_t key, uint32_t site) const;
   bool may_delete_since(uint32_t key, uint64_t since_us) const;
   bool may_be_gone_beside(const Write& newest, uint32_t top) const;
   void check_not_expired(const State& state, uint64_t now_us);

@@ -241,6 +241,9 @@ void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& stat
     if (workload.kind == Workload::Kind::kBank) {
       return histories_[i].bank.found(key - first_key, state);
     }
+    if (workload.kind == Workload::Kind::kSessions) {
+      return histories_[i].sessions.check_final(key - first_key, state, cluster_.oracle());
+    }
     if (key == first_key) {
       check_ranked(i, state, now_ms);
     }
@@ -280,7 +283,8 @@ std::string WorkloadChecker::violation_in(size_t workload) {
   const Plan& plan = cluster_.plan();
   const uint64_t error_ms = cluster_.oracle().clock_error_ms_max();
   if (plan.workloads[workload].kind == Workload::Kind::kCart) {
-    return histories_[workload].cart.check(plan.quorum.is_sloppy, cluster_.oracle());
+    const bool is_local = plan.is_local(plan.workloads[workload].first_key);
+    return histories_[workload].cart.check(plan.quorum.is_sloppy || is_local, cluster_.oracle());
   }
   const bool is_sure = plan.is_strict(plan.workloads[workload].first_key) && !plan.quorum.is_sloppy;
   const bool has_order =

@@ -12,6 +12,7 @@
 #include "tests/sim/checkers/linearizability.h"
 #include "tests/sim/checkers/queue_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
+#include "tests/sim/checkers/session_checker.h"
 
 namespace kindred::sim {
 
@@ -49,6 +50,7 @@ class WorkloadChecker {
   QueueChecker& queue(size_t workload) { return histories_[workload].queue; }
   SerialChecker& serial(size_t workload) { return histories_[workload].serial; }
   BankChecker& bank(size_t workload) { return histories_[workload].bank; }
+  SessionChecker& sessions(size_t workload) { return histories_[workload].sessions; }
 
   /// Records the state that all replicas of a key hold once the cluster has settled, after
   /// `migrations` key migrations.
@@ -80,6 +82,7 @@ class WorkloadChecker {
     QueueChecker queue;
     SerialChecker serial;
     BankChecker bank;
+    SessionChecker sessions;
   };
 
   /// Returns the time until a lock expires.

@@ -249,6 +249,12 @@ class BankClient final : public WorkloadClient {
     submit(procedure(script.program), script.call, then);
   }
   void send_single(const KeyUse& use, const OnReply& then) {
+    const bool is_mergeable = use.kind == kSet || (use.kind == kAppend && use.key >= kBankStrings);
+    if (is_mergeable && cluster_.plan().is_local(key_of(workload_, use.key))) {
+      Script script;  // Local writes are not part of the serial order, unlike scripts.
+      add(script, use);
+      return send_script(script, then);
+    }
     submit(request_for(use, '.'), {{use}}, then);
   }
 
@@ -312,7 +318,7 @@ class BankClient final : public WorkloadClient {
           use.kind == kSet ? is_strict && 2 * w > plan.replicas : is_strict || is_string;
       return is_ordered ? Guarantee::kSerializable : Guarantee::kUnordered;
     }
-    if (!is_strict || r + w <= plan.replicas) {
+    if (!is_strict || plan.is_local(key_of(workload_, use.key)) || r + w <= plan.replicas) {
       return Guarantee::kUnordered;
     }
     // A single replica may have skipped the delta of a push that was never acknowledged.
@@ -340,13 +346,15 @@ class BankClient final : public WorkloadClient {
     // A pipelined request starts when its predecessor ends.
     const uint64_t since_us = std::max(call.began_us, std::exchange(answered_us_, now_us()));
     // Locks are granted by age, so a request waits for at most one transaction of each client.
-    const uint64_t queue_us = plan.workload_clients * plan.atomic_latency_us_max();
+    // Across a WAN, each key may cost round trips for its lock, its site's writes and its commands.
+    const uint64_t transaction_us = plan.atomic_latency_us_max() + 2 * kBankKeys * plan.sites.round_trip_us_max();
+    const uint64_t queue_us = plan.workload_clients * transaction_us;
     if (plan.is_fault_free && now_us() - since_us > queue_us + cluster_.paused_since(since_us)) {
       cluster_.oracle().fail("a request starved without any fault: " + line());
     }
     // Waiting for locks extends the deadline. Once no older request is left, a request waits only
     // for younger holders to finish, and for its own round trips.
-    const auto trips_ms = static_cast<uint32_t>(plan.atomic_latency_us_max() / 1000);
+    const auto trips_ms = static_cast<uint32_t>(transaction_us / 1000);
     cluster_.check_answer_time(reply, checker().note_answer(id, now_us()),
                                2 * plan.request_timeout_ms + trips_ms);
   }

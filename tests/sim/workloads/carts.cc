@@ -47,7 +47,9 @@ class CartClient final : public WorkloadClient {
       field = std::to_string(number_) + ":" + std::to_string(++count_);
       arguments.insert(arguments.end(), type_of(workload) == kTypeHash ? 2 : 1, field);
     }
-    request_on(workload, on_fields(workload, what, arguments),
+    Request request = on_fields(workload, what, arguments);
+    request.is_mergeable = what == types::ElementRequest::What::kPut;
+    request_on(workload, std::move(request),
                [this, workload, fields, what](const Call& call, const Reply& reply) {
                  const Stamp stamp = call.is_known() ? reply.outcome.dot.stamp : 0;
                  for (const std::string& field : fields) {
@@ -106,6 +108,7 @@ class CartClient final : public WorkloadClient {
     Request request = on(workload, 0, OpKind::kModify,
                          ttl_ms == 0 ? Modification::kPersist : Modification::kExpire);
     request.ttl_ms = ttl_ms;
+    request.is_mergeable = true;
     request_on(workload, std::move(request),
                [this, workload](const Call& call, const Reply& reply) {
                  checker_.cart(workload).ended({call, 0, !call.is_known() || reply.outcome.applied,

@@ -185,7 +185,7 @@ std::string Client::forge(uint32_t key, const std::string& text) {
 QuorumSpec Client::choose_quorum(const Operation& operation) {
   const Plan& plan = cluster_.plan();
   QuorumSpec quorum = operation.quorum;
-  if (!prng_.one_in(10)) {
+  if (!prng_.one_in(10) || plan.changes_majority()) {
     return quorum;
   }
   const auto number = static_cast<uint8_t>(prng_.between(1, plan.replicas));
@@ -212,9 +212,14 @@ void Client::ask(Request request, Write event, const SavedContext& given) {
   asked.timeout_ms =
       asked.quorum.timeout_ms != 0 ? asked.quorum.timeout_ms : cluster_.plan().request_timeout_ms;
   event.invoked_us = asked.at_us;
+  const Number node = any_node();
+  event.site = cluster_.plan().sites.of(node);
+  const bool is_atomic = event.modification == Modification::kSet ||
+                         event.modification == Modification::kIncrement ||
+                         event.modification == Modification::kAppend;
+  request.is_mergeable = !is_atomic && asked.quorum.as_configured() && asked.quorum.timeout_ms == 0;
   asked.write = cluster_.oracle().begin_write(std::move(event));
   request.write = asked.write;
-  const Number node = any_node();
   if (cluster_.trace().on()) {
     const Write& write = cluster_.oracle().write(asked.write);
     cluster_.trace().add(write.invoked_us,
@@ -299,11 +304,17 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
       plan.hint_ttl_ms <=
       2 * static_cast<uint64_t>(plan.clock_skew_ms_max) + plan.request_timeout_ms;
   if (plan.quorum.is_sloppy && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    copies.needed = std::min<uint32_t>(copies.needed, plan.quorum.write);
+    copies.needed = std::min<uint32_t>(copies.needed, plan.size_of(plan.quorum.write, key));
   }
   copies.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
   if (plan.quorum.is_sloppy && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    copies.durable_needed = std::min<uint32_t>(copies.durable_needed, plan.quorum.write);
+    copies.durable_needed = std::min<uint32_t>(copies.durable_needed, plan.size_of(plan.quorum.write, key));
+  }
+  if (plan.is_local(key) || plan.changes_majority()) {
+    // A local quorum is capped at the site's replicas, of which one may just have been removed.
+    const uint32_t most = plan.changes_config() ? 1 : plan.sites.replicas_min;
+    copies.needed = std::min(copies.needed, most);
+    copies.durable_needed = std::min(copies.durable_needed, most);
   }
   cluster_.count_replicas(key, dot, asked.at_us, &copies);
   cluster_.oracle().check_replica_counts(asked.write, copies);
@@ -325,7 +336,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   const uint64_t timeout_us = timeout_ms * 1000ULL;
   const bool is_hasty = took_us < std::min(kSlowUs, timeout_us);
   const Plan& plan = cluster_.plan();
-  const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max;
+  const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max + plan.sites.round_trip_us_max() / 2;
   const MembershipChecker& judge = cluster_.membership_checker();
   const uint64_t messages = 2 + 4 * judge.epochs_since(asked_us);
   // A new member that contacts others before they know it retries only after a delay, and requests
@@ -356,15 +367,18 @@ void Client::read(uint32_t key, bool is_get) {
   ReadCheck check;
   if (!is_get && prng_.one_in(4)) {
     operation.quorum.r = 1;
-  } else if (prng_.one_in(10)) {
+  } else if (prng_.one_in(10) && !cluster_.plan().changes_majority()) {
+    const Plan& plan = cluster_.plan();
+    const uint32_t lowest = plan.is_local(key) ? plan.replicas / 2 + 1 : plan.read_quorum(key);
     (prng_.one_in(2) ? operation.quorum.r : operation.quorum.pr) = static_cast<uint8_t>(
-        prng_.between(cluster_.plan().read_quorum(key), cluster_.plan().replicas));
+        prng_.between(lowest, plan.replicas));
   }
   check.is_quorum = operation.quorum.r != 1;
   const uint64_t asked_us = cluster_.queue().now_us();
-  cluster_.oracle().begin_read(check, key, asked_us);
-  const uint64_t turn = turn_;
   const Number node = any_node();
+  request.is_mergeable = true;
+  cluster_.oracle().begin_read(check, key, cluster_.plan().sites.of(node), asked_us);
+  const uint64_t turn = turn_;
   const QuorumSpec quorum = operation.quorum;
   cluster_.ask(
       node, std::move(request), [this, check, quorum, asked_us, turn, node](Reply&& reply) {
@@ -412,10 +426,11 @@ void Client::take_read(const ReadCheck& check, Number node, const Reply& reply) 
   keep(check.key, std::move(kept));
 }
 
-/// Runs a full SCAN, requesting each page from a random node.
+/// Runs a full SCAN, requesting each page from a random node of one site.
 void Client::scan() {
   ++scans_;
-  scan_ = cluster_.oracle().begin_scan(cluster_.queue().now_us());
+  scan_site_ = static_cast<uint32_t>(scans_ % cluster_.plan().sites.count);
+  scan_ = cluster_.oracle().begin_scan(scan_site_, cluster_.queue().now_us());
   next_page(0);
 }
 
@@ -423,7 +438,11 @@ void Client::next_page(uint64_t cursor) {
   ScanRequest request;
   request.cursor = cursor;
   request.count = static_cast<uint32_t>(prng_.between(1, 4));
-  cluster_.ask_scan(any_node(), request, [this](const ScanPage& page) {
+  Number node = any_node();
+  while (cluster_.plan().sites.of(node) != scan_site_) {
+    node = any_node();
+  }
+  cluster_.ask_scan(node, request, [this](const ScanPage& page) {
     if (!page.ok) {
       return think();
     }

@@ -56,7 +56,10 @@ class SerialClient final : public WorkloadClient {
         send_procedure(then);
       } else {
         const Command command = any_command(any_key(kSerialKeys));
-        submit(request_for(command), {command}, then);
+        // Local writes are not part of the serial order, so a procedure makes them atomic.
+        const bool is_local = (command.kind == kSet || command.kind == kPush) &&
+                              cluster_.plan().is_local(key_of(workload_, command.key));
+        submit(is_local ? procedure(program_for({command})) : request_for(command), {command}, then);
       }
     }
   }
@@ -217,7 +220,7 @@ class SerialClient final : public WorkloadClient {
     request.operation.set_blocked_since(turn);
     if (turn == 0) {
       request.operation.flags |= op_flag::kBehindOthers;
-      blocks_until_us_ = now_us() + kBlockUs;
+      blocks_until_us_ = now_us() + kBlockUs + 4 * cluster_.plan().sites.round_trip_us_max();
       wait_ = {.id = uint64_t{number_} << 32 | ++waits_,
                .type = kTypeList,
                .since = now_us(),
@@ -257,7 +260,7 @@ class SerialClient final : public WorkloadClient {
     if (cluster_.plan().is_fault_free && !is_woken_ && element != 0 &&
         cluster_.paused_since(blocked_us_) == 0 &&
         std::max(blocked_us_, checker().acknowledged_us(element)) <
-            blocks_until_us_ - kBlockUs / 2) {
+            blocks_until_us_ - kBlockUs / 2 - 2 * cluster_.plan().sites.round_trip_us_max()) {
       cluster_.oracle().fail("a blocked client was not woken for " + std::to_string(element));
     }
   }
@@ -324,7 +327,7 @@ class SerialClient final : public WorkloadClient {
     const uint32_t key = key_of(workload_, command.key);
     if (command.kind == kGet || command.kind == kRange) {
       // A single replica may have skipped the delta of a write that was never acknowledged.
-      return !outcome.strict || plan.read_quorum(key) + plan.write_quorum(key) <= plan.replicas ||
+      return !outcome.strict || plan.is_local(key) || plan.read_quorum(key) + plan.write_quorum(key) <= plan.replicas ||
              (command.kind == kRange && 2U * plan.read_quorum(key) <= plan.replicas);
     }
     if (command.kind == kSet) {

@@ -32,6 +32,8 @@ ClientMaker* maker_of(Workload::Kind kind) {
       return make_board_client;
     case Workload::Kind::kSerial:
       return make_serial_client;
+    case Workload::Kind::kSessions:
+      return make_session_client;
     case Workload::Kind::kBank:
       return make_bank_client;
     case Workload::Kind::kVisitors:
@@ -71,6 +73,9 @@ WorkloadClient::WorkloadClient(Workload::Kind kind, SimCluster& cluster, Workloa
 bool WorkloadClient::may_begin() const {
   constexpr uint64_t kKnownUs = 1'000'000;
   const uint64_t now_us = cluster_.queue().now_us();
+  if (cluster_.plan().is_fault_free && !cluster_.site_checker().has_started()) {
+    return false;
+  }
   return !cluster_.plan().is_peaceful() ||
          (now_us > kKnownUs && cluster_.all_see_each_other() &&
           cluster_.membership_checker().epochs_since(now_us - kKnownUs) == 0);
@@ -154,8 +159,22 @@ Request WorkloadClient::procedure(Program program) const {
   return request;
 }
 
+/// The checkers of collections expect every acknowledged write to survive, so their clients make no
+/// local writes in a site that will be lost.
+bool WorkloadClient::avoids(const SimNode& node) const {
+  const Plan& plan = cluster_.plan();
+  return plan.sites.will_lose(plan.sites.of(node.number())) &&
+         std::ranges::any_of(workloads_, [&](size_t workload) {
+           const Workload::Kind kind = plan.workloads[workload].kind;
+           return (kind == Workload::Kind::kCart || kind == Workload::Kind::kQueue ||
+                   kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors) &&
+                  plan.is_local(key_of(workload, 0));
+         });
+}
+
 Number WorkloadClient::choose_node() {
-  const std::vector<SimNode*> members = cluster_.members();
+  std::vector<SimNode*> members = cluster_.members();
+  std::erase_if(members, [this](const SimNode* node) { return avoids(*node); });
   const bool moves = home_ == 0 || !cluster_.plan().workload_keeps_node;
   if (moves && !members.empty()) {
     home_ = members[prng_.below(members.size())]->number();

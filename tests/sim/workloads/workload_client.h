@@ -69,6 +69,7 @@ class WorkloadClient {
 
  private:
   bool may_begin() const;
+  bool avoids(const SimNode& node) const;
   uint64_t pause_us();
   void send(size_t workload, Request request, Call call,
             std::function<void(Call&, const Reply&, WriteResult)> done);
@@ -82,7 +83,7 @@ class WorkloadClient {
 using ClientMaker = std::unique_ptr<WorkloadClient>(Workload::Kind kind, SimCluster& cluster,
                                                     WorkloadChecker& judge, uint32_t number);
 ClientMaker make_bank_client, make_board_client, make_cart_client, make_counter_client,
-    make_lock_client, make_queue_client, make_serial_client, make_transfer_client,
+    make_lock_client, make_queue_client, make_serial_client, make_session_client, make_transfer_client,
     make_visitor_client;
 
 /// Decodes the items in the reply to a collection command.

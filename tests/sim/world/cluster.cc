@@ -40,8 +40,7 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
   }
   for (const Workload& workload : plan_.workloads) {
     for (uint32_t key = workload.first_key; key < workload.first_key + workload.keys; ++key) {
-      key_names_[key] +=
-          workload.keys > 1 && workload.kind != Workload::Kind::kBank ? "{together}" : "";
+      key_names_[key] += workload.shares_partition() ? "{together}" : "";
       // The checkers need a distinct stored name for each location. A key keeps its plain name if
       // its own hash slot happens to be that of its group.
       while (plan_.key_locations > 1 && key_names_[key].back() != '}' &&
@@ -106,6 +105,16 @@ std::vector<SimNode*> SimCluster::members() {
   std::vector<SimNode*> result;
   for (auto& node : nodes_) {
     if (operator_.is_wanted(node->number())) {
+      result.push_back(node.get());
+    }
+  }
+  return result;
+}
+
+std::vector<SimNode*> SimCluster::nodes_of_site(uint32_t site) {
+  std::vector<SimNode*> result;
+  for (auto& node : nodes_) {
+    if (plan_.sites.of(node->number()) == site) {
       result.push_back(node.get());
     }
   }
@@ -188,6 +197,9 @@ void SimCluster::ask(Number number, Request request, std::function<void(Reply&&)
     reply.outcome.code = OutcomeCode::kNoReplicas;
     return done(std::move(reply));
   }
+  if (plan_.has_sites()) {
+    done = site_checker_.watch(number, request, std::move(done));
+  }
   target.ask(++last_token_, std::move(request), with_client_timeout<Reply&&>(std::move(done), [] {
     Reply lost;
     lost.is_lost = true;
@@ -241,14 +253,16 @@ uint64_t SimCluster::paused_since(uint64_t since_us) const {
 void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms) {
   constexpr uint64_t kAnswerSlackUs = 250'000;
   constexpr uint64_t kExtensionsMax = 3;
+  constexpr uint64_t kRoundTripsPerTimeout = 8;
   const uint64_t took_us = queue_.now_us() - asked_us;
   // Under faults, a transaction of each other client may hold a lock through three attempts that
   // time out.
   const uint64_t queued = has_cross_partition_ && !plan_.is_fault_free ? plan_.workload_clients : 0;
   const uint64_t extensions = kExtensionsMax * (1 + queued);
-  const uint64_t bound_us =
-      timeout_ms * 1000ULL + kAnswerSlackUs +
-      (reply.may_be_extended ? extensions * plan_.request_timeout_ms * 1000 : 0);
+  const uint64_t for_distance_us = kRoundTripsPerTimeout * farthest_us_;
+  const uint64_t extension_us = plan_.request_timeout_ms * 1000ULL + for_distance_us;
+  const uint64_t bound_us = timeout_ms * 1000ULL + for_distance_us + kAnswerSlackUs +
+                            (reply.may_be_extended ? extensions * extension_us : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
     oracle_.fail("a request was answered after " + std::to_string(took_us / 1000) +
                  " ms, but its timeout is " + std::to_string(timeout_ms) + " ms");
@@ -338,9 +352,8 @@ bool SimCluster::all_see_each_other() {
 
 bool SimCluster::has_settled() {
   const std::vector<SimNode*> wanted = members();
-  return all_see_each_other() && operator_.has_settled() &&
-         std::all_of(wanted.begin(), wanted.end(),
-                     [](SimNode* node) { return node->all_bootstrapped() && node->idle(); });
+  return std::ranges::all_of(wanted, [](SimNode* node) { return node->all_bootstrapped() && node->idle(); }) &&
+         all_see_each_other() && operator_.has_settled();
 }
 
 std::string SimCluster::describe_unsettled() {
@@ -406,6 +419,7 @@ void SimCluster::read_everywhere(uint32_t key) {
     const membership::ClusterConfig& cluster_config = *node->cluster_config();
     operation.quorum.r =
         static_cast<uint8_t>(cluster_config.ring.owners(partition_of(key, cluster_config)).size());
+    operation.quorum.is_global = true;
     operation.quorum.timeout_ms = 10'000;
     bool is_done = false;
     ask(node->number(), std::move(request), [this, &is_done, key](Reply&& reply) {
@@ -435,7 +449,7 @@ void SimCluster::exchange_everywhere() {
   constexpr int kRoundsMax = 6;
   const auto cluster_config = members().front()->cluster_config();
   for (int round = 0; round < kRoundsMax && !oracle_.failed(); ++round) {
-    if (round >= kRoundsMin && different_key(*cluster_config) == key_refs_.size()) {
+    if (round >= (plan_.has_sites() ? 1 : kRoundsMin) && different_key(*cluster_config) == key_refs_.size()) {
       break;
     }
     for (auto& node : nodes_) {
@@ -464,7 +478,7 @@ void SimCluster::converge() {
   if (plan_.heals_by_exchange) {
     exchange_everywhere();
   }
-  for (int round = 0; round < 3; ++round) {
+  for (int round = 0; round < (plan_.has_sites() ? 1 : 3); ++round) {
     for (uint32_t key = 0; key < key_refs_.size() && !oracle_.failed(); ++key) {
       read_everywhere(key);
     }

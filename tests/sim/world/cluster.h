@@ -11,6 +11,7 @@
 
 #include "tests/sim/checkers/membership_checker.h"
 #include "tests/sim/checkers/oracle.h"
+#include "tests/sim/checkers/site_checker.h"
 #include "tests/sim/checkers/workload_checker.h"
 #include "tests/sim/workloads/program.h"
 #include "tests/sim/world/busy_disks.h"
@@ -41,10 +42,13 @@ class SimCluster {
   void run();
   Oracle& oracle() { return oracle_; }
   MembershipChecker& membership_checker() { return membership_checker_; }
+  SiteChecker& site_checker() { return site_checker_; }
   Faults& faults() { return faults_; }
   Operator& ring_operator() { return operator_; }
   /// Returns the nodes that the operator wants to be members.
   std::vector<SimNode*> members();
+  /// Returns all nodes of a site, whether or not they are members.
+  std::vector<SimNode*> nodes_of_site(uint32_t site);
   const Plan& plan() const { return plan_; }
   EventQueue& queue() { return queue_; }
   Prng& prng(RandomPurpose purpose) { return streams_.of(purpose); }
@@ -84,6 +88,8 @@ class SimCluster {
   void note_pause(uint64_t length_us) { pauses_.emplace_back(queue_.now_us(), length_us); }
   /// From now on, requests may wait for the locks of cross-partition transactions.
   void note_cross_partition() { has_cross_partition_ = true; }
+  /// Records a round-trip time that a node has measured. It lengthens that node's timeouts.
+  void note_distance(uint64_t distance_us) { farthest_us_ = std::max(farthest_us_, distance_us); }
   /// Checks that a request was answered within its timeout, not counting pauses.
   void check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms);
   void collect_probes(shard::Shard& shard);
@@ -126,6 +132,7 @@ class SimCluster {
   Oracle oracle_;
   Network network_;
   MembershipChecker membership_checker_;
+  SiteChecker site_checker_{*this};
   Faults faults_;
   BusyDisks busy_disks_{*this};
   Operator operator_;
@@ -138,6 +145,7 @@ class SimCluster {
   bool has_cross_partition_ = false;
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // The start time and length of each pause.
   uint64_t lost_us_ = 0;                               // When a replica last lost data.
+  uint64_t farthest_us_ = 0;
   ClientToken last_token_ = 0;
 };
 

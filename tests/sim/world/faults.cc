@@ -114,6 +114,8 @@ void Faults::every(uint32_t mean_ms, void (Faults::*fault)()) {
 void Faults::schedule() {
   const Plan& plan = cluster_.plan();
   every(plan.net_partition_every_ms, &Faults::cut);
+  every(plan.sites.outage_every_ms, &Faults::cut_wan);
+  every(plan.sites.crash_every_ms, &Faults::crash_site);
   every(plan.crash_every_ms, &Faults::crash);
   every(plan.stop_every_ms, &Faults::stop);
   every(plan.machine_crash_every_ms, &Faults::crash_machine);
@@ -177,6 +179,54 @@ void Faults::cut() {
   });
 }
 
+/// Separates one site from the others for a while, in one or both directions.
+void Faults::cut_wan() {
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  const auto site = static_cast<uint32_t>(prng.below(cluster_.plan().sites.count));
+  const uint64_t how = prng.below(6);
+  cluster_.probes().add(how < 2 ? "wan_cut_one_way" : "wan_cut");
+  set_wan_cut(site, how != 0, how != 1);
+  cluster_.queue().after(prng.between(100'000, (prng.one_in(3) ? 12 : 3) * kSecondUs),
+                         [this, site] { set_wan_cut(site, false, false); });
+}
+
+void Faults::set_wan_cut(uint32_t site, bool outbound, bool inbound) {
+  for (SimNode* inside : cluster_.nodes_of_site(site)) {
+    for (Number outside = 1; outside <= cluster_.node_count(); ++outside) {
+      if (cluster_.plan().sites.of(outside) == site) {
+        continue;
+      }
+      cluster_.network().set_cut(inside->number(), outside, outbound);
+      cluster_.network().set_cut(outside, inside->number(), inbound);
+      if (outbound || inbound) {
+        cluster_.membership_checker().fault(inside->number(), outside);
+      }
+    }
+  }
+  if (cluster_.trace().on()) {
+    cluster_.trace().add(cluster_.queue().now_us(),
+                         "WAN of site " + std::to_string(site) + ": outbound " +
+                             (outbound ? "cut" : "open") + ", inbound " + (inbound ? "cut" : "open"));
+  }
+}
+
+/// Crashes all nodes of a site at once, in a way that loses no acknowledged write.
+void Faults::crash_site() {
+  const Plan& plan = cluster_.plan();
+  if (plan.durability == Durability::kMemory) {
+    return;
+  }
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  cluster_.probes().add("site_crash");
+  refresh_loss();
+  for (SimNode* node : cluster_.nodes_of_site(static_cast<uint32_t>(prng.below(plan.sites.count)))) {
+    if (node->has_vote()) {
+      end_process(*node, plan.durability == Durability::kSynced, false);
+      restart_later(*node);
+    }
+  }
+}
+
 void Faults::restart_later(SimNode& node) {
   start_later(node, cluster_.prng(RandomPurpose::kFaults).between(20'000, 3'000'000));
 }
@@ -206,7 +256,7 @@ void Faults::refresh_loss() {
 }
 
 bool Faults::loss_allowed() {
-  if (cluster_.plan().quorum.write < 2) {
+  if (!cluster_.plan().tolerates_loss()) {
     return false;
   }
   // A sloppy quorum can include fallback nodes, so a bootstrapped replica may still lack writes

@@ -35,6 +35,9 @@ class Faults {
 
   void sync_disks();
   void cut();
+  void cut_wan();
+  void set_wan_cut(uint32_t site, bool outbound, bool inbound);
+  void crash_site();
   void crash();
   void stop();
   void crash_machine();

@@ -61,6 +61,14 @@ struct MessageText {
     return "Heartbeat" + field("reply", body.is_reply);
   }
   std::string operator()(const EpochMismatch&) const { return "EpochMismatch"; }
+  std::string operator()(const VersionQuery& body) const {
+    return "VersionQuery" + field("id", body.id % kShort) +
+           field("awaits", body.kind == VersionQuery::Kind::kAwait) +
+           field("keys", body.keys.size());
+  }
+  std::string operator()(const VersionReply& body) const {
+    return "VersionReply" + field("id", body.id % kShort) + field("serving", body.is_serving);
+  }
   std::string operator()(const FindLeader& body) const {
     return "FindLeader" + field("failed", body.failed_term) +
            field("last_resort", body.is_last_resort) + field("transfer", body.is_transfer);
@@ -106,7 +114,8 @@ struct MessageText {
            field("epoch", static_cast<uint16_t>(message.epoch));
   }
   std::string operator()(const Replicate& message) const {
-    return "Replicate " + std::string(message.key.key) + field("id", message.id % kShort);
+    return "Replicate " + std::string(message.key.key) + (message.delta.is_set() ? " delta" : "") +
+           field("id", message.id % kShort);
   }
   std::string operator()(const ReplicateAck& message) const {
     return "ReplicateAck" + field("id", message.id % kShort) + field("status", message.status) +
@@ -122,6 +131,18 @@ struct MessageText {
   }
   std::string operator()(const Forward& message) const {
     return "PassOn " + std::string(message.operation->key.key) + field("id", message.id % kShort);
+  }
+  std::string operator()(const ForwardReply& message) const {
+    return "PassOnReply" + field("id", message.id % kShort) + field("status", message.status);
+  }
+  std::string operator()(const DifferenceFetch& message) const {
+    return "DifferenceFetch " + std::string(message.key.key) + field("id", message.id % kShort);
+  }
+  std::string operator()(const FetchRange& message) const {
+    return "p" + std::to_string(message.partition) + " FetchRange";
+  }
+  std::string operator()(const TreeFetch& message) const {
+    return "p" + std::to_string(message.partition) + " TreeFetch";
   }
   template <typename Other>
   std::string operator()(const Other&) const {

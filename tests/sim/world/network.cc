@@ -17,9 +17,14 @@ constexpr uint64_t kLateUs = 100'000;
 
 }  // namespace
 
-uint64_t Network::delay_us() {
+uint64_t Network::delay_us(Number from, Number to) {
   const Plan& plan = cluster_.plan();
-  return plan.delay_us + cluster_.prng(RandomPurpose::kNetwork).below(plan.delay_spread_us + 1);
+  Prng& prng = cluster_.prng(RandomPurpose::kNetwork);
+  const uint64_t lan_us = plan.delay_us + prng.below(plan.delay_spread_us + 1);
+  if (plan.sites.of(from) == plan.sites.of(to)) {
+    return lan_us;
+  }
+  return lan_us + plan.sites.delay_us + prng.below(plan.sites.delay_spread_us + 1);
 }
 
 void Network::send(Number from, Number to, std::shared_ptr<const SimPacket> packet) {
@@ -44,7 +49,7 @@ void Network::dial(Number from, Number to) {
   Link& link = links_[from][to];
   link.state = State::kDialling;
   const uint64_t version = ++link.version;
-  cluster_.queue().after(2 * delay_us(),
+  cluster_.queue().after(2 * delay_us(from, to),
                          [this, from, to, version] { try_to_connect(from, to, version); });
 }
 
@@ -103,7 +108,7 @@ void Network::redial_later(Number from, Number to) {
 
 void Network::break_later(Number from, Number to) {
   const uint64_t version = links_[from][to].version;
-  cluster_.queue().after(delay_us(), [this, from, to, version] {
+  cluster_.queue().after(delay_us(from, to), [this, from, to, version] {
     if (!cut_[to][from]) {
       break_link(from, to, version);
     }
@@ -159,11 +164,19 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPa
           ? 2
           : 1;
   for (int i = 0; i < copies; ++i) {
-    uint64_t delay = delay_us();
+    uint64_t delay = delay_us(from, to);
     if (!without_faults && prng.chance(plan.slow_chance)) {
       delay += prng.below(plan.slow_us_max);
     }
-    if (packet->is_membership && (delay > kLateUs || is_garbled)) {
+    if (plan.keeps_request_order && !packet->may_repeat) {
+      Link& link = links_[from][to];
+      const uint64_t now_us = cluster_.queue().now_us();
+      if (std::exchange(link.request_sent_us, now_us) != now_us) {
+        link.request_delay_us = delay;
+      }
+      delay = link.request_delay_us;
+    }
+    if (packet->is_membership && (delay > kLateUs + plan.sites.delay_us || is_garbled)) {
       cluster_.membership_checker().lost(from, to);
     }
     // The frame is lost if the target process ends before it arrives.

@@ -68,10 +68,12 @@ class Network {
     uint64_t version = 0;  // Incremented on each state change, so that stale timers are ignored.
     uint64_t process = 0;  // The incarnation of the peer's process.
     uint64_t pause_us = 0;
+    uint64_t request_sent_us = 0;  // When a client's request was last forwarded.
+    uint64_t request_delay_us = 0;
     std::vector<std::shared_ptr<const SimPacket>> waiting;
   };
 
-  uint64_t delay_us();
+  uint64_t delay_us(Number from, Number to);
   void dial(Number from, Number to);
   void try_to_connect(Number from, Number to, uint64_t version);
   void connected(Number from, Number to);

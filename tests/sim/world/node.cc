@@ -471,6 +471,7 @@ void SimNode::resolve_seeds() {
 MembershipConfig SimNode::membership_config() const {
   MembershipConfig config;
   config.name = member_name(number_);
+  config.datacenter = cluster_.plan().sites.name(cluster_.plan().sites.of(number_));
   config.peer_address = address_;
   config.client_address = {address_.host, static_cast<uint16_t>(config.peer_address.port - 10'000)};
   config.seeds = current_seeds();
@@ -792,6 +793,7 @@ void SimNode::alive_changed(NodeId member, bool is_up) {
   }
   note("marks node " + std::to_string(peers_[member]) + " as " + (is_up ? "up" : "down"));
   cluster_.probes().add(is_up ? "seen_up" : "seen_down");
+  cluster_.site_checker().alive_changed(number_, peers_[member]);
   cluster_.membership_checker().alive_changed(number_, peers_[member], member, is_up);
   for (uint8_t i = 0; i < shard_count_; ++i) {
     if (i == 0) {
@@ -799,6 +801,15 @@ void SimNode::alive_changed(NodeId member, bool is_up) {
     } else {
       post(i, [this, i, member, is_up] { shards_[i]->set_alive(member, is_up); });
     }
+  }
+}
+
+void SimNode::distance_changed(NodeId member, uint64_t distance_us) {
+  note("measures " + std::to_string(distance_us) + " us to node " + std::to_string(peers_[member]));
+  cluster_.note_distance(distance_us);
+  shards_[0]->set_distance(member, distance_us);
+  for (uint8_t i = 1; i < shard_count_; ++i) {
+    post(i, [this, i, member, distance_us] { shards_[i]->set_distance(member, distance_us); });
   }
 }
 
@@ -892,6 +903,16 @@ void SimNode::ask_clear(ChangeDone done) {
   later(0, [this, token] {
     step_membership([token](Membership& membership, LocalTime now) {
       membership.changes().clear_staged(token, now);
+    });
+  });
+}
+
+void SimNode::ask_forced_removal(const std::string& site, ChangeDone done) {
+  const ChangeToken token = ++last_change_;
+  changes_.emplace(token, std::move(done));
+  later(0, [this, token, site] {
+    step_membership([&](Membership& membership, LocalTime now) {
+      membership.changes().recover_datacenters(token, {site}, now);
     });
   });
 }

@@ -33,6 +33,8 @@ struct Request {
   coordinator::ConnectionId connection = coordinator::kNoConnection;
   /// True if the connection's next request arrives in the same event loop iteration.
   bool shares_iteration = false;
+  /// True if the request must not wait for the WAN, provided that its key has local quorums.
+  bool is_mergeable = false;
 };
 
 /// The reply that a client receives.
@@ -166,6 +168,8 @@ class SimNode final : public membership::MembershipPorts {
   void ask_edit(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
   void ask_commit(ChangeDone done);
   void ask_clear(ChangeDone done);
+  /// Runs RING REMOVE DATACENTER ... FORCE.
+  void ask_forced_removal(const std::string& site, ChangeDone done);
   /// Reports to membership that a shard's replicas or configuration have changed.
   void report_transfer_progress(uint8_t shard);
   void send_data(NodeId to, std::string_view frame, OracleMetadata metadata, bool may_repeat);
@@ -182,6 +186,7 @@ class SimNode final : public membership::MembershipPorts {
                  bool replicas_bootstrapping) override;
   void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster_config) override;
   void alive_changed(NodeId member, bool is_up) override;
+  void distance_changed(NodeId member, uint64_t distance_us) override;
   void collect_stamp(membership::StampToken token) override;
   void flush_done(membership::FlushToken token, std::string_view error) override;
   void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;

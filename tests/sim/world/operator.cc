@@ -69,7 +69,9 @@ void Operator::change_replica_count() {
   }
   row.replicas = copies;
   // Without its own N, the keyspace may inherit a larger one, and these quorums would not overlap.
-  if (has_fewest_quorums && copies != 0) {
+  if (cluster_.plan().has_sites()) {
+    row.replicas = copies == 2 ? 6 : copies;  // Every site keeps a replica.
+  } else if (has_fewest_quorums && copies != 0) {
     row.read = row.write = static_cast<uint8_t>(copies / 2 + 1);
   }
   is_changing_copies_ = true;
@@ -189,6 +191,9 @@ void Operator::begin() {
     }
   }
   has_begun_ = true;
+  if (cluster_.plan().sites.change != SiteChange::kNone) {
+    next_change_us_ = cluster_.prng(RandomPurpose::kOperator).below(cluster_.end_us() * 2 / 3);
+  }
   std::vector<Address> seeds;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     seeds.push_back(SimNode::address_of(number));
@@ -208,6 +213,9 @@ void Operator::look() {
   if (!has_pending_request && !newest()->staged.empty()) {
     return clear_staged();
   }
+  if (has_begun_site_change_ && (has_pending_request || request_site_change())) {
+    return;
+  }
   for (Number number = 1; number < roles_.size(); ++number) {
     request_next_change(number);
   }
@@ -215,7 +223,7 @@ void Operator::look() {
   if (now_us >= next_change_us_ && !cluster_.is_healing()) {
     next_change_us_ = now_us + cluster_.prng(RandomPurpose::kOperator).between(200, 1'800) *
                                    cluster_.plan().ring_change_every_ms;
-    begin_change();
+    cluster_.plan().sites.change == SiteChange::kNone ? begin_change() : begin_site_change();
   }
 }
 
@@ -247,6 +255,9 @@ void Operator::begin_change() {
   if (!is_member(chosen)) {
     return;  // The node is still joining.
   }
+  if (!can_spare(chosen)) {
+    return;
+  }
   if (what < 8 || cluster_.plan().is_peaceful()) {
     cluster_.probes().add("leave_asked");
     if (cluster_.network().any_cut()) {
@@ -264,6 +275,69 @@ void Operator::begin_change() {
       cluster_.probes().add("remove_asked");
     }
   }
+}
+
+/// Returns true if the cluster and the node's site would keep their numbers of replicas without it.
+bool Operator::can_spare(Number number) {
+  const Plan& plan = cluster_.plan();
+  if (!plan.has_sites()) {
+    return true;
+  }
+  const auto count_staying = [this](const std::vector<SimNode*>& nodes) {
+    return std::ranges::count_if(nodes, [this](const SimNode* node) {
+      return is_wanted(node->number()) && is_member(node->number());
+    });
+  };
+  return count_staying(cluster_.members()) > plan.replicas &&
+         count_staying(cluster_.nodes_of_site(plan.sites.of(number))) > plan.sites.replicas_min;
+}
+
+/// Starts, retires or destroys the nodes of the last site. This happens once in a run.
+void Operator::begin_site_change() {
+  if (std::exchange(has_begun_site_change_, true)) {
+    return;
+  }
+  const SitePlan& sites = cluster_.plan().sites;
+  for (SimNode* node : cluster_.nodes_of_site(sites.last())) {
+    if (sites.change == SiteChange::kJoin) {
+      cluster_.probes().add("joined_with_site");
+      add(node->number(), /*joins_by_itself=*/false);
+    } else if (sites.change == SiteChange::kLeave) {
+      cluster_.probes().add("left_with_site");
+      roles_[node->number()].role = Role::kGoing;
+      cluster_.membership_checker().fault_of(node->number());
+    } else {
+      cluster_.probes().add("lost_with_site");
+      kill_permanently(node->number());
+    }
+  }
+}
+
+/// Sends the RING command for the last site. Returns false if it has already taken effect.
+bool Operator::request_site_change() {
+  const SitePlan& sites = cluster_.plan().sites;
+  const std::string name = sites.name(sites.last());
+  const bool is_in_ring = std::ranges::any_of(newest()->members, [&](const Member& member) {
+    return member.datacenter == name && !member.is_leaving;
+  });
+  if (is_in_ring == (sites.change == SiteChange::kJoin)) {
+    return false;
+  }
+  SimNode* at = any_member();
+  const Number about = cluster_.node_count();
+  if (at != nullptr && sites.change == SiteChange::kLoss) {
+    roles_[about].has_pending_request = true;
+    at->ask_forced_removal(name, [this, about](const std::string&, uint64_t) {
+      roles_[about].has_pending_request = false;
+    });
+  } else if (at != nullptr) {
+    RingChange change;
+    change.kind = is_in_ring ? ChangeKind::kLeave : ChangeKind::kJoin;
+    change.node = name;
+    change.is_datacenter = true;
+    ask(*at, change, about);
+  }
+  return true;
 }
 
 /// Starts a node with an empty data directory and all other nodes as seeds.

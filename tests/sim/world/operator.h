@@ -58,6 +58,9 @@ class Operator {
   void change_replica_count();
   void begin();
   void begin_change();
+  bool can_spare(Number number);
+  void begin_site_change();
+  bool request_site_change();
   void add(Number number, bool joins_by_itself);
   void kill_permanently(Number number);
   void request_next_change(Number number);
@@ -76,6 +79,7 @@ class Operator {
   std::vector<NodeRole> roles_;  // Indexed by node number.
   std::shared_ptr<const membership::ClusterConfig> newest_;
   bool has_begun_ = false;
+  bool has_begun_site_change_ = false;
   bool is_clearing_ = false;
   uint64_t next_change_us_ = 0;
   uint64_t late_join_until_us_ = 0;

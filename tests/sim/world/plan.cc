@@ -7,6 +7,7 @@
 #include "replication/types/collections/elements.h"
 #include "tests/sim/checkers/bank_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
+#include "tests/sim/checkers/session_checker.h"
 #include "tests/sim/world/prng.h"
 
 namespace kindred::sim {
@@ -155,28 +156,11 @@ void choose_replica_changes(Plan& plan, Prng& prng) {
   }
 }
 
-/// Removes all faults and long delays, so that every request must succeed promptly.
-void without_faults(Plan& plan) {
-  plan.formation = Formation::kTogether;
-  plan.slow_chance = 0;
-  plan.slow_us_max = 30'000;
-  plan.delay_spread_us = std::min<uint64_t>(plan.delay_spread_us, 5'000);
-  plan.drop_chance = plan.garble_chance = 0;
-  plan.load_failure_chance = plan.store_failure_chance = plan.store_refusal_chance = 0;
-  plan.stall_us_max = 30'000;
-  plan.sync_us_max = 3'000;
-  plan.clocks_jump = false;
-  plan.net_partition_every_ms = plan.crash_every_ms = plan.stop_every_ms =
-      plan.machine_crash_every_ms = 0;
-  plan.lossy_every_ms = plan.disk_fault_every_ms = plan.pause_every_ms = 0;
-  plan.link_reset_every_ms = plan.ring_change_every_ms = plan.n_change_every_ms = 0;
-  plan.hangs = false;
-}
-
 uint8_t choose_type(Workload::Kind kind, Prng& prng) {
   constexpr std::array kOfQueues = {kTypeList, kTypeList, kTypeSet, kTypeSortedSet, kTypeStream};
   switch (kind) {
     case Workload::Kind::kFieldCounter:
+    case Workload::Kind::kSessions:
       return kTypeHash;
     case Workload::Kind::kCart:
       return prng.one_in(2) ? kTypeHash : kTypeSet;
@@ -210,6 +194,35 @@ void add_key_migrations(Plan& plan) {
 }
 
 }  // namespace
+
+bool Plan::tolerates_loss() const {
+  if (!has_sites()) {
+    return quorum.write >= 2;
+  }
+  for (uint32_t key = 0; key < keys.size(); ++key) {
+    if (write_quorum(key) < 2) {
+      return false;
+    }
+  }
+  return nodes > 2 && sites.change == SiteChange::kNone;
+}
+
+void remove_faults(Plan& plan) {
+  plan.formation = Formation::kTogether;
+  plan.slow_chance = 0;
+  plan.slow_us_max = 30'000;
+  plan.delay_spread_us = std::min<uint64_t>(plan.delay_spread_us, 5'000);
+  plan.drop_chance = plan.garble_chance = 0;
+  plan.load_failure_chance = plan.store_failure_chance = plan.store_refusal_chance = 0;
+  plan.stall_us_max = 30'000;
+  plan.sync_us_max = 3'000;
+  plan.clocks_jump = false;
+  plan.net_partition_every_ms = plan.crash_every_ms = plan.stop_every_ms =
+      plan.machine_crash_every_ms = 0;
+  plan.lossy_every_ms = plan.disk_fault_every_ms = plan.pause_every_ms = 0;
+  plan.link_reset_every_ms = plan.ring_change_every_ms = plan.n_change_every_ms = 0;
+  plan.hangs = false;
+}
 
 Plan make_plan(uint64_t seed, uint32_t seconds) {
   Prng prng(seed * 2 + 1);
@@ -290,7 +303,23 @@ std::string describe(const Plan& plan) {
   auto number = [](const char* name, uint64_t value) {
     return " " + std::string(name) + "=" + std::to_string(value);
   };
-  return number("nodes", plan.nodes) + number("founding", static_cast<uint64_t>(plan.formation)) +
+  std::string sites;
+  if (plan.has_sites()) {
+    sites = " sites=";
+    for (const uint32_t site : plan.sites.of_nodes) {
+      sites += std::to_string(site);
+    }
+    sites += " scopes=";
+    for (uint32_t key = 0; key < plan.keys.size(); ++key) {
+      sites += plan.is_local(key) ? 'L' : 'G';
+    }
+    sites += number("N", plan.replicas) + number("wan_delay_us", plan.sites.delay_us) +
+             number("wan_outage", plan.sites.outage_every_ms) +
+             number("site_crash", plan.sites.crash_every_ms) +
+             number("site_change", static_cast<uint64_t>(plan.sites.change)) +
+             number("healthy_sites", plan.sites.are_healthy ? 1 : 0);
+  }
+  return sites + number("nodes", plan.nodes) + number("founding", static_cast<uint64_t>(plan.formation)) +
          number("Q", plan.partitions) + number("R", plan.quorum.read) +
          number("W", plan.quorum.write) + number("sloppy", plan.quorum.is_sloppy ? 1 : 0) +
          number("durability", static_cast<uint64_t>(plan.durability)) +
@@ -324,7 +353,7 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   Prng prng(plan.seed * 2 + 0xc047e57);
   plan.is_fault_free = prng.one_in(4) || plan.busy_disks;
   if (plan.is_fault_free) {
-    without_faults(plan);
+    remove_faults(plan);
   }
   // Runs of the bank alone leave out the other clients, which would take most of their time.
   if (!prng.one_in(4) || kinds == std::vector{Workload::Kind::kBank}) {
@@ -349,6 +378,13 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
       plan.quorum.is_sloppy =
           plan.quorum.is_sloppy || (plan.quorum.write == 2 && plan.rules.empty() && prng.one_in(4));
       may_migrate = may_migrate && is_bank;  // the simulated router has no blocked clients
+      break;
+    }
+    if (kind == Workload::Kind::kSessions) {
+      add(plan, kind, kSessionKeys, prng);
+      std::fill_n(plan.keys.end() - kSessionStrings, kSessionStrings, KeyClass::kContested);
+      plan.keeps_request_order = true;
+      may_migrate = false;  // The simulated router has no connections.
       break;
     }
     if (kind == Workload::Kind::kAccounts || kind == Workload::Kind::kScripts ||

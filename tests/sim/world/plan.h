@@ -40,11 +40,14 @@ struct Workload {
     kVisitors,  // a HyperLogLog
     kSerial,    // numbers and a list in one partition, checked for strict serializability
     kBank,      // strings and lists in several partitions, checked likewise
+    kSessions,  // strings and hash fields that each have one writer, who mixes all kinds of command
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
   uint32_t keys = 1;
   uint8_t type = kTypeString;  // The data type of the keys.
+
+  bool shares_partition() const { return keys > 1 && kind != Kind::kBank && kind != Kind::kSessions; }
 };
 
 /// The conditions under which the cluster forms.
@@ -53,6 +56,31 @@ enum class Formation : uint8_t {
   kOneLate,
   kUnreachableSeed,  // One node lists a nonexistent seed until it is restarted without it.
   kDisturbed,        // Nodes crash during formation, and some lose their data directory.
+};
+
+/// What happens to the last site in the course of a run.
+enum class SiteChange : uint8_t { kNone, kJoin, kLeave, kLoss };
+
+/// The sites (data centres) of a run, numbered from 0, and the WAN between them.
+struct SitePlan {
+  static constexpr uint32_t kCountMax = 3;
+
+  uint32_t count = 1;
+  std::vector<uint32_t> of_nodes;  // The site of each node, or empty if there is only one site.
+  uint32_t replicas_min = 0;       // The fewest replicas of a key that a site may hold.
+  uint64_t delay_us = 0;           // The time that the WAN adds to a message.
+  uint64_t delay_spread_us = 0;
+  uint32_t outage_every_ms = 0;  // The mean interval between WAN outages, or 0 for none.
+  uint32_t crash_every_ms = 0;   // The mean interval between crashes of a whole site, or 0 for none.
+  SiteChange change = SiteChange::kNone;
+  /// If true, nothing fails within a site, so every local request must succeed promptly.
+  bool are_healthy = false;
+
+  uint32_t of(uint32_t node) const { return of_nodes.empty() ? 0 : of_nodes[node - 1]; }
+  uint32_t last() const { return count - 1; }
+  bool will_lose(uint32_t site) const { return change == SiteChange::kLoss && site == last(); }
+  std::string name(uint32_t site) const { return count == 1 ? "" : "site" + std::to_string(site); }
+  uint64_t round_trip_us_max() const { return 2 * (delay_us + delay_spread_us); }
 };
 
 /// The parameters of one run, derived from its seed. Probabilities are in parts per million.
@@ -90,6 +118,11 @@ struct Plan {
 
   Formation formation = Formation::kTogether;
   uint64_t formation_spread_us = 50'000;  // The initial nodes start within this time.
+
+  SitePlan sites;
+  /// If true, requests that are forwarded together stay in order, as do the loads of one key. The
+  /// server guarantees both, but only pipelined writes that bypass the leader depend on it.
+  bool keeps_request_order = false;
 
   // Network.
   uint64_t delay_us = 300;
@@ -155,12 +188,30 @@ struct Plan {
   uint32_t key_after_migrations(uint32_t key, uint32_t migrations) const {
     return key + migrations * static_cast<uint32_t>(keys.size() - common_keys()) / key_locations;
   }
+  bool has_sites() const { return sites.count > 1; }
+  /// Returns true if the key's quorums count only the replicas in the client's site.
+  bool is_local(uint32_t key) const {
+    return (rules.empty() ? quorum.scope : rules[key].scope.value_or(quorum.scope)) ==
+           QuorumScope::kLocal;
+  }
+  /// These functions return the key's R and W at the start of the run. For local quorums, they
+  /// return those of the smallest site.
   uint8_t read_quorum(uint32_t key) const {
-    return rules.empty() || rules[key].read == 0 ? quorum.read : rules[key].read;
+    return size_of(rules.empty() || rules[key].read == 0 ? quorum.read : rules[key].read, key);
   }
   uint8_t write_quorum(uint32_t key) const {
-    return rules.empty() || rules[key].write == 0 ? quorum.write : rules[key].write;
+    return size_of(rules.empty() || rules[key].write == 0 ? quorum.write : rules[key].write, key);
   }
+  uint8_t size_of(uint8_t configured, uint32_t key) const {
+    const uint32_t counted = is_local(key) ? sites.replicas_min : replicas;
+    return configured == kMajorityQuorum ? static_cast<uint8_t>(counted / 2 + 1) : configured;
+  }
+  /// Returns true if the size of a majority changes during the run.
+  bool changes_majority() const {
+    return has_sites() && (sites.change != SiteChange::kNone || n_change_every_ms != 0);
+  }
+  /// Returns true if every acknowledged write survives when one node loses its data.
+  bool tolerates_loss() const;
   bool has_registers(uint32_t key) const { return rules.empty() || rules[key].has_registers; }
   std::string_view resolver(uint32_t key) const {
     return rules.empty() ? kResolverLww : std::string_view(rules[key].resolver);
@@ -168,8 +219,11 @@ struct Plan {
   /// Returns true if R + W > N and 2W > N, so that acknowledged register writes keep their
   /// real-time order. With sloppy quorums, that holds only for quorums of primaries.
   bool is_strict(uint32_t key) const {
-    return read_quorum(key) + write_quorum(key) > replicas && 2 * write_quorum(key) > replicas;
+    return !is_local(key) && read_quorum(key) + write_quorum(key) > replicas &&
+           2 * write_quorum(key) > replicas;
   }
+  /// Like is_strict(), for the requests of one site. Local quorums are always majorities.
+  bool is_strict_within_site(uint32_t key) const { return is_local(key) || is_strict(key); }
   /// Returns true if the run includes configuration changes, which need a majority of the members.
   bool changes_config() const {
     return ring_change_every_ms != 0 || n_change_every_ms != 0 || key_locations > 1;
@@ -179,12 +233,13 @@ struct Plan {
     return net_partition_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            link_reset_every_ms == 0 && address_change_every_ms == 0 && store_failure_chance == 0 &&
-           store_refusal_chance == 0 && load_failure_chance == 0 && disk_fault_every_ms == 0;
+           store_refusal_chance == 0 && load_failure_chance == 0 && disk_fault_every_ms == 0 &&
+ sites.outage_every_ms == 0 && sites.crash_every_ms == 0 && sites.change != SiteChange::kLoss;
   }
   /// Returns the longest time that an atomic command may take without faults: two round trips, two
   /// stalled loads and two stalled stores.
   uint64_t atomic_latency_us_max() const {
-    return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max;
+    return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max + 2 * sites.round_trip_us_max();
   }
   /// Returns true if requests have no reason to fail: there are no faults, and no frame is lost or
   /// delayed beyond the request timeout.
@@ -200,6 +255,10 @@ struct Plan {
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds);
 /// Makes nodes join, leave, be removed and be replaced during the run.
 void add_ring_changes(Plan& plan);
+/// Removes all faults and long delays, so that every request must succeed promptly.
+void remove_faults(Plan& plan);
+/// Spreads the cluster over several sites. Call it last. It uses a separate random stream.
+void add_sites(Plan& plan);
 [[nodiscard]] std::string describe(const Plan& plan);
 
 }  // namespace kindred::sim

@@ -129,8 +129,8 @@ void SimRouting::refuse(ClientToken token, Outcome&& outcome) {
   node_.answer(token, std::move(outcome), [](uint32_t) { return nullptr; });
 }
 
-uint8_t SimRouting::write_quorum() {
-  return node_.cluster().plan().quorum.write;
+core::QuorumDefaults SimRouting::quorum_defaults() const {
+  return node_.cluster().plan().quorum;
 }
 
 std::shared_ptr<const membership::ClusterConfig> SimRouting::cluster_config() {

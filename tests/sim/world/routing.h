@@ -46,7 +46,7 @@ class SimRouting final : private colocation::RoutePorts, private colocation::Mig
     job();
     router_.migrator().answered(token, Outcome());
   }
-  uint8_t write_quorum() override;
+  core::QuorumDefaults quorum_defaults() const override;
 
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override;
   NodeId driver_for(NodeId named) override;

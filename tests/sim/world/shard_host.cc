@@ -206,6 +206,12 @@ void ShardHost::set_alive(NodeId peer, bool is_up) {
   end();
 }
 
+void ShardHost::set_distance(NodeId peer, uint64_t distance_us) {
+  begin(Step{});
+  shard_.set_distance(peer, distance_us);
+  end();
+}
+
 void ShardHost::set_storage(StorageFault storage_fault) {
   begin(Step{});
   shard_.set_storage(storage_fault);
@@ -242,7 +248,18 @@ bool ShardHost::decode_stored(const KeyRef& key, std::string_view record, State*
   return decode_record(key, record, state);
 }
 
+/// Returns how long a new load of the key must queue behind earlier ones.
+uint64_t ShardHost::load_left_us(const KeyRef& key) {
+  const uint64_t now_us = cluster_.queue().now_us();
+  return cluster_.plan().keeps_request_order
+             ? std::max(load_ends_us_[disk_index_of(key)], now_us) - now_us
+             : 0;
+}
+
 LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
+  if (load_left_us(key) != 0) {
+    return LoadStatus::kPending;
+  }
   DiskKey& kept = node_.disk().at(disk_index_of(key));
   if (!cluster_.is_healing() &&
       cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().load_pending_chance)) {
@@ -293,9 +310,12 @@ void ShardHost::load(const KeyRef& key, StoreToken token) {
     }
   }
   const uint64_t stall_us = cluster_.plan().stall_us_max * 4 / 5;
-  const uint64_t delay_us = cluster_.prng(RandomPurpose::kEngine).one_in(20)
-                                ? cluster_.prng(RandomPurpose::kEngine).between(10'000, stall_us)
-                                : cluster_.prng(RandomPurpose::kEngine).between(50, 5'000);
+  Prng& prng = cluster_.prng(RandomPurpose::kEngine);
+  uint64_t delay_us = load_left_us(key);
+  if (delay_us == 0) {
+    delay_us = prng.one_in(20) ? prng.between(10'000, stall_us) : prng.between(50, 5'000);
+  }
+  load_ends_us_[disk_index_of(key)] = cluster_.queue().now_us() + delay_us;
   node_.later(delay_us,
               [this, token, disk_index = disk_index_of(key)] { loaded(token, disk_index); });
 }
@@ -361,7 +381,7 @@ StoreStatus ShardHost::store_record(const KeyRef& key, DiskRecord next, Durabili
   } else if (TableId::kind_of(token) == IdKind::kLogApply) {
     cause.seen_writes = cluster_.oracle().with_covered(index, cause.seen_writes,
                                                        logged_writes_[index], state.context);
-  } else if (step_.follows_page_work) {
+  } else if (step_.follows_page_work || keys_with_deltas_.contains(index)) {
     cause.seen_writes = cluster_.oracle().with_covered(
         index, cause.seen_writes, join(received_writes_[index], loadable_writes_[index]),
         state.context);
@@ -849,6 +869,9 @@ void ShardHost::receive(NodeId from, const Message& message, const OracleMetadat
     step.is_answer = answer->status == ForwardStatus::kDone;
     step.answer = metadata.seen_writes;
   } else if (const auto* replicate = std::get_if<Replicate>(&message)) {
+    if (replicate->delta.is_set()) {
+      keys_with_deltas_.insert(cluster_.key_index(replicate->key));
+    }
     SeenWrites& received = received_writes_[cluster_.key_index(replicate->key)];
     received = join(received, metadata.seen_writes);
   } else if (std::holds_alternative<FetchRangeReply>(message)) {
@@ -870,7 +893,9 @@ void ShardHost::receive(NodeId from, const Message& message, const OracleMetadat
 OracleMetadata ShardHost::metadata_of(NodeId to, const Message& message) {
   note_entries(message);
   OracleMetadata metadata;
-  if (const auto* replicate = std::get_if<Replicate>(&message)) {
+  if (relayed_for(message) != 0) {
+    metadata.seen_writes = step_.brought;  // A relay passes on exactly what it has received.
+  } else if (const auto* replicate = std::get_if<Replicate>(&message)) {
     const uint32_t key = cluster_.key_index(replicate->key);
     if (replicate->id != 0) {
       // A fallback node keeps the record for later hints, even if its own hint is delivered

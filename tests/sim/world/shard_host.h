@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -49,6 +50,7 @@ class ShardHost final : public ShardPorts {
   void stored(StoreToken token, bool ok);
   void range_read(const FetchRange& range, StoreToken token);
   void set_alive(NodeId peer, bool is_up);
+  void set_distance(NodeId peer, uint64_t distance_us);
   /// Returns the partitions of the shard's current configuration.
   const KeyPartitions& partitions() const { return partitions_; }
   /// Returns the key of the record at a disk index.
@@ -93,6 +95,7 @@ class ShardHost final : public ShardPorts {
 
  private:
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
+  uint64_t load_left_us(const KeyRef& key);
   void repeat(uint32_t every_ms, void (ShardHost::*start)());
   StoreStatus store_record(const KeyRef& key, DiskRecord next, Durability durability,
                            StoreToken token);
@@ -157,6 +160,7 @@ class ShardHost final : public ShardPorts {
   std::unordered_map<uint64_t, Reading> reading_;  // The reads in progress, by operation id.
   std::deque<uint64_t> reading_order_;
   std::unordered_map<uint64_t, Step> loading_;  // The steps that wait for a load, by token.
+  std::unordered_map<uint32_t, uint64_t> load_ends_us_;  // By disk index.
   /// The writes sent with each operation's record.
   std::unordered_map<uint64_t, SeenWrites> sent_writes_;
   /// The writes that were visible before a failed store, by key.
@@ -174,6 +178,8 @@ class ShardHost final : public ShardPorts {
   std::unordered_map<uint32_t, SeenWrites> logged_writes_;  // The writes in log entries, by key.
   /// The writes that peers have sent to be merged, by key.
   std::unordered_map<uint32_t, SeenWrites> received_writes_;
+  /// A delta that arrives before its predecessor is stored in a later step.
+  std::set<uint32_t> keys_with_deltas_;
   /// All writes that were stored or fetched, by key.
   std::unordered_map<uint32_t, SeenWrites> loadable_writes_;
   /// The writes seen by reads at leaders, by key.

@@ -116,7 +116,7 @@ TEST(ConfigText, EveryKindOfValueIsChecked) {
        "pubsub or replica, not 'other 0 0 0'"},
       {"client-output-buffer-limit normal 1mb 1mb", "not 'normal 1mb 1mb'"},
       {"storage-engine-setting alone", "must be a name and a value"},
-      {"replicas 0", "must be a number from 1 to 16, not '0'"},
+      {"replicas 0", "must be a number from 1 to 64, not '0'"},
   };
   for (const Refusal& refusal : refusals) {
     EXPECT_THAT(error_of_text(refusal.line), HasSubstr(refusal.error)) << refusal.line;
@@ -253,7 +253,7 @@ TEST(ConfigAtRuntime, RefusesQuorumsAboveTheReplicas) {
   EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "4"}}),
             "ERR CONFIG SET failed (possibly related to argument 'write-quorum') - is 4, more than "
             "the 3 replicas configured");
-  EXPECT_EQ(config.write_quorum, 2U);
+  EXPECT_EQ(config.write_quorum, kMajorityQuorum);
   EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "3"}}), "");
 }
 

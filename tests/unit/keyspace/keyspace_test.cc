@@ -149,7 +149,8 @@ TEST(KeyspaceWordsTest, ReportsParseErrors) {
   EXPECT_EQ(refusal({"a", "ttl"}), "'ttl' needs a value");
   EXPECT_EQ(
       refusal({"a", "color", "red"}),
-      "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together");
+      "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
+      "quorum-scope, leader-datacenter");
 }
 
 TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {

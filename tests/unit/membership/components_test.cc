@@ -24,6 +24,7 @@ struct ComponentPorts final : MembershipPorts {
   void persist(const NodeRecord&, PersistToken) override {}
   void installed(std::shared_ptr<const ClusterConfig>, NodeId, bool) override {}
   void addresses_changed(std::shared_ptr<const ClusterConfig>) override {}
+  void distance_changed(NodeId, uint64_t) override {}
   void alive_changed(NodeId, bool) override {}
   void collect_stamp(StampToken) override {}
   void flush_done(FlushToken, std::string_view error) override { last_error = error; }

@@ -117,11 +117,9 @@ TEST(RingPlan, APartitionsNumberHas16Bits) {
   ClusterConfig next = next_config(cluster_config);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 2)));
   const ClusterConfig before = next;
-  EXPECT_THAT(
-      add_layers(&next),
-      StartsWith(
-          "ERR at most 3 patterns can have their own replication factor (n); already used by: "
-          "a* b* c* "));
+  EXPECT_THAT(add_layers(&next), StartsWith("ERR at most 3 patterns can have their own replication "
+                                            "factor (n) or leader-datacenter; already used by: "
+                                            "a* b* c* "));
   EXPECT_EQ(next, before);
   next = next_config(cluster_config);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 3)));

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "replication/membership/changes/move_progress.h"
 #include "replication/membership/changes/ring_plan.h"
 
 // Shared helpers for the tests of ring change planning.

@@ -52,6 +52,7 @@ class World::Ports final : public MembershipPorts {
   void addresses_changed(std::shared_ptr<const ClusterConfig> cluster_config) override {
     driver().installed = std::move(cluster_config);
   }
+  void distance_changed(NodeId, uint64_t) override {}
   void alive_changed(NodeId member, bool is_up) override {
     const auto before = driver().alive.find(member);
     EXPECT_NE(before != driver().alive.end() && before->second, is_up) << "said twice";

@@ -64,10 +64,12 @@ TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
     put.arguments = {"f", value};
     node.submit(Node::modify(Modification::kElements, 0, encode_request(put)));
   }
-  ASSERT_EQ(node.ports.take<Fetch>().size(), 2U);
+  ASSERT_EQ(node.ports.take<Fetch>().size(), 1U);  // The second request is queued.
   node.reown({1, 3, 2}, node.epoch() + 1);
-  for (const auto& fetch : node.ports.take<Fetch>()) {
-    node.answer(fetch, State(), FetchStatus::kNoHint);
+  for (int batch = 0; batch < 2; ++batch) {
+    node.answer(node.ports.take<Fetch>().at(0), State(), FetchStatus::kNoHint);
+    node.ack(node.ports.take<Replicate>().at(0));
+    node.run_leaders();
   }
   const State held = node.ports.held("k");
   ASSERT_EQ(held.siblings.size(), 1U);

@@ -155,7 +155,7 @@ class Node {
     return tokens_;
   }
   void run_leaders() {
-    while (shard_.run_leaders(now)) {
+    while (shard_.run_leaders(now) || shard_.wake_clients(now)) {
     }
   }
   void ack(const Sent& write, AckStatus status = AckStatus::kStored, const Dot& highest = {}) {

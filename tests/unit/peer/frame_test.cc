@@ -12,7 +12,7 @@
 #include "protocol/peer/framing/frame_reader.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
-#include "tests/unit/peer/hex.h"
+#include "tests/unit/peer/recorded_wire.h"
 
 namespace kindred {
 
@@ -48,10 +48,8 @@ FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {
   return reader.error();
 }
 
-TEST(FrameTest, GoldenBytes) {
-  EXPECT_EQ(hex(frame_of("payload")),
-            "4b494e445245445062c85d78f3b467e60602000007000000efcdab00000000002e670e3628387992"
-            "03000000000000007061796c6f6164");
+TEST(FrameTest, MatchesTheRecording) {
+  expect_recorded_wire("frames", {frame_of("payload"), frame_of("", FrameKind::kBatchesFollow)});
 }
 
 TEST(FrameTest, FramesSurviveAnyFragmentation) {
@@ -132,8 +130,9 @@ TEST(FrameTest, EachCheckHasItsReason) {
   EXPECT_EQ(error_of(damaged), FrameError::kBadHeader);
   EXPECT_EQ(error_of(bytes), FrameError::kNone);
   EXPECT_EQ(error_of(with(0, 'k')), FrameError::kBadMagic);
-  EXPECT_EQ(error_of(with(16, kProtocolVersion + 1)), FrameError::kBadVersion);
-  EXPECT_EQ(error_of(with(17, 12)), FrameError::kBadKind);
+  EXPECT_EQ(error_of(with(16, membership::kSupportedProtocols.newest + 1)),
+            FrameError::kBadVersion);
+  EXPECT_EQ(error_of(with(17, 13)), FrameError::kBadKind);
   EXPECT_EQ(error_of(with(17, 0)), FrameError::kBadKind);
   EXPECT_EQ(error_of(with(18, 1)), FrameError::kBadFlags);
   EXPECT_EQ(error_of(with(23, 1)), FrameError::kTooLong);

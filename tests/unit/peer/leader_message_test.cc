@@ -7,8 +7,8 @@
 #include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/block_tracing.h"
-#include "protocol/record/hash.h"
 #include "tests/unit/peer/message_frames.h"
+#include "tests/unit/peer/recorded_wire.h"
 #include "tests/unit/peer/sample_entry.h"
 
 namespace kindred {
@@ -38,6 +38,12 @@ class LeaderMessageTest : public testing::Test {
     outcome->value = Value::copied("old");
     const auto locked = std::make_shared<StepReply>(StepReply{
         StepReply::Status::kCommitted, true, 1, {2, 3}, {{true, Value::copied("record"), 4, 5}}});
+    KeyVersion version{KeyHolder(record::make_key("another partition", kSamplePartitions)), {}, 1};
+    version.context.raise(2, 3);
+    version.context.add_dot({4, 5});
+    const ChangeSummary changes{1, 2, 3, {4, 255}};
+    ExecuteRequest from_site = execute("k");
+    from_site.site = std::make_shared<SiteView>(SiteView{{1, {2}}, {version}, {changes}});
     return {Heartbeat{true},
             FindLeader{1, false, true},
             FindLeaderReply{FindLeaderReply::Status::kNoMajority, 1, 2, 3, {4, 5}},
@@ -60,7 +66,11 @@ class LeaderMessageTest : public testing::Test {
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome, locked},
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome},
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kUnknown, nullptr},
-            EpochMismatch{}};
+            EpochMismatch{},
+            from_site,
+            ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome, nullptr, {version}},
+            VersionQuery{VersionQuery::Kind::kAwait, 1, 2, {version}},
+            VersionReply{1, true, 2, {version.context}, changes}};
   }
 
   Message wrap(const LeaderMessageBody& body) const {
@@ -78,13 +88,12 @@ class LeaderMessageTest : public testing::Test {
   peer::MessageReader reader_{kSamplePartitions};
 };
 
-// If this hash changes, kProtocolVersion has to change too.
-TEST_F(LeaderMessageTest, GoldenHash) {
-  std::string all;
+TEST_F(LeaderMessageTest, MatchesTheRecording) {
+  std::vector<std::string> all;
   for (const LeaderMessageBody& body : samples()) {
-    all += bytes_of(wrap(body));
+    all.push_back(bytes_of(wrap(body)));
   }
-  EXPECT_EQ(record::hash64(all), 7135537378166351549U);
+  expect_recorded_wire("leader", all);
 }
 
 TEST_F(LeaderMessageTest, DecodedBodiesOwnTheirBytes) {

@@ -13,6 +13,7 @@
 #include "replication/causal/write.h"
 #include "tests/unit/peer/hex.h"
 #include "tests/unit/peer/message_frames.h"
+#include "tests/unit/peer/recorded_wire.h"
 
 namespace kindred {
 namespace {
@@ -40,7 +41,7 @@ Operation some_operation() {
   operation.value = Value::copied("patch");
   operation.expire_at_ms = 99;
   operation.integer = -7;
-  operation.quorum = {1, 2, 3, 4, 5, 600};
+  operation.quorum = {1, 2, 3, 4, 5, true, 600};
   operation.context.covered.raise(8, 9);
   operation.context.covered.add_dot({10, 11});
   operation.context.floor = {12, 13};
@@ -109,6 +110,20 @@ class MessageTest : public ::testing::Test {
                                      303, actors_, items_});
     messages_.emplace_back(
         RoundReply{22, RoundStatus::kUnequal, {400, 401}, 402, std::string_view("\1\0", 2)});
+    for (const RelayRoute& route : routes_) {
+      messages_.emplace_back(Replicate{.id = 23,
+                                       .rounds = {},
+                                       .key = key_,
+                                       .record = "r",
+                                       .delta = {{1, 2}, 0, "where"},
+                                       .route = &route});
+    }
+    messages_.emplace_back(RelayReceipt{24, 25});
+    messages_.emplace_back(Await{26, AwaitStatus::kRenew, 2, true, 3, 4, key_});
+    messages_.emplace_back(Wake{27});
+    messages_.emplace_back(
+        DifferenceFetch{28, 1, key_, DifferenceStep::kInvite, 2, 3, "known", "query"});
+    messages_.emplace_back(DifferenceReply{29, {1, 2}, FetchStatus::kOk, 3, 4, 5, "verdicts", "r"});
     for (const Message& message : messages_) {
       payload_ += bytes_of(message);
     }
@@ -138,6 +153,8 @@ class MessageTest : public ::testing::Test {
   KeyRef round_key_ = record::make_key("{tag}key", kPartitions);
   std::vector<ActorId> actors_ = {7, 8};
   std::vector<ReapItem> items_;
+  std::vector<NodeId> targets_ = {3, 4};
+  std::vector<RelayRoute> routes_ = {{1, 0, targets_}, {1, 2}};
   std::vector<Message> messages_;
   std::string payload_;
   std::string bytes_;
@@ -151,52 +168,12 @@ void expect_same_key(const KeyRef& a, const KeyRef& b) {
   EXPECT_EQ(a.partition, b.partition);
 }
 
-TEST_F(MessageTest, GoldenBytes) {
-  // NOLINTBEGIN(bugprone-suspicious-missing-comma): long ones go over lines
-  const std::vector<std::string> golden = {
-      "01540000000100000000000000ac02f403640201087b7461677d6b657905b7f28101a202000000000000003200"
-      "00000000000003000000000000003c0000000000000000010576616c756512393000000000000076"
-      "616c7565",
-      "021d0000000200000000000000010100090105000000000000000600000000000000",
-      "0312000000030000000000000007037b7461677d6b6579",
-      "045100000004000000000000000000010101576ed1000000000005b7f28101a20200000000000000320000"
-      "000000000003000000000000003c0000000000000000010576616c75651239300000000000007661"
-      "6c7565",
-      "041500000005000000000000000000000000576ed10000000000",
-      "056800000006000000000000000801060504010102030405580200006300000000000000f9ffffffffff"
-      "ffff0103080000000000000009000000000000000a000000000000000b000000000000000c000000"
-      "000000000d0000000000000009706173736564206f6e7061746368",
-      "06f30000000700000000000000000302010102ffffffffffffffff4600000000000000040000000000"
-      "000006000000000000000103080000000000000009000000000000000a000000000000000b000000"
-      "000000000c000000000000000d00000000000000036f6c643800000001a202000000000000003200"
-      "00000000000003000000000000003c0000000000000000010576616c756512393000000000000076"
-      "616c756502050000000000000005000000000500000000000000063800000001a202000000000000"
-      "00320000000000000003000000000000003c0000000000000000010576616c756512393000000000"
-      "000076616c7565",
-      "0609000000080000000000000001",
-      "072d000000090000000000000009ff00ff3f0a00000000000000fc3f0d000000000000000b0000000c00"
-      "0000006166746572",
-      "08590000000d0000000000000000000003000107080201613c05b7f28101a202000000000000003200000000"
-      "00000003000000000000003c0000000000000000010576616c756512393000000000000076616c75"
-      "65000764616d61676564",
-      "08110000000e00000000000000000004030000000000",
-      "01180000000f00000000000000010000010202010000000000000"
-      "16b72",
-      "101d0000001000000000000000ac02ff004d000000000000001604000003f9ffff01",
-      "11250000001100000000000000000ee8070300000000000000000100000000000000ffffffffffffffff",
-      "1230000000120000000000000001ff004d00000000000000ff3f0a00000000000000ff3f0b0000000000"
-      "00000c0000006166746572",
-      "131e00000013000000000000000001020161576ed10000000000000000000000000000",
-      "110c000000140000000000000005000000",
-      "1449000000150000000000000002ac02ad028200ae02af02020700000000000000080000000000000002"
-      "087b7461677d6b6579576ed1000000000001087b7461677d6b6579010000000000000000",
-      "151600000016000000000000000390030192010000000000000100",
-  };
-  // NOLINTEND(bugprone-suspicious-missing-comma)
-  ASSERT_EQ(messages_.size(), golden.size());
-  for (size_t i = 0; i < golden.size(); ++i) {
-    EXPECT_EQ(hex(bytes_of(messages_[i])), golden[i]) << "message " << i;
+TEST_F(MessageTest, MatchesTheRecording) {
+  std::vector<std::string> samples;
+  for (const Message& message : messages_) {
+    samples.push_back(bytes_of(message));
   }
+  expect_recorded_wire("data", samples);
 }
 
 TEST_F(MessageTest, ReplicateAndItsAckRoundTrip) {
@@ -384,10 +361,10 @@ TEST_F(MessageTest, Differences) {
 }
 
 TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
-  // Builds a message body: id, step, partition, flush timestamp, level 2, then the tree nodes.
+  // Builds a message body: id, step, partition, flush timestamp, level 2, tree nodes and flags.
   const auto asks = [this](std::string_view nodes) {
     std::string body(8, 'i');
-    body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes);
+    body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes) + '\0';
     std::string bytes(1, static_cast<char>(peer::MessageKind::kTreeFetch));
     const auto size = static_cast<uint32_t>(body.size());
     bytes.append(reinterpret_cast<const char*>(&size), sizeof size);

@@ -172,12 +172,29 @@ TEST(NodeFileTest, TheNewVersionIsWrittenOnlyIfItIsNeeded) {
   EXPECT_TRUE(decoded == cluster);
 }
 
+TEST(NodeFileTest, DataCentresRoundTrip) {
+  ClusterConfig cluster = small_cluster();
+  cluster.protocol_version = 300;
+  cluster.default_layer = {"", 6, 2, 3};
+  cluster.members.back().datacenter = "west";
+  cluster.members.back().is_leaving = false;
+  cluster.staged = {{ChangeKind::kJoin, 0, cluster.members.back()},
+                    {ChangeKind::kReplicas, 0, {}, 9},
+                    {ChangeKind::kMatchReplicas, 0, {}}};
+  cluster.keyspaces = {{.pattern = "a*", .scope = QuorumScope::kGlobal},
+                       {.pattern = "b*", .scope = QuorumScope::kLocal},
+                       {.pattern = "c*", .leader_datacenter = "west"}};
+  ClusterConfig decoded;
+  ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
+  EXPECT_TRUE(decoded == cluster);
+}
+
 TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   const std::string bytes = encode(small_cluster());
   ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
-  newer[8] = 6;
+  newer[8] = 7;
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
   uint64_t valid = 0;
   for (size_t bit = 80; bit < (bytes.size() - 8) * 8; ++bit) {

@@ -61,6 +61,9 @@ class RandomStates {
       }
       apply_put(state, context, version.dot, given);
     }
+    if (below(5) == 0) {
+      change_ttl(state, {++stamp_ * 65536, version.dot.actor}, below(2) * prng_(), /*now_ms=*/0);
+    }
   }
 
   std::mt19937_64 prng_;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <optional>
+#include <random>
 
 namespace kindred {
 
@@ -200,8 +201,41 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 1 and this node uses version 6"));
+      "the peer uses protocol version 1 and this node supports version"));
   EXPECT_TRUE(b_.frames.empty());
+}
+
+TEST_F(PeerLinksTest, PeersNeedOnlyOneProtocolVersionInCommon) {
+  a_.links->set_hello({1, a_.address, 0, membership::kSupportedProtocols.newest + 1});
+  a_.send(b_, "from a later release");
+  b_.links->set_hello({2, b_.address, 0, membership::kSupportedProtocols.oldest - 1});
+  b_.send(a_, "from an earlier release");
+  run_until([&] { return !b_.frames.empty() && !a_.rejections.empty(); });
+  EXPECT_TRUE(a_.rejections[0].ends_with("upgrade the peer"));
+  EXPECT_TRUE(a_.frames.empty());
+}
+
+TEST_F(PeerLinksTest, ALinkToAnotherSiteKeepsItsBacklogWhenTheSecretChanges) {
+  a_.links->set_secret("old");
+  b_.links->set_secret("old", "new");
+  a_.send(b_, "first");
+  run_until([&] { return b_.frames.size() == 1; });
+  a_.links->set_remote_peers({{b_.address, 60'000}});
+  std::mt19937_64 prng(1);
+  std::string payload(200'000, 'x');
+  for (int i = 0; i < 30; ++i) {
+    std::generate_n(payload.begin(), 100'000, [&] { return static_cast<char>(prng()); });
+    a_.send(b_, payload, kCluster, FrameKind::kData);
+  }
+  a_.send(b_, "probe", kCluster, FrameKind::kMembership);
+  a_.links->set_secret("new");
+  run_until([&] { return b_.frames.size() == 32; });
+  // The probe follows at most the two frames that fill the initial window.
+  EXPECT_TRUE(std::any_of(&b_.frames[1], &b_.frames[4],
+                          [](const auto& frame) { return frame.second == "probe"; }));
+  EXPECT_TRUE(b_.frames.back().second == payload);
+  EXPECT_LT(a_.links->wan_traffic(b_.address).bytes_sent, 4'000'000U);
+  EXPECT_EQ(a_.downs, 0);
 }
 
 TEST_F(PeerLinksTest, OverflowDropsFramesButKeepsTheLink) {

@@ -5,11 +5,11 @@
 #include "replication/colocation/key_layout.h"
 #include "server/session/clients/blocked_clients.h"
 #include "server/session/connection/authentication.h"
-#include "server/session/connection/last_write.h"
 #include "server/session/connection/lifecycle.h"
 #include "server/session/connection/output_limiter.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
+#include "server/session/connection/write_history.h"
 #include "server/session/diagnostics/command_metrics.h"
 #include "server/session/pubsub/pubsub.h"
 #include "server/session/transactions/procedure_messages.h"
@@ -98,12 +98,27 @@ TEST(AuthenticationTest, CountsWrongPasswordsUpToTheLimit) {
   EXPECT_TRUE(auth.is_login_delayed());
 }
 
-TEST(LastWriteTest, IgnoresAnEarlierCommandThatFinishesLater) {
-  LastWrite last;
+TEST(WriteHistoryTest, IgnoresAnEarlierCommandThatFinishesLater) {
+  WriteHistory last;
   const uint64_t earlier = last.next_order();
-  last.note_finished(last.next_order(), {0, "later"}, Dot{});
-  last.note_finished(earlier, {0, "earlier"}, Dot{});
-  EXPECT_EQ(last.key(), "later");
+  last.note_finished(last.next_order(), 0, "later", Dot{});
+  last.note_finished(earlier, 0, "earlier", Dot{});
+  EXPECT_EQ(last.writes().back().key, "later");
+}
+
+TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
+  WriteHistory history;
+  history.set_keeps_earlier(true);
+  const auto token = [](uint32_t part) { return TokenParts{{}, 0, part}; };
+  for (uint32_t part = 0; part <= WriteHistory::kWritesMax; ++part) {
+    history.note_submitted({.key = "k"}, token(part));
+  }
+  history.note_outcome(token(2), Dot{20, 1});
+  history.note_outcome(token(1), Dot{10, 1});
+  history.note_outcome(token(2), Dot{});  // A read has reused the token.
+  ASSERT_EQ(history.writes().size(), WriteHistory::kWritesMax);
+  EXPECT_EQ(history.writes()[0].dot.stamp, 10U);
+  EXPECT_EQ(history.writes()[1].dot.stamp, 20U);
 }
 
 TEST(PubSubDeliveryTest, ReachesChannelSubscribersBeforePatternSubscribers) {

@@ -308,7 +308,7 @@ std::vector<session::MemberStatus> OkService::member_statuses() {
   return {{.id = kSelf, .up = true, .word = membership::SwimState::kAlive, .incarnation = 1}};
 }
 
-std::vector<NodeId> OkService::first_live_holders() {
+std::vector<NodeId> OkService::advertised_nodes() {
   return std::vector<NodeId>(kPartitions, kSelf);
 }
 

@@ -95,7 +95,7 @@ class OkService final : public session::NodeService {
   std::vector<session::MemberStatus> member_statuses() override;
   std::vector<PartitionIndex> unavailable_partitions() override { return {}; }
   bool serves_any_key() override { return true; }
-  std::vector<NodeId> first_live_holders() override;
+  std::vector<NodeId> advertised_nodes() override;
   uint64_t cluster_now_ms() override { return now_ms_; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
   void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }

@@ -41,7 +41,7 @@ TEST_F(RingCommandsTest, TheSameFieldsInResp3) {
   const resp::Reply old = parsed(say(session_, "RING MEMBERS"));
   say(session_, "HELLO 3");
   const std::string bytes = say(session_, "RING MEMBERS");
-  EXPECT_TRUE(bytes.starts_with("*1\r\n%15\r\n")) << bytes;
+  EXPECT_TRUE(bytes.starts_with("*1\r\n%16\r\n")) << bytes;
   const resp::Reply fresh = parsed(bytes);
   ASSERT_EQ(old.elements[0].elements.size(), fresh.elements[0].elements.size());
   for (size_t i = 0; i < old.elements[0].elements.size(); ++i) {

@@ -164,7 +164,7 @@ class ScriptedService final : public session::NodeService {
   std::vector<session::MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<PartitionIndex> unavailable_partitions() override { return {}; }
   bool serves_any_key() override { return true; }
-  std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
+  std::vector<NodeId> advertised_nodes() override { return inner_.advertised_nodes(); }
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }
   uint64_t mono_us() override { return now_ms_ * 1000; }

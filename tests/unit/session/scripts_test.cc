@@ -227,9 +227,9 @@ TEST_F(ScriptsTest, TransactionsThatPublishAreInFlightTogether) {
 
 TEST_F(ScriptsTest, WaitIsAboutTheLastWriteThatWasSent) {
   run(line("MSET {t}a 1 {t}b 2") + line("MGET {t}a {t}c"));
-  EXPECT_EQ(session_.last_write().key(), "{t}b");
+  EXPECT_EQ(session_.write_history().writes().back().key, "{t}b");
   run(line("MSET {t}a 1 {t}b 2") + line("SET b 1"));
-  EXPECT_EQ(session_.last_write().key(), "b");
+  EXPECT_EQ(session_.write_history().writes().back().key, "b");
 }
 
 TEST_F(ScriptsTest, AClientIsNotRefusedBecauseOfItsOwnScript) {

@@ -20,7 +20,7 @@ export default {
       })).sort((a, b) => Math.abs(b.after - b.before) - Math.abs(a.after - a.before));
     },
     most: ({ rows }) => Math.max(...rows.map(({ after }) => after)),
-    remaining: ({ plan, report }) => plan.crowded.reduce((least, { nodes }) => Math.min(least, nodes), report.replicas),
+    remaining: ({ plan }) => plan.crowded.reduce((least, { nodes }) => Math.min(least, nodes), plan.replicas),
     losesServingNode: ({ plan, report }) => plan.changes.some((change) => change.startsWith(`leave ${report.node} (`)),
   },
   template: `
@@ -31,13 +31,14 @@ export default {
         <ui-stat label="Replicas to copy" :value="$fmt.count(copies)"/>
         <ui-stat label="Data to copy, estimated" :value="$fmt.bytes(bytes)"/>
       </div>
-      <ui-notice v-if="remaining < report.replicas" tone="warning">
-        Partitions will have only {{ $fmt.plural(remaining, 'node') }} for {{ report.replicas }} replicas, so they will
+      <ui-notice v-if="remaining < plan.replicas" tone="warning">
+        Partitions will have only {{ $fmt.plural(remaining, 'node') }} for {{ plan.replicas }} replicas, so they will
         tolerate fewer failures than configured.
       </ui-notice>
       <ui-notice v-else-if="plan.crowded.length" tone="warning">
         The replicas of {{ $fmt.plural(plan.crowded.length, 'partition') }} cannot all be on different nodes in different zones.
       </ui-notice>
+      <ui-notice v-if="plan.warning" tone="warning">{{ plan.warning }}.</ui-notice>
       <ui-notice v-if="losesServingNode" tone="warning">
         {{ report.node }} serves this page and will exit. Open another node's console to watch the change to its end.
       </ui-notice>

@@ -1,11 +1,12 @@
 import { totalHints } from '../cluster.js';
 import { duration } from '../format.js';
 import { link } from '../router.js';
+import DatacenterTable from './datacenter_table.js';
 import TrafficCharts from './traffic_charts.js';
 
 /** Shows the server's diagnoses, the main numbers and the recent traffic. */
 export default {
-  components: { TrafficCharts },
+  components: { DatacenterTable, TrafficCharts },
   props: { report: Object },
   computed: {
     hints: ({ report }) => totalHints(report),
@@ -61,6 +62,7 @@ export default {
           <ui-stat label="Last backup" :value="backupAge" :note="backupNote"/>
         </div>
       </ui-card>
+      <datacenter-table v-if="report.datacenters?.length" :sites="report.datacenters"/>
       <traffic-charts v-if="report.member"/>
     </div>`,
 };

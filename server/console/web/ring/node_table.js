@@ -33,7 +33,7 @@ export default {
               <button class="btn btn-sm btn-link p-0" :title="node.can_stop_reason" @click="$emit('select', node.name)">Why?</button>
             </template>
           </td>
-          <td>{{ node.zone }}</td>
+          <td>{{ [node.datacenter, node.zone].filter(Boolean).join(' / ') }}</td>
           <td class="num">{{ $fmt.count(node.partitions) }}</td>
           <td v-if="node.version === null" colspan="6" class="text-muted">
             No answer{{ node.down_ms === null ? '' : ' for ' + $fmt.duration(node.down_ms) }} ·

@@ -1,0 +1,63 @@
+#include "replication/atomic/early_elections.h"
+
+#include "replication/atomic/log/majority.h"
+
+namespace kindred::atomic {
+namespace {
+
+/// The nodes of a site usually come up together, so the first pass waits for the rest of them.
+constexpr uint64_t kFirstPassDelayUs = 200'000;
+constexpr uint64_t kPassIntervalUs = 1'000'000;
+/// The passes are limited, because a preferred replica may be unable to lead for a long time.
+constexpr uint32_t kElectionPassesMax = 15;
+
+}  // namespace
+
+void EarlyElections::schedule() {
+  if (core_.topology.farthest_us() != 0 && passes_left_ != kElectionPassesMax) {
+    passes_left_ = kElectionPassesMax;
+    pass_at_us_ = 0;
+  }
+}
+
+void EarlyElections::tick(Now now) {
+  if (passes_left_ == 0 || !core_.knows_time || now.mono_us < pass_at_us_) {
+    return;
+  }
+  if (pass_at_us_ == 0) {
+    pass_at_us_ = now.mono_us + kFirstPassDelayUs;
+    return;
+  }
+  bool has_searched = false;
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    // A new leader contacts only the replicas. Other nodes have to ask whether the term has
+    // changed.
+    const bool may_be_outdated =
+        passes_left_ == kElectionPassesMax && !core_.topology.is_served_here(partition);
+    if (is_electable(partition) && (may_be_outdated || !has_preferred_leader(partition))) {
+      locator_.verify(partition, now);
+      has_searched = true;
+    }
+  }
+  passes_left_ = has_searched ? passes_left_ - 1 : 0;
+  pass_at_us_ = now.mono_us + kPassIntervalUs;
+}
+
+/// A moving partition is left alone, because each phase of the move ends the leader's term.
+bool EarlyElections::is_electable(uint16_t partition) const {
+  const core::Topology& topology = core_.topology;
+  return topology.is_mine(partition) && topology.partition_distance_us(partition) != 0 &&
+         !topology.is_moving(partition) && !core_.draining && is_majority_up(core_, partition);
+}
+
+bool EarlyElections::has_preferred_leader(uint16_t partition) const {
+  for (const NodeId node : core_.topology.owners(partition)) {
+    if (core_.topology.is_up(node) && !core_.topology.is_departing(node)) {
+      return node == locator_.known_leader(partition);
+    }
+  }
+  return true;
+}
+
+}  // namespace kindred::atomic

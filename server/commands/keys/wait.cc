@@ -1,0 +1,123 @@
+#include "server/commands/keys/wait.h"
+
+#include <algorithm>
+#include <map>
+#include <string_view>
+#include <utility>
+
+namespace kindred::commands {
+
+namespace {
+
+constexpr uint64_t kWaitAttemptMs = 1000;
+/// After the timeout, each key that has not been counted yet gets this long.
+constexpr uint64_t kWaitOvertimeMs = 50;
+/// A worker admits a limited number of operations, and other clients need most of them.
+constexpr size_t kWaitWindowKeys = 256;
+
+static_assert(session::WriteHistory::kWritesMax <= session::kPartsMax);
+
+}  // namespace
+
+uint8_t Wait::AwaitedKey::replicas() const {
+  return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
+}
+
+void Wait::start(Call& call) {
+  auto& writes = call.session().write_history().writes();
+  writes.back().replicas = 0;  // The last write is always counted afresh.
+  std::map<std::pair<uint8_t, std::string_view>, AwaitedKey> by_key;
+  for (Write& write : writes) {
+    if (write.replicas < replicas_) {
+      by_key[{write.database, write.key}].writes.push_back(&write);
+    }
+  }
+  for (auto& [name, key] : by_key) {
+    keys_.push_back(std::move(key));
+  }
+  begin_pass(call, kWaitWindowKeys);
+  advance(call);
+}
+
+void Wait::begin_pass(Call& call, size_t window) {
+  pass_began_ms_ = call.now_ms();
+  attempt_ms_ = std::min(until_ms_ - std::min(until_ms_, pass_began_ms_), kWaitAttemptMs);
+  attainable_ = replicas_;
+  next_ = 0;
+  window_ = window;
+}
+
+void Wait::advance(Call& call) {
+  pump_.run([&] { return step(call); });
+}
+
+/// Asks about the next key or ends the pass. Returns false if there is nothing to do for now.
+bool Wait::step(Call& call) {
+  if (next_ < keys_.size() && in_flight_ < window_) {
+    if (const size_t index = next_++; keys_[index].replicas() < attainable_) {
+      ask(call, index);
+    }
+    return true;
+  }
+  if (in_flight_ != 0 || has_replied_) {
+    return false;
+  }
+  end_pass(call);
+  return true;
+}
+
+void Wait::ask(Call& call, size_t index) {
+  const std::vector<Write*>& writes = keys_[index].writes;
+  Operation operation;
+  operation.kind = OpKind::kWaitForReplicas;
+  operation.key =
+      call.hub().gateway().layout().client_key(writes.front()->database, writes.front()->key);
+  operation.set_replicas_wanted(attainable_);
+  // A later write by the same actor implies the earlier ones.
+  std::map<ActorId, Stamp> latest;
+  for (const Write* write : writes) {
+    if (!write->dot.is_zero()) {
+      latest[write->dot.actor] = std::max(latest[write->dot.actor], write->dot.stamp);
+    }
+  }
+  for (const auto& [actor, stamp] : latest) {
+    operation.context.covered.add_dot({stamp, actor});
+  }
+  const uint64_t now_ms = call.now_ms();
+  const uint64_t left_ms = until_ms_ - std::min(until_ms_, now_ms);
+  const uint64_t least_ms = now_ms == pass_began_ms_ ? 1 : kWaitOvertimeMs;
+  operation.quorum.timeout_ms =
+      static_cast<uint32_t>(std::clamp(left_ms, least_ms, kWaitAttemptMs));
+  ++in_flight_;
+  call.ask(operation, static_cast<uint32_t>(index));
+}
+
+void Wait::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
+  for (Write* write : keys_[part].writes) {
+    write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
+  }
+  attainable_ = std::min<int64_t>(attainable_, keys_[part].replicas());
+  --in_flight_;
+  window_ = kWaitWindowKeys;
+  advance(call);
+}
+
+void Wait::end_pass(Call& call) {
+  const uint64_t now_ms = call.now_ms();
+  // Try again only if this pass used at least half of its timeout. A quicker answer means that no
+  // more replicas were left to wait for, so the count would not grow.
+  const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
+  const bool may_grow = is_wanted && now_ms - pass_began_ms_ >= attempt_ms_ / 2;
+  if (attainable_ < replicas_ && now_ms < until_ms_ && may_grow) {
+    return begin_pass(call, /*window=*/1);  // One key shows whether more replicas are reachable.
+  }
+  has_replied_ = true;
+  uint8_t lowest = UINT8_MAX;
+  for (const Write& write : call.session().write_history().writes()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  call.reply().integer(lowest);
+}
+
+}  // namespace kindred::commands

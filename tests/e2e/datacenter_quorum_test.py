@@ -1,0 +1,51 @@
+"""With the local quorum scope, commands on many keys stay within the site, and WAIT reaches the others."""
+
+import unittest
+
+from harness.clients import connect
+from harness.wait import wait_until
+from harness.wan import WanCluster
+
+
+class LocalQuorumTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = WanCluster({"east": 3, "west": 1}, 60, {"replicas": 3, "ring-partitions": 16})
+        self.addCleanup(self.cluster.destroy)
+        self.cluster.start()
+        self.east = connect(self.cluster.site("east")[0])
+        self.west = connect(self.cluster.site("west")[0])
+
+    def test_commands_work_from_the_start_of_an_outage(self):
+        self.cluster.isolate(self.cluster.site("west"))
+        for client in (self.east, self.west):
+            self.assertTrue(client.mset({"{t}a": 1, "{t}b": 2}))
+            self.assertEqual([int(value) for value in client.mget("{t}a", "{t}b")], [1, 2])
+            self.assertEqual(client.exists("{t}a", "{t}b", "{t}c"), 2)
+            client.sadd("s1", "x", "y")
+            client.sadd("s2", "y", "z")
+            self.assertEqual(len(client.sinter("s1", "s2")), 1)
+            self.assertEqual(client.delete("{t}a", "{t}b"), 2)
+            self.assertEqual(len(client.keys()), 2)
+            self.assertCountEqual(client.scan_iter(), client.keys())
+            self.assertIn(client.randomkey(), client.keys())
+            self.assertEqual(client.dbsize(), 2)
+            pipeline = client.pipeline(transaction=False)
+            for i in range(50):
+                pipeline.set("k", "overwritten").set("k", i).get("k")
+            self.assertEqual([int(value) for value in pipeline.execute()[2::3]], list(range(50)))
+
+    def test_wait_covers_all_earlier_writes(self):
+        keys = [f"k{i}" for i in range(300)]
+        self.east.eval("redis.call('set', KEYS[1], 1) redis.call('set', KEYS[2], 1)", 2, "a", "b")
+        self.cluster.isolate(self.cluster.site("west"))
+        self.east.mset(dict.fromkeys(keys, 1))
+        self.east.delete("missing")
+        self.assertEqual(self.east.wait(2, 1500), 1)
+        self.cluster.heal()
+        self.east.set("last", 1)
+        wait_until(lambda: self.east.wait(2, 2000) == 2, 30, "the other site has the writes")
+        self.assertEqual(self.west.exists("a", "b", *keys), len(keys) + 2)
+
+
+if __name__ == "__main__":
+    unittest.main()
