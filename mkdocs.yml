@@ -26,6 +26,7 @@ nav:
       - Migrating from and to Redis: migration.md
       - Handling concurrent writes: versions.md
       - Configuring keyspaces: keyspaces.md
+      - Running in several data centres: datacenters.md
       - Sizing a cluster: sizing.md
       - Running and monitoring a service: service.md
       - Finding hot and large keys: hot-keys.md
@@ -96,6 +97,8 @@ nav:
       - Partition assignment: design/claim.md
       - Ring changes: design/ring-changes.md
       - Failure detection: design/gossip.md
+      - Several data centres: design/datacenters.md
+      - Writes without a leader: design/leaderless-writes.md
       - Distance: design/distance.md
       - Changing addresses: design/addresses.md
       - Hinted handoff: design/hints.md

@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: 69620183c92f6c823b9eb627c572f47fe03a8290a503e9a85a8cde43ac3a8060
+# Checksum: 7884e71f9e41c30f066b67f0d7a6c5ec8c95578c1467f7571fceb896e7c34da8
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

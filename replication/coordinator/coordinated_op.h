@@ -226,6 +226,7 @@ struct WriteState {
   /// fallback nodes, and only once `uses_other_sites` is set.
   core::AckSet remote_acks;
   bool uses_other_sites = false;
+  bool is_exchanging = false;  // True during a round of PartitionWaits.
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
   /// The nodes that refused the write for a temporary reason, such as having a different version of

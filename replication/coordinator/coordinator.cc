@@ -20,7 +20,8 @@ constexpr uint64_t kForwardedWorkFactor = 5;
 }  // namespace
 
 Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
-                         replica::CatchUps& catch_ups, atomic::Leadership& leadership)
+                         replica::CatchUps& catch_ups, atomic::Leadership& leadership,
+                         PartitionWaits::Exchange exchange)
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
@@ -31,8 +32,9 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
       repairs_(core, replica),
       reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this,
                     leadership.splitter(), leadership.version_queries()}),
+      partition_waits_(core, requests_, quorums_, std::move(exchange)),
       writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
-                     catch_ups}),
+                     catch_ups, partition_waits_}),
       leaderless_writes_(core, {requests_, request_router_, quorums_, own_, reads_, writes_,
                                 repairs_, catch_ups}) {}
 

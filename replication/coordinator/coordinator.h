@@ -22,7 +22,8 @@ namespace kindred::coordinator {
 class Coordinator : private RequestRunner {
  public:
   Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
-              replica::CatchUps& catch_ups, atomic::Leadership& leadership);
+              replica::CatchUps& catch_ups, atomic::Leadership& leadership,
+              PartitionWaits::Exchange exchange);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 
@@ -89,6 +90,7 @@ class Coordinator : private RequestRunner {
   LocalStateLoader own_;
   ReadRepairs repairs_;
   Reads reads_;
+  PartitionWaits partition_waits_;
   Writes writes_;
   LeaderlessWrites leaderless_writes_;
 };

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
+#include <utility>
 #include "replication/causal/clock.h"
 #include "replication/core/busy_nodes.h"
 #include "replication/core/hints/hint_store.h"
@@ -81,6 +83,8 @@ struct ShardCore {
   HintReader hint_reader;
   HintStore hint_store;
   MissedWrites missed_writes;  // SiteRepair takes these over at the next tick.
+  /// The partitions that a repair has changed, with its source. SiteRepair takes these over too.
+  std::set<std::pair<uint16_t, NodeId>> repaired_from;
   KeyStore store;
   PageWork page_work{config, ports, large, store};
   KeyLoads loads{*this};

@@ -9,8 +9,8 @@
 
 namespace kindred::core {
 
-/// A node's own number for a site. It is valid until the cluster configuration changes, and is never
-/// stored or sent to another node.
+/// A node's own number for a site. It is valid until the cluster configuration changes, and is
+/// never stored or sent to another node.
 using SiteId = uint16_t;
 inline constexpr SiteId kLocalSite = 0;
 

@@ -142,6 +142,8 @@ inline constexpr uint16_t kBehindOthers = 4096;
 // Marks a procedure that consists of reads and mergeable writes of the operation's key, so that it
 // needs no leader. It shares a bit with kIfAbsent, which does not apply to procedures.
 inline constexpr uint16_t kMergeable = 1;
+// Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
+inline constexpr uint16_t kWholePartition = 2;
 // Makes a write fill in Outcome::effects.
 inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag

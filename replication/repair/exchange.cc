@@ -519,6 +519,7 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const core::Loca
       return fail(exchange);
     }
     core_.notifications.note_arrival(ref, 0, now);
+    core_.repaired_from.emplace(ref.partition, exchange.result.peer);
     key.is_storing = status == StoreStatus::kPending;
   }
   if (peer_needs_update) {
@@ -597,10 +598,19 @@ void Exchanges::tick(Now now) {
       continue;
     }
     const bool is_blocked = exchange->is_waiting || exchange->open_keys > 0;
-    if (is_blocked && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+    // Congestion extends the timeout only up to a limit, because a full link drops messages.
+    const uint64_t congested_us =
+        exchange->is_remote ? std::min(core_.busy.reported_us(exchange->result.peer),
+                                       exchange->heard_us + core::LargeWork::kKeyWorkUsMax)
+                            : 0;
+    const auto is_late = [&] {
+      return is_blocked &&
+             now.mono_us > std::max(exchange->heard_us, congested_us) + kExchangeTimeoutUs;
+    };
+    if (is_late()) {
       note_transfer_progress(*exchange, now);
     }
-    if (is_blocked && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+    if (is_late()) {
       fail(*exchange);
     } else {
       advance(*exchange, now);
@@ -610,11 +620,8 @@ void Exchanges::tick(Now now) {
 
 /// Extends the timeout while a large value is being transferred, because its reply arrives only at
 /// the end. The same applies while CatchUps synchronises a large collection, which has its own
-/// timeout, and while the WAN is congested.
+/// timeout.
 void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
-  if (exchange.is_remote) {
-    exchange.heard_us = std::max(exchange.heard_us, core_.busy.reported_us(exchange.result.peer));
-  }
   exchange.heard_us = std::max(exchange.heard_us,
                                core_.large_work.page_progress_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {

@@ -163,8 +163,47 @@ void SiteRepair::collect_missed_writes(Now now) {
   }
 }
 
+/// Another site repairs only one replica here, and the others may not know that they lack anything.
+void SiteRepair::collect_repairs(Now now) {
+  for (const auto& [partition, source] : std::exchange(core_.repaired_from, {})) {
+    if (core_.topology.sites().is_local(source)) {
+      continue;
+    }
+    for (const NodeId peer : live_replicas(partition, site_of(core_.self))) {
+      if (peer != core_.self) {
+        to_spread_.try_emplace({partition, peer}, now.mono_us + kJobDelayUs);
+      }
+    }
+  }
+}
+
+void SiteRepair::spread_repairs(Now now) {
+  for (auto at = to_spread_.begin(); at != to_spread_.end();) {
+    const auto pair = at->first;
+    if (now.mono_us < at->second || spreading_.contains(pair)) {
+      ++at;
+      continue;
+    }
+    at = to_spread_.erase(at);
+    const auto [partition, peer] = pair;
+    if (core_.draining || !core_.replicas.serves(partition) || !core_.topology.is_up(peer) ||
+        !core_.topology.cluster().holds(partition, peer)) {
+      continue;
+    }
+    spreading_.insert(pair);
+    const auto done = [this, pair](bool ok) {
+      spreading_.erase(pair);
+      if (!ok) {
+        to_spread_.try_emplace(pair, polled_us_ + kJobDelayUs);
+      }
+    };
+    anti_entropy_.exchange(partition, peer, now, done, ExchangeKind::kBulk);
+  }
+}
+
 void SiteRepair::tick(Now now) {
   collect_missed_writes(now);
+  collect_repairs(now);
   if (now.mono_us < polled_us_ + kJobPollUs) {
     return;
   }
@@ -186,6 +225,7 @@ void SiteRepair::tick(Now now) {
     }
     save_lag(partition);
   }
+  spread_repairs(now);
   resume_postponed(now);
 }
 
@@ -325,7 +365,13 @@ core::SiteBacklogs SiteRepair::backlogs() const {
     sites[site_of(where.second)].add(missed);
   }
   for (const core::HintsOfTarget& hints : core_.hints.pending()) {
-    sites[site_of(hints.target)].add({.writes = hints.count, .hint_bytes = hints.bytes});
+    // A fallback node has no job for the partition, so only its hints show the lag.
+    const bool is_fallback = std::ranges::any_of(
+        core_.hints.partitions_of(hints.target),
+        [this](uint16_t partition) { return !core_.topology.is_served_here(partition); });
+    sites[site_of(hints.target)].add({.oldest_ms = is_fallback ? hints.oldest_ms : 0,
+                                      .writes = hints.count,
+                                      .hint_bytes = hints.bytes});
   }
   sites.erase(site_of(core_.self));
   return sites;

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -36,7 +37,9 @@ class SiteRepair {
   void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done);
   void tick(Now now);
   bool active() const {
-    return !jobs_.empty() || postpones_until_us_ != 0 || !core_.missed_writes.empty();
+    return !jobs_.empty() || postpones_until_us_ != 0 || !core_.missed_writes.empty() ||
+           !to_spread_.empty() ||
+           (core_.topology.sites().has_remote() && !core_.repaired_from.empty());
   }
 
   /// Returns the hints and the missed writes for each remote site.
@@ -73,6 +76,8 @@ class SiteRepair {
   void for_each_job(uint16_t partition, const std::function<void(const Job&)>& visit) const;
   Job& require(uint16_t partition, NodeId remote, Now now);
   void collect_missed_writes(Now now);
+  void collect_repairs(Now now);
+  void spread_repairs(Now now);
   bool is_obsolete(const JobId& id) const;
   void advance(const JobId& id, Job& job, Now now);
   void wait_for_site(uint16_t partition, Job& job, Now now);
@@ -87,6 +92,9 @@ class SiteRepair {
   AntiEntropy& anti_entropy_;
   const IsSending is_sending_;
   std::map<JobId, Job> jobs_;
+  /// When to pass a repair from another site on, by partition and peer in this site.
+  std::map<std::pair<uint16_t, NodeId>, uint64_t> to_spread_;
+  std::set<std::pair<uint16_t, NodeId>> spreading_;  // The exchanges that are doing so.
   size_t running_ = 0;
   uint64_t cycles_ = 0;
   uint64_t polled_us_ = 0;

@@ -324,6 +324,7 @@ void CatchUps::on_updated(Run& run, const core::Updated& updated, Now now) {
   run.result.has_new_data = updated.after != updated.before;
   run.result.is_ahead = updated.after != run.digest;
   if (run.result.has_new_data && updated.status != StoreStatus::kFailed) {
+    core_.repaired_from.emplace(key_of(run).partition, run.peer);
     core_.notifications.note_arrival(key_of(run), 0, now);
   }
   if (updated.status != StoreStatus::kPending) {

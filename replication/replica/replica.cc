@@ -291,6 +291,9 @@ void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
   }
   if (updated.before != updated.after) {
     core_.notifications.note_arrival(task.key.ref(), task.is_repair ? 0 : task.written, now);
+    if (task.is_repair && core::TableId::kind_of(task.ack.id) == core::IdKind::kExchangedKey) {
+      core_.repaired_from.emplace(task.key.partition(), task.from);
+    }
   }
   end_store(task, updated.status, task.ack);
 }

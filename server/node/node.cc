@@ -358,7 +358,10 @@ void Node::alive_changed(NodeId member, bool is_up) {
 
 void Node::distance_changed(NodeId member, uint64_t distance_us) {
   channel_.set_distance(member, distance_us);
-  workers_.run_on_all([member, distance_us](worker::Worker& worker) {
+  const auto network_ms = static_cast<uint32_t>(membership::kRoundTripsPerRequest *
+                                                membership_.state().farthest_us() / 1000);
+  workers_.run_on_all([member, distance_us, network_ms](worker::Worker& worker) {
+    worker.hub().set_network_time(network_ms);
     if (worker.driver() != nullptr) {
       worker.driver()->shard().set_distance(member, distance_us);
     }

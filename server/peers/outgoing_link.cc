@@ -119,6 +119,10 @@ void OutgoingLink::send_large(peer::LargeFrame frame) {
                             : context_.queue_budget_bytes;
   if (admit(frame.size(), large_.waiting_bytes(), std::min(LinkContext::kLargeBytesMax, budget),
             /*ignores_limit=*/false)) {
+    while (large_positions_.size() > large_.frames().size()) {
+      large_positions_.pop_front();
+    }
+    large_positions_.push_back(backlog_removed_ + backlog_.size());
     large_.push(std::move(frame));
     drained();
   }
@@ -226,7 +230,7 @@ void OutgoingLink::drained() {
     if (is_window_closed()) {
       return;
     }
-    if (!backlog_.empty()) {
+    if (!backlog_.empty() && !is_large_frames_turn()) {
       append_backlog();
       continue;
     }
@@ -258,12 +262,19 @@ void OutgoingLink::report_busy() {
   }
 }
 
+bool OutgoingLink::is_large_frames_turn() const {
+  return wan_ && was_backlog_last_ && !large_.empty() && !resume_timer_.active() &&
+         backlog_removed_ >= large_positions_[large_positions_.size() - large_.frames().size()];
+}
+
 void OutgoingLink::append_backlog() {
+  was_backlog_last_ = true;
   const size_t bytes_max = wan_ ? peer::kBatchPlainBytesMax : peer::kPartBytes;
   for (size_t bytes = 0; !backlog_.empty() && bytes < bytes_max; backlog_.pop_front()) {
     append(backlog_.front());
     bytes += backlog_.front().size();
     backlog_bytes_ -= backlog_.front().size();
+    ++backlog_removed_;
   }
 }
 
@@ -395,6 +406,7 @@ void OutgoingLink::report_large_progress() {
 }
 
 void OutgoingLink::append_part() {
+  was_backlog_last_ = false;
   report_large_progress();
   const bool may_pause = std::ranges::all_of(large_.frames(), [](const peer::LargeFrame& frame) {
     return frame.size() >= LargeValueThrottle::kValueBytesMin &&
@@ -470,6 +482,7 @@ void OutgoingLink::disconnect() {
   reader_.reset();
   up_ = false;
   clear_queue();
+  backlog_removed_ += backlog_.size();
   backlog_.clear();
   backlog_bytes_ = 0;
 }

@@ -84,6 +84,9 @@ class OutgoingLink final : public io::TcpHandler {
   /// Returns true if only urgent frames may be sent until credits arrive or the link is renewed.
   bool is_window_closed() const;
   void take_credits(std::string_view credits);
+  /// Returns true if the first large frame goes before `backlog_`. The backlog of a WAN may never
+  /// empty, so the two take turns once the frames that were queued earlier have been sent.
+  bool is_large_frames_turn() const;
   /// Moves the next frames from `backlog_` to `queue_`.
   void append_backlog();
   /// Decides whether a frame can be queued and updates the metrics. Returns false if it must be
@@ -130,6 +133,11 @@ class OutgoingLink final : public io::TcpHandler {
   /// frames can overtake them.
   std::deque<std::string> backlog_;
   size_t backlog_bytes_ = 0;
+  uint64_t backlog_removed_ = 0;  // The number of frames that have ever left `backlog_`.
+  /// For each large frame, the value of `backlog_removed_` at which no earlier frame is waiting.
+  /// The last entry belongs to the last frame of `large_`.
+  std::deque<uint64_t> large_positions_;
+  bool was_backlog_last_ = false;  // True if `backlog_` had its turn more recently than `large_`.
   /// The last time at which the queues were empty or were reported as busy.
   uint64_t busy_since_us_ = 0;
   PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.

@@ -55,8 +55,7 @@ bool Call::failed(const Outcome& outcome) {
   }
   const ReplySlot& own = slot();
   const bool writes = own.spec->has(commands::CommandFlag::kWrite);
-  const uint32_t timeout_ms =
-      own.timeout_ms != 0 ? own.timeout_ms : hub().settings().request_timeout_ms;
+  const uint32_t timeout_ms = own.timeout_ms != 0 ? own.timeout_ms : hub().request_timeout_ms();
   error(outcome_error(outcome, writes, timeout_ms));
   return true;
 }

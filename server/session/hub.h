@@ -130,6 +130,9 @@ class SessionHub final : public ServiceClient {
   SharedCounters& counters() { return counters_; }
   SessionStats& stats() { return metrics_.stats(); }
   SessionSettings& settings() { return settings_; }
+  /// Returns the configured request timeout plus the time that a request may spend on the network.
+  uint32_t request_timeout_ms() const { return settings_.request_timeout_ms + network_time_ms_; }
+  void set_network_time(uint32_t time_ms) { network_time_ms_ = time_ms; }
   NodeService& service() { return *service_; }
   Tracking& tracking() { return tracking_; }
   const access::Users& users() const { return *users_; }
@@ -156,6 +159,7 @@ class SessionHub final : public ServiceClient {
   void push_to(SessionId id, const PubSub::Write& write);
 
   SessionSettings& settings_;
+  uint32_t network_time_ms_ = 0;
   SharedCounters& counters_;
   NodeService* service_ = nullptr;
   std::mt19937_64 random_;

@@ -166,7 +166,7 @@ void Session::process() {
   if (config_changes_ != hub_.gateway().config_changes()) [[unlikely]] {
     // The keys of requests that are already parsed may now belong to other partitions.
     config_changes_ = hub_.gateway().config_changes();
-    write_history_.set_keeps_earlier(hub_.gateway().has_several_sites());
+    write_history_.set_keeps_earlier(hub_.gateway().has_several_sites(), hub_.gateway().layout());
     select(database_);
     order_.set_stale_routes(!slots().empty());
   }

@@ -46,6 +46,21 @@ class LocalQuorumTest(unittest.TestCase):
         wait_until(lambda: self.east.wait(2, 2000) == 2, 30, "the other site has the writes")
         self.assertEqual(self.west.exists("a", "b", *keys), len(keys) + 2)
 
+    def test_wait_covers_more_writes_than_a_connection_remembers(self):
+        keys = [f"k{i}" for i in range(3000)]
+        self.cluster.isolate(self.cluster.site("west"))
+        pipeline = self.east.pipeline(transaction=False)
+        for key in keys:
+            pipeline.sadd(key, "x")
+        for i in range(1100):
+            pipeline.set("last", i)
+        pipeline.execute()
+        self.assertLess(self.east.wait(2, 500), 2)
+        self.cluster.heal()
+        wait_until(lambda: self.east.wait(2, 2000) == 2, 30, "the other site has the writes")
+        self.cluster.isolate(self.cluster.site("west"))
+        self.assertEqual(self.west.exists(*keys), len(keys))
+
 
 if __name__ == "__main__":
     unittest.main()

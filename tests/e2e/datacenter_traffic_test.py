@@ -18,6 +18,10 @@ def connect(node):
     return redis.Redis(port=node.port, socket_timeout=60, single_connection_client=True)
 
 
+def bytes_sent(nodes):
+    return sum(connect(node).info("datacenters")["datacenter1"]["bytes_sent"] for node in nodes)
+
+
 def wait_for_startup(cluster):
     """Waits for the elections and repairs that follow a start, because they copy keys too."""
     clients = [connect(node) for node in cluster.nodes]
@@ -51,10 +55,12 @@ class WanTrafficTest(unittest.TestCase):
         directives = {**DIRECTIVES, "quorum-scope": "global", "write-quorum": 6}
         with WanCluster(SITES, 60, directives, megabits=16) as cluster, connect(cluster.nodes[0]) as client:
             wait_for_startup(cluster)
-            for command in ("SET", "SETNX"):  # SETNX is replicated through the log.
-                before = cluster.wan_bytes()
+            # SETNX uses the log. If its leader is in the west, the value crosses once in each direction.
+            for command in ("SET", "SETNX"):
+                before = {site: bytes_sent(cluster.site(site)) for site in SITES}
                 self.assertTrue(client.execute_command(command, "{tag}" + command, value))
-                self.assertLess(cluster.wan_bytes() - before, 1.5 * len(value), command)
+                sent = [bytes_sent(cluster.site(site)) - before[site] for site in SITES]
+                self.assertAlmostEqual((sum if command == "SET" else max)(sent) / len(value), 1, delta=0.25)
 
     def test_no_request_fails_when_a_remote_node_becomes_unreachable(self):
         directives = {**DIRECTIVES, "quorum-scope": "global", "workers": 2}

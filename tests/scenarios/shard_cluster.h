@@ -46,7 +46,8 @@ class ListedProcedure final : public Procedure {
   Outcome last_;
 };
 
-/// Builds requests and runs them on a cluster of real shards. A derived fixture supplies the network.
+/// Builds requests and runs them on a cluster of real shards. A derived fixture supplies the
+/// network.
 class ShardCluster : public testing::Test {
  protected:
   ShardCluster(uint32_t nodes, uint32_t replicas) : world_(1, nodes, replicas) {}

@@ -349,7 +349,8 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
     check(name);
   }
   if (with_sites.value_or(true)) {
-    for (const char* name : {"wan_cut", "wan_cut_one_way", "site_crash", "joined_with_site", "left_with_site",
+    for (const char* name :
+         {"wan_cut", "wan_cut_one_way", "site_crash", "joined_with_site", "left_with_site",
           "lost_with_site", "local_in_outage", "session_atomic_read", "session_waited"}) {
       check(name);
     }

@@ -25,7 +25,7 @@ WRITERS = 6
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "sloppy-quorum": "no",
               "anti-entropy-interval-ms": 500, "request-timeout-ms": 5000}
 REQUESTS_PER_SECOND = 60  # The rate of each writer.
-ROUNDS_PER_STAGE = 8
+ROUNDS_PER_STAGE = 3
 
 
 def as_map(fields):

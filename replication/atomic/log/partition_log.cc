@@ -273,10 +273,13 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
     waiter.through = std::max(waiter.through, entries_.committed().index);
   }
   const uint64_t start_us = context_.core.busy.timeout_start_us(partition_, waiter.began_us);
+  // Across a WAN, a healthy transaction can stay prepared for five round trips.
+  const uint64_t wait_us =
+      context_.request_timeout_us() / 2 + 2 * context_.core.topology.farthest_us();
   if (waiter.began_us == 0) {
     waiter.began_us = now.mono_us;
   } else if (now.mono_us >=
-             std::max(start_us + context_.request_timeout_us() / 2,
+             std::max(start_us + wait_us,
                       context_.core.large_work.extended_deadline_us(log_progress_id(
                           context_.core.topology.partitions().first_layer(partition_))))) {
     waiter.give_up_on_prepared();

@@ -111,11 +111,26 @@ size_t VersionQueries::smallest_local_quorum(const VersionQuery& message, uint8_
   return smallest;
 }
 
+/// Returns the partition's move if the query needs both its old and its new replicas. Like a local
+/// write, spread() does, because the new replicas may already have copied the key.
+const membership::Move* VersionQueries::move_to_cover(const Query& query) const {
+  const bool spreads = query.call->term == 0 && query.message.kind == VersionQuery::Kind::kAwait;
+  return spreads ? core_.topology.cluster().find_move(query.partition) : nullptr;
+}
+
 bool VersionQueries::has_quorum(const Query& query) const {
+  if (const membership::Move* move = move_to_cover(query); move != nullptr) {
+    return has_quorum_among(query, core_.topology.cluster().ring.owners(query.partition)) &&
+           has_quorum_among(query, move->new_replicas);
+  }
+  return has_quorum_among(query, core_.topology.owners(query.partition));
+}
+
+bool VersionQueries::has_quorum_among(const Query& query, std::span<const NodeId> nodes) const {
   uint8_t replicas = 0;
   size_t counted = 0;
   size_t awaited = 0;
-  for (const NodeId node : core_.topology.owners(query.partition)) {
+  for (const NodeId node : nodes) {
     if (!is_asked(query, node)) {
       continue;
     }
@@ -145,7 +160,7 @@ void VersionQueries::advance(Queries::iterator position, Now now) {
     return end(position, ok);
   }
   uint64_t distance_us = 0;
-  for (const NodeId node : core_.topology.owners(query.partition)) {
+  for (const NodeId node : core_.topology.holders(query.partition)) {
     if (const auto reply = query.replies.find(node);
         reply != query.replies.end() && !reply->second) {
       query.replies.erase(reply);  // The replica may have become usable since.

@@ -69,6 +69,8 @@ class VersionQueries {
   bool is_down(const ClientSite& client, NodeId node) const;
   size_t smallest_local_quorum(const VersionQuery& message, uint8_t replicas) const;
   bool has_quorum(const Query& query) const;
+  bool has_quorum_among(const Query& query, std::span<const NodeId> nodes) const;
+  const membership::Move* move_to_cover(const Query& query) const;
   void advance(Queries::iterator position, Now now);
   void end(Queries::iterator position, bool ok);
 

@@ -16,10 +16,15 @@ void VersionResponder::on_query(NodeId from, uint16_t partition, const VersionQu
     return;
   }
   const bool awaits = query.kind == VersionQuery::Kind::kAwait;
-  if (!core_.replicas.serves(partition) || (awaits && !core_.storage.accepts_writes())) {
+  const core::ReplicaState state = core_.replicas.at(partition).state;
+  const bool takes_writes =
+      (state == core::ReplicaState::kBootstrapped || state == core::ReplicaState::kArriving) &&
+      core_.storage.accepts_writes();
+  if (!(awaits ? takes_writes : core_.replicas.serves(partition))) {
     return network_.send_to_shard(from, query.home, VersionReply{query.id, /*is_serving=*/false});
   }
-  Answer& answer = answers_[name] = {partition, query.home, {query.id}, query.keys.size() + 1};
+  Answer& answer = answers_[name] = {
+      partition, query.home, {query.id}, query.keys.size() + 1, topology.epoch(partition)};
   answer.reply.contexts.resize(awaits ? 0 : query.keys.size());
   if (query.kind == VersionQuery::Kind::kReportChanges) {
     answer.reply.changes =
@@ -50,7 +55,8 @@ void VersionResponder::finish_part(const Name& name, bool ok) {
   if (--answer.missing > 0) {
     return;
   }
-  if (!answer.has_failed) {
+  // If a move has begun meanwhile, the requester must learn of it and also ask the new replicas.
+  if (!answer.has_failed && answer.epoch == core_.topology.epoch(answer.partition)) {
     answer.reply.term = term_of_(answer.partition);
     network_.send_to_shard(name.first, answer.home, std::move(answer.reply));
   }

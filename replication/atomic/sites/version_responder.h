@@ -40,6 +40,7 @@ class VersionResponder {
     uint16_t home = 0;
     VersionReply reply;
     size_t missing = 0;  // The number of finish_part() calls that complete the reply.
+    Epoch epoch = 0;
     bool has_failed = false;
   };
 

@@ -52,7 +52,9 @@ void ExpiryPurger::consider(const KeyRef& key, const core::LocalKeyState& held, 
     return;
   }
   const auto peers = core_.topology.others_up(key.partition);
-  KINDRED_ASSERT(!peers.empty(), "A key with local quorums has replicas in another site.");
+  if (peers.empty() || core_.topology.is_moving(key.partition)) {
+    return;  // A site that is joining or leaving may hold a renewal without being among the peers.
+  }
   purges_[key.hash] = {KeyHolder(key), settled_ms, core_.replicas.at(key.partition).actor,
                        peers.size()};
   for (const NodeId peer : peers) {

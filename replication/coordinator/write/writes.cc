@@ -323,6 +323,9 @@ void Writes::note_stored(Op& op, bool ok, Now now) {
 }
 
 void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
+  if (PartitionWaits::handles(op)) {
+    return;  // The exchange reports the failure.
+  }
   if (std::ranges::count(op.write.waiting, peer) + std::ranges::count(op.write.refused, peer) > 0) {
     on_ack(peer, {.id = op.id, .status = AckStatus::kFailed}, now);
   }
@@ -706,6 +709,10 @@ void Writes::send_hinted(Op& op, Now now) {
 /// acknowledgements. The count is 0 if the local state does not include the awaited writes.
 void Writes::resend_for_wait(Op& op, const Operation& operation, const core::LocalKeyState& held,
                              Now now) {
+  if (PartitionWaits::handles(op)) {
+    op.keep(operation);
+    return parts_.partition_waits.begin(op, now);
+  }
   const State& state = held.state;
   op.write.phase = Phase::kSent;
   op.write.outcome = Outcome{};
@@ -814,6 +821,9 @@ void Writes::note_own_term(Op& op, const State& state) {
 /// This node may no longer be a replica of the partition. In that case it still sends the write,
 /// but does not count towards the quorum.
 void Writes::send_to_new_replicas(Op& op, Now now) {
+  if (PartitionWaits::handles(op)) {
+    return parts_.request_router.delay(op, now);
+  }
   // A fallback node cannot resend, because its hint may already have been delivered. It fails the
   // write unless the state is already being reloaded.
   if (op.fallback_for != 0) {
@@ -872,6 +882,9 @@ void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_commit
 void Writes::on_wait(Op& op, Now now) {
   if (op.write.phase != Phase::kSent) {
     return;
+  }
+  if (PartitionWaits::handles(op)) {
+    return parts_.partition_waits.advance(op, now) ? complete(op, now) : void();
   }
   if (op.write.refused.empty()) {
     return evaluate_quorum(op, now);

@@ -9,6 +9,7 @@
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
+#include "replication/coordinator/write/partition_waits.h"
 #include "replication/coordinator/write/pending_register_writes.h"
 #include "replication/coordinator/write/write_hints.h"
 #include "replication/coordinator/write/write_ordering.h"
@@ -35,6 +36,7 @@ class Writes {
     LeaderRequests& leader;
     atomic::Leadership& leadership;
     replica::CatchUps& catch_ups;
+    PartitionWaits& partition_waits;
   };
   Writes(core::ShardCore& core, const Parts& parts);
 

@@ -440,7 +440,12 @@ void Swim::receive(NodeId from, const SwimMessage& message, uint64_t now_us, Swi
     on_exchange(*peer, message);
   } else {
     for (const Rumour& rumour : message.rumours) {
-      hear(rumour, Source::kOther);
+      // After a WAN outage, distant members still report nearby ones as failed. Verify that first.
+      SwimPeer* subject = peer->distance_us != 0 ? find_peer(rumour.node) : nullptr;
+      const bool is_doubtful = subject != nullptr && subject->distance_us == 0;
+      if (!hear(rumour, is_doubtful ? Source::kExchange : Source::kOther)) {
+        probe_early(*subject, &rumour);
+      }
     }
   }
   switch (message.kind) {

@@ -70,7 +70,8 @@ class LargeStringWrite {
       return split_and_edit();
     }
     // A split rewrites the value, which could undo a concurrent SET or DEL.
-    return is_ttl_change(operation_) && !context_.merges_ttl ? split_and_change_ttl() : std::nullopt;
+    return is_ttl_change(operation_) && !context_.merges_ttl ? split_and_change_ttl()
+                                                             : std::nullopt;
   }
 
  private:
@@ -98,10 +99,11 @@ class LargeStringWrite {
   }
 
   /// The chunks take the timestamps right after the key's last write instead of the current time,
-  /// so that they do not overwrite a later SET or DEL that the leader has not seen.
+  /// so that they do not overwrite a later SET or DEL that the leader has not seen. They would
+  /// still discard a concurrent change_ttl(), so a key whose TTL merges is not split.
   Outcome split_unchanged() {
     const Sibling* old = splittable();
-    if (old == nullptr) {
+    if (old == nullptr || context_.merges_ttl) {
       return {};
     }
     const Dot after{key_.head().highest_stamp(), context_.actor};

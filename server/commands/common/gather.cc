@@ -97,8 +97,7 @@ void Gather::end(Call& call) {
     return;
   }
   if (call.spec().has(CommandFlag::kWrite) && some_written_) {
-    return call.error(
-        session::partial_write_error(failure_, call.hub().settings().request_timeout_ms));
+    return call.error(session::partial_write_error(failure_, call.hub().request_timeout_ms()));
   }
   static_cast<void>(call.failed(failure_));
 }

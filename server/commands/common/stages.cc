@@ -83,7 +83,7 @@ bool Stages::any_failed(Call& call, std::span<const Outcome> outcomes, bool some
       continue;
     }
     if (some_written) {
-      call.error(session::partial_write_error(outcome, call.hub().settings().request_timeout_ms));
+      call.error(session::partial_write_error(outcome, call.hub().request_timeout_ms()));
       return true;
     }
     return call.failed(outcome);

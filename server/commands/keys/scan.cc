@@ -37,7 +37,7 @@ class KeyScan : public session::Task {
       : cursor_(cursor), count_(count), timeout_(timeout) {}
 
   void start(Call& call) final {
-    timeout_ms_ = call.hub().settings().request_timeout_ms;
+    timeout_ms_ = call.hub().request_timeout_ms();
     advance(call);
   }
 
@@ -53,7 +53,7 @@ class KeyScan : public session::Task {
     spent_ms_ += page_ms - work_ms;
     if (!page.ok) {
       ended_ = true;
-      return call.error(session::scan_error(page, call.hub().settings().request_timeout_ms));
+      return call.error(session::scan_error(page, call.hub().request_timeout_ms()));
     }
     if (reject_during_migration(call)) {
       ended_ = true;

@@ -10,12 +10,14 @@ namespace kindred::commands {
 namespace {
 
 constexpr uint64_t kWaitAttemptMs = 1000;
+/// The exchanges for a whole partition can take many round trips.
+constexpr uint64_t kWaitPartitionAttemptMs = 10'000;
 /// After the timeout, each key that has not been counted yet gets this long.
 constexpr uint64_t kWaitOvertimeMs = 50;
 /// A worker admits a limited number of operations, and other clients need most of them.
 constexpr size_t kWaitWindowKeys = 256;
 
-static_assert(session::WriteHistory::kWritesMax <= session::kPartsMax);
+static_assert(kWaitWindowKeys <= session::kPartsMax);
 
 }  // namespace
 
@@ -34,6 +36,11 @@ void Wait::start(Call& call) {
   }
   for (auto& [name, key] : by_key) {
     keys_.push_back(std::move(key));
+  }
+  for (auto& [partition, write] : call.session().write_history().forgotten()) {
+    if (write.replicas < replicas_) {
+      keys_.push_back({.writes = {&write}, .is_whole_partition = true});
+    }
   }
   begin_pass(call, kWaitWindowKeys);
   advance(call);
@@ -72,6 +79,8 @@ void Wait::ask(Call& call, size_t index) {
   operation.kind = OpKind::kWaitForReplicas;
   operation.key =
       call.hub().gateway().layout().client_key(writes.front()->database, writes.front()->key);
+  const bool is_whole = keys_[index].is_whole_partition;
+  operation.flags = is_whole ? op_flag::kWholePartition : 0;
   operation.set_replicas_wanted(attainable_);
   // A later write by the same actor implies the earlier ones.
   std::map<ActorId, Stamp> latest;
@@ -86,18 +95,27 @@ void Wait::ask(Call& call, size_t index) {
   const uint64_t now_ms = call.now_ms();
   const uint64_t left_ms = until_ms_ - std::min(until_ms_, now_ms);
   const uint64_t least_ms = now_ms == pass_began_ms_ ? 1 : kWaitOvertimeMs;
-  operation.quorum.timeout_ms =
-      static_cast<uint32_t>(std::clamp(left_ms, least_ms, kWaitAttemptMs));
+  operation.quorum.timeout_ms = static_cast<uint32_t>(
+      std::clamp(left_ms, least_ms, is_whole ? kWaitPartitionAttemptMs : kWaitAttemptMs));
   ++in_flight_;
-  call.ask(operation, static_cast<uint32_t>(index));
+  if (free_parts_.empty()) {
+    free_parts_.push_back(static_cast<uint32_t>(key_of_part_.size()));
+    key_of_part_.emplace_back();
+  }
+  const uint32_t part = free_parts_.back();
+  free_parts_.pop_back();
+  key_of_part_[part] = index;
+  call.ask(operation, part);
 }
 
 void Wait::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
-  for (Write* write : keys_[part].writes) {
+  const AwaitedKey& key = keys_[key_of_part_[part]];
+  free_parts_.push_back(part);
+  for (Write* write : key.writes) {
     write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
   }
-  attainable_ = std::min<int64_t>(attainable_, keys_[part].replicas());
+  attainable_ = std::min<int64_t>(attainable_, key.replicas());
   --in_flight_;
   window_ = kWaitWindowKeys;
   advance(call);
@@ -115,6 +133,9 @@ void Wait::end_pass(Call& call) {
   has_replied_ = true;
   uint8_t lowest = UINT8_MAX;
   for (const Write& write : call.session().write_history().writes()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  for (const auto& [partition, write] : call.session().write_history().forgotten()) {
     lowest = std::min(lowest, write.replicas);
   }
   call.reply().integer(lowest);

@@ -27,6 +27,7 @@ class Wait final : public session::Task {
   using Write = session::WriteHistory::Write;
   struct AwaitedKey {
     std::vector<Write*> writes;
+    bool is_whole_partition = false;
     uint8_t replicas() const;
   };
 
@@ -41,6 +42,9 @@ class Wait final : public session::Task {
   std::vector<AwaitedKey> keys_;
   /// The count that this pass can still reach. Other keys need not wait for more replicas.
   int64_t attainable_ = 0;
+  /// The index in `keys_` for each part number, and the part numbers that can be reused.
+  std::vector<size_t> key_of_part_;
+  std::vector<uint32_t> free_parts_;
   size_t next_ = 0;
   size_t in_flight_ = 0;
   size_t window_ = 0;  // The limit on `in_flight_`.

@@ -20,7 +20,7 @@ class AwaitOtherNodes final : public session::Task {
       : loaded_(std::move(loaded)) {}
 
   void start(Call& call) override {
-    until_ms_ = call.service().mono_ms() + call.hub().settings().request_timeout_ms / 2;
+    until_ms_ = call.service().mono_ms() + call.hub().request_timeout_ms() / 2;
     ask(call);
   }
 

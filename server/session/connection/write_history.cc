@@ -9,6 +9,7 @@ WriteHistory::Write& WriteHistory::add(uint8_t database, std::string_view key) {
   if (keeps_earlier_ || writes_.empty()) {
     while (writes_.size() >= kWritesMax || key_bytes_ > kKeyBytesMax) {
       key_bytes_ -= writes_.front().key.size();
+      note_forgotten(writes_.front());
       writes_.pop_front();
     }
     writes_.emplace_back();
@@ -54,10 +55,18 @@ void WriteHistory::note_finished(uint64_t order, uint8_t database, std::string_v
   }
 }
 
+void WriteHistory::note_forgotten(const Write& write) {
+  const uint16_t partition = layout_->client_key(write.database, write.key).partition;
+  const auto [at, is_new] = forgotten_.try_emplace(partition, write);
+  forgotten_key_bytes_ += is_new ? write.key.size() : 0;
+  at->second.replicas = std::min(at->second.replicas, write.replicas);
+}
+
 void WriteHistory::clear() {
   if (!writes_.empty()) {
     writes_.clear();
-    key_bytes_ = pending_span_ = 0;
+    forgotten_.clear();
+    key_bytes_ = forgotten_key_bytes_ = pending_span_ = 0;
   }
 }
 

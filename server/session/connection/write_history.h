@@ -3,11 +3,13 @@
 #include <boost/container/deque.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "replication/causal/dot.h"
+#include "replication/colocation/key_layout.h"
 #include "replication/ports/operation.h"
 #include "server/session/service/token.h"
 
@@ -26,16 +28,25 @@ class WriteHistory {
   };
   using Writes = boost::container::deque<Write>;
 
-  /// Beyond these limits, the oldest writes are forgotten.
+  /// Beyond these limits, only the partitions of the oldest writes are remembered.
   static constexpr size_t kWritesMax = 1024;
   static constexpr size_t kKeyBytesMax = 128 * 1024;
 
-  /// Selects whether earlier writes are kept beside the last one.
-  void set_keeps_earlier(bool keeps) { keeps_earlier_ = keeps; }
+  /// Selects whether earlier writes are kept beside the last one. `layout` must outlive this
+  /// object.
+  void set_keeps_earlier(bool keeps, const colocation::KeyLayout& layout) {
+    keeps_earlier_ = keeps;
+    layout_ = &layout;
+  }
   /// Returns the writes, oldest first.
   Writes& writes() { return writes_; }
+  /// Returns one entry for each partition with writes that have left writes(). Its key serves to
+  /// address the partition, and its count is the lowest of those writes.
+  std::map<uint16_t, Write>& forgotten() { return forgotten_; }
   size_t memory_bytes() const {
-    return keeps_earlier_ ? writes_.size() * sizeof(Write) + key_bytes_ : 0;
+    return keeps_earlier_ ? (writes_.size() + forgotten_.size()) * sizeof(Write) + key_bytes_ +
+                                forgotten_key_bytes_
+                          : 0;
   }
 
   void note_submitted(const KeyRef& key, const TokenParts& token);
@@ -51,6 +62,8 @@ class WriteHistory {
   /// Records a write of a finished script, transaction or multi-key command. `order` is the
   /// command's next_order().
   void note_finished(uint64_t order, uint8_t database, std::string_view key, const Dot& dot);
+  /// Adds a write to forgotten().
+  void note_forgotten(const Write& write);
   void clear();
 
  private:
@@ -59,6 +72,9 @@ class WriteHistory {
 
   Writes writes_;
   size_t key_bytes_ = 0;
+  std::map<uint16_t, Write> forgotten_;
+  size_t forgotten_key_bytes_ = 0;
+  const colocation::KeyLayout* layout_ = nullptr;
   size_t pending_span_ = 0;  // Only this many of the newest writes can be pending.
   uint64_t issued_order_ = 0;
   uint64_t order_ = 0;

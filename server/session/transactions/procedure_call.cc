@@ -192,7 +192,7 @@ void ProcedureCall::resend(Call& call) {
     }
   }
   if (resend_deadline_ms_ == 0) {
-    resend_deadline_ms_ = now_ms + hub_.settings().request_timeout_ms;
+    resend_deadline_ms_ = now_ms + hub_.request_timeout_ms();
   } else if (now_ms > resend_deadline_ms_) {
     return fail(
         call,
@@ -281,9 +281,10 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
     continue_as_first(call, &ProcedureCall::fall_back);
   } else {
     const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
-    fail(call,
-         outcome_error(outcome, writes,
-                       std::max(input_->quorum.timeout_ms, hub_.settings().request_timeout_ms)));
+    fail(call, outcome_error(outcome, writes,
+                             input_->quorum.timeout_ms > hub_.settings().request_timeout_ms
+                                 ? input_->quorum.timeout_ms
+                                 : hub_.request_timeout_ms()));
   }
 }
 
@@ -387,6 +388,9 @@ void ProcedureCall::resume_locally(Call& call) {
     return;
   }
   if (Session* const used = local_->session(); used != nullptr) {
+    for (const auto& [partition, write] : used->write_history().forgotten()) {
+      session_.write_history().note_forgotten(write);
+    }
     for (const WriteHistory::Write& write : used->write_history().writes()) {
       session_.write_history().note_finished(write_order_, write.database, write.key, write.dot);
     }

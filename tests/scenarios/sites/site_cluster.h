@@ -32,8 +32,8 @@ struct Shape {
   uint64_t round_trip_ms = 60;
 };
 
-/// A cluster of real shards in several sites. Messages take simulated time and stay in order on each
-/// link. A test begins by calling start().
+/// A cluster of real shards in several sites. Messages take simulated time and stay in order on
+/// each link. A test begins by calling start().
 class SiteCluster : public leader_test::ShardCluster {
  protected:
   /// Keys 0 to 2 are in kPartition, which node 1 leads. Operations use key 0 by default.

@@ -97,6 +97,19 @@ TEST_F(RepairBetweenSites, WritesWithoutHintsCrossTheWanOnce) {
   EXPECT_EQ(wan_records_, 400U);
 }
 
+TEST_F(RepairBetweenSites, ARepairSpreadsInASiteThatNoticedNoOutage) {
+  start();
+  pass_ms(5000);
+  expect_convergence();
+  drops_ = [this](NodeId, NodeId to, const Message& message) {
+    const auto* write = std::get_if<Replicate>(&message);
+    return write != nullptr && !write->is_repair && site_of(to) == kWest;
+  };
+  run(1, set(std::string(20'000, 'v')));  // The record is too large for a hint.
+  EXPECT_FALSE(replicas_agree());
+  EXPECT_TRUE(run_until([&] { return replicas_agree(); }, 20'000));
+}
+
 TEST_F(RepairBetweenSites, AFullBacklogLeavesRoomForLocalHints) {
   config_.hint_bytes_max = 80'000;
   start();

@@ -111,8 +111,7 @@ void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome*
     return fail("acknowledged without a dot: " + name(write));
   }
   KeyHistory& history = keys_[write.key];
-  const bool orders = !write.is_put() && write.applied && write.is_strict &&
-                      !write.changes_ttl();
+  const bool orders = !write.is_put() && write.applied && write.is_strict && !write.changes_ttl();
   for (uint32_t site = 0; orders && site < plan_.sites.count; ++site) {
     uint32_t& newest = history.newest_register[site];
     if (is_visible_at(write, site) &&
@@ -132,7 +131,6 @@ bool Oracle::precedes(const Write& earlier, const Write& later) const {
   return earlier.acked_us < later.invoked_us && is_visible_at(earlier, later.site);
 }
 
-/// Returns true if the write was acknowledged, unless it may exist only in a site that is lost.
 bool Oracle::must_survive(const Write& write) const {
   const bool may_be_lost = write.is_strict
                                ? plan_.is_local(write.key) && plan_.sites.will_lose(write.site)
@@ -444,8 +442,8 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
   if (key_class == KeyClass::kShortLived) {
     check_not_expired(state, now_us);
   }
-  if (!plan_.is_strict_within_site(check.key) || !check.is_quorum || check.newest_register == kNone ||
-      key_class == KeyClass::kExpiry) {
+  if (!plan_.is_strict_within_site(check.key) || !check.is_quorum ||
+      check.newest_register == kNone || key_class == KeyClass::kExpiry) {
     return;
   }
   const Write& newest = writes_[check.newest_register];
@@ -503,8 +501,7 @@ bool Oracle::may_be_gone_beside(const Write& newest, uint32_t top) const {
     // This is a concurrent DEL that had not seen `top`.
     const bool is_above = std::all_of(newest.dots.begin(), newest.dots.end(),
                                       [&](uint32_t one) { return dots[one].dot < other.dot; });
-    return (covers || is_above) &&
-           (author == kNone || !precedes(writes_[author], newest));
+    return (covers || is_above) && (author == kNone || !precedes(writes_[author], newest));
   });
 }
 
@@ -603,7 +600,9 @@ bool Oracle::must_be_live(uint32_t key, uint32_t site) const {
       plan_.keys[key] == KeyClass::kShortLived) {
     return false;
   }
-  const auto is_remote = [&](const Write& write) { return plan_.is_local(key) && write.site != site; };
+  const auto is_remote = [&](const Write& write) {
+    return plan_.is_local(key) && write.site != site;
+  };
   uint64_t deletes_over_us = 0;
   for (const Flush& flush : flushes_) {
     deletes_over_us =
@@ -669,8 +668,7 @@ bool Oracle::is_covered(const KeyHistory& history, uint32_t dot,
 void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
                         const SeenWrites& seen_writes) {
   const KeyHistory& history = keys_[key];
-  if (!must_survive(write) || !write.applied || write.dots.empty() ||
-      write.changes_ttl()) {
+  if (!must_survive(write) || !write.applied || write.dots.empty() || write.changes_ttl()) {
     return;
   }
   const DotRecord& last = history.dots[write.dots.back()];
@@ -711,8 +709,7 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   }
   const uint32_t over = history.dots[floor].write;
   const bool is_ordered = over != kNone && write.is_strict && precedes(writes_[over], write);
-  if (plan_.is_strict_within_site(key) && is_ordered &&
-      plan_.keys[key] != KeyClass::kExpiry) {
+  if (plan_.is_strict_within_site(key) && is_ordered && plan_.keys[key] != KeyClass::kExpiry) {
     fail("wrong order: a write is hidden by " + name(writes_[over]) +
          ", which was acknowledged before it began: " + name(write));
   }
@@ -735,12 +732,15 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
       }
     }
     for (const DotRecord& later : history.dots) {
+      // A deposed leader may log an attempt that never commits, whatever the client was told.
       const bool acked =
           later.write != kNone && must_survive(writes_[later.write]) &&
-          (!later.is_logged || &later == &history.dots[writes_[later.write].dots.back()]);
+          (!later.is_logged || (writes_[later.write].applied &&
+                                &later == &history.dots[writes_[later.write].dots.back()]));
       // During a network partition, a DEL may be repeated with a higher timestamp, like a SET. It
       // does not remove a DPUT that arrived between the attempts.
-      const bool is_spared = acked && dot.is_put && (!writes_[later.write].is_strict || plan_.is_local(key)) &&
+      const bool is_spared = acked && dot.is_put &&
+                             (!writes_[later.write].is_strict || plan_.is_local(key)) &&
                              writes_[later.write].modification == Modification::kDelete &&
                              writes_[dot.write].invoked_us > writes_[later.write].invoked_us;
       if (acked && !is_spared && knows(later.direct, number) && later.write != dot.write &&

@@ -129,6 +129,8 @@ class Oracle {
   void end_write(uint32_t number, WriteResult write_result, const Outcome* outcome,
                  uint64_t now_us);
   const Write& write(uint32_t number) const { return writes_[number]; }
+  /// Returns true if the write was acknowledged, unless it may exist only in a site that is lost.
+  bool must_survive(const Write& write) const;
 
   /// Records that the replica with this actor stored `state`. Returns the writes that the replica
   /// has now seen.
@@ -238,7 +240,6 @@ class Oracle {
   void check_tokens(const std::string& value);
   bool is_visible_at(const Write& write, uint32_t site) const;
   bool precedes(const Write& earlier, const Write& later) const;
-  bool must_survive(const Write& write) const;
   bool must_be_live(uint32_t key, uint32_t site) const;
   bool may_delete_since(uint32_t key, uint64_t since_us) const;
   bool may_be_gone_beside(const Write& newest, uint32_t top) const;

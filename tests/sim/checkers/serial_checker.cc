@@ -66,7 +66,8 @@ void SerialChecker::check(SimCluster& cluster, uint32_t first_key) {
     }
     cluster.probes().add("serial_unknown", write.is_known() ? 0 : 1);
   }
-  const bool reads_minority = !cluster.plan().has_sites() && 2U * cluster.plan().read_quorum(first_key) <= cluster.plan().replicas;
+  const bool reads_minority = !cluster.plan().has_sites() &&
+                              2U * cluster.plan().read_quorum(first_key) <= cluster.plan().replicas;
   for (Transaction& get : history_) {
     if (reads_minority && get.is_plain && get.commands.front().kind == Command::Kind::kGet) {
       get.began_us = earliest_view_us(get, history_);

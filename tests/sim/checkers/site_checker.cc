@@ -33,8 +33,10 @@ SiteChecker::Done SiteChecker::watch(Number number, const Request& request, Done
       done(std::move(reply));
     };
   }
-  const bool may_use_local_keys = plan.is_local(key) || request.operation.modification == Modification::kProcedure;
-  if (plan.quorum.is_sloppy && may_use_local_keys && request.operation.kind == OpKind::kModify && !request.is_mergeable) {
+  const bool may_use_local_keys =
+      plan.is_local(key) || request.operation.modification == Modification::kProcedure;
+  if (plan.quorum.is_sloppy && may_use_local_keys && request.operation.kind == OpKind::kModify &&
+      !request.is_mergeable) {
     return [=, this, was_degraded = is_degraded(site)](Reply&& reply) {
       if (was_degraded || is_degraded(site) || disturbed_us_[site] >= asked_us) {
         reply.outcome.strict = false;
@@ -59,7 +61,8 @@ bool SiteChecker::is_degraded(uint32_t site) {
   });
   return std::ranges::any_of(nodes, [&](SimNode* node) {
     const auto is_missed = [&](const SimNode* other) {
-      return other != node && !cluster_.membership_checker().believes_up(node->number(), other->id());
+      return other != node &&
+             !cluster_.membership_checker().believes_up(node->number(), other->id());
     };
     const auto refuses_writes = [](ShardHost* host) { return !host->shard().accepts_writes(); };
     return !node->all_bootstrapped() || std::ranges::any_of(nodes, is_missed) ||
@@ -67,7 +70,8 @@ bool SiteChecker::is_degraded(uint32_t site) {
   });
 }
 
-void SiteChecker::check_local_reply(const Reply& reply, Number number, uint32_t key, uint64_t asked_us) {
+void SiteChecker::check_local_reply(const Reply& reply, Number number, uint32_t key,
+                                    uint64_t asked_us) {
   const OutcomeCode code = reply.outcome.code;
   if (reply.is_refused || code == OutcomeCode::kTooManySiblings) {
     return;
@@ -76,9 +80,9 @@ void SiteChecker::check_local_reply(const Reply& reply, Number number, uint32_t 
   const uint64_t took_us = cluster_.queue().now_us() - asked_us;
   if (code != OutcomeCode::kOk || took_us >= 2 * cluster_.plan().sites.delay_us) {
     cluster_.oracle().fail("a local request failed or was slow in a healthy site: key " +
-                 std::to_string(key) + " at node " + std::to_string(number) + ", code " +
-                 std::to_string(static_cast<int>(code)) + " after " +
-                 std::to_string(took_us / 1000) + " ms");
+                           std::to_string(key) + " at node " + std::to_string(number) + ", code " +
+                           std::to_string(static_cast<int>(code)) + " after " +
+                           std::to_string(took_us / 1000) + " ms");
   }
 }
 

@@ -9,17 +9,20 @@
 
 namespace kindred::sim {
 
-/// Tracks the health of each site, and checks that healthy sites serve local requests by themselves.
+/// Tracks the health of each site, and checks that healthy sites serve local requests by
+/// themselves.
 class SiteChecker {
  public:
   using Done = std::function<void(Reply&&)>;
 
   explicit SiteChecker(SimCluster& cluster) : cluster_(cluster) {}
 
-  /// Returns true once all sites have started and elected the keys' leaders, or if there is only one.
+  /// Returns true once all sites have started and elected the keys' leaders, or if there is only
+  /// one.
   bool has_started();
-  /// Returns a callback that checks the request's reply and passes it to `done`. With sloppy quorums,
-  /// an atomic command does not wait for a degraded site, so its reply is then marked as not strict.
+  /// Returns a callback that checks the request's reply and passes it to `done`. With sloppy
+  /// quorums, an atomic command does not wait for a degraded site, so its reply is then marked as
+  /// not strict.
   Done watch(Number number, const Request& request, Done done);
   void alive_changed(Number observer, Number subject);
 

@@ -347,7 +347,8 @@ class BankClient final : public WorkloadClient {
     const uint64_t since_us = std::max(call.began_us, std::exchange(answered_us_, now_us()));
     // Locks are granted by age, so a request waits for at most one transaction of each client.
     // Across a WAN, each key may cost round trips for its lock, its site's writes and its commands.
-    const uint64_t transaction_us = plan.atomic_latency_us_max() + 2 * kBankKeys * plan.sites.round_trip_us_max();
+    const uint64_t transaction_us =
+        plan.atomic_latency_us_max() + 2 * kBankKeys * plan.sites.round_trip_us_max();
     const uint64_t queue_us = plan.workload_clients * transaction_us;
     if (plan.is_fault_free && now_us() - since_us > queue_us + cluster_.paused_since(since_us)) {
       cluster_.oracle().fail("a request starved without any fault: " + line());

@@ -52,7 +52,8 @@ void Client::think() {
 /// In a run without faults, clients wait until all nodes see each other, so that no request fails
 /// because the cluster is still starting.
 bool Client::may_begin() {
-  has_begun_ = has_begun_ || !cluster_.plan().is_peaceful() || cluster_.all_see_each_other();
+  has_begun_ = has_begun_ || !cluster_.plan().is_peaceful() ||
+               (cluster_.all_see_each_other() && cluster_.site_checker().has_started());
   return has_begun_;
 }
 
@@ -268,7 +269,8 @@ void Client::took(const SentWrite& asked, Reply&& reply) {
       kept.text = std::move(reply.context);
       kept.covered = std::move(reply.covered);
       kept.seen_writes = with(asked.given.seen_writes, dot);
-      kept.shown = with(asked.given.shown, dot);
+      // The context omits versions that this write replaced, so they return if it is lost.
+      kept.shown = with(cluster_.oracle().must_survive(write) ? asked.given.shown : nullptr, dot);
       cluster_.oracle().check_claims(write.key, kept.covered.covered, kept.seen_writes,
                                      "a writer's context");
       keep(write.key, std::move(kept));
@@ -308,7 +310,8 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
   }
   copies.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
   if (plan.quorum.is_sloppy && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    copies.durable_needed = std::min<uint32_t>(copies.durable_needed, plan.size_of(plan.quorum.write, key));
+    copies.durable_needed =
+        std::min<uint32_t>(copies.durable_needed, plan.size_of(plan.quorum.write, key));
   }
   if (plan.is_local(key) || plan.changes_majority()) {
     // A local quorum is capped at the site's replicas, of which one may just have been removed.
@@ -336,7 +339,8 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   const uint64_t timeout_us = timeout_ms * 1000ULL;
   const bool is_hasty = took_us < std::min(kSlowUs, timeout_us);
   const Plan& plan = cluster_.plan();
-  const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max + plan.sites.round_trip_us_max() / 2;
+  const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max +
+                           plan.sites.round_trip_us_max() / 2;
   const MembershipChecker& judge = cluster_.membership_checker();
   const uint64_t messages = 2 + 4 * judge.epochs_since(asked_us);
   // A new member that contacts others before they know it retries only after a delay, and requests
@@ -370,8 +374,8 @@ void Client::read(uint32_t key, bool is_get) {
   } else if (prng_.one_in(10) && !cluster_.plan().changes_majority()) {
     const Plan& plan = cluster_.plan();
     const uint32_t lowest = plan.is_local(key) ? plan.replicas / 2 + 1 : plan.read_quorum(key);
-    (prng_.one_in(2) ? operation.quorum.r : operation.quorum.pr) = static_cast<uint8_t>(
-        prng_.between(lowest, plan.replicas));
+    (prng_.one_in(2) ? operation.quorum.r : operation.quorum.pr) =
+        static_cast<uint8_t>(prng_.between(lowest, plan.replicas));
   }
   check.is_quorum = operation.quorum.r != 1;
   const uint64_t asked_us = cluster_.queue().now_us();

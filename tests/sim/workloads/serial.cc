@@ -59,7 +59,8 @@ class SerialClient final : public WorkloadClient {
         // Local writes are not part of the serial order, so a procedure makes them atomic.
         const bool is_local = (command.kind == kSet || command.kind == kPush) &&
                               cluster_.plan().is_local(key_of(workload_, command.key));
-        submit(is_local ? procedure(program_for({command})) : request_for(command), {command}, then);
+        submit(is_local ? procedure(program_for({command})) : request_for(command), {command},
+               then);
       }
     }
   }
@@ -327,7 +328,8 @@ class SerialClient final : public WorkloadClient {
     const uint32_t key = key_of(workload_, command.key);
     if (command.kind == kGet || command.kind == kRange) {
       // A single replica may have skipped the delta of a write that was never acknowledged.
-      return !outcome.strict || plan.is_local(key) || plan.read_quorum(key) + plan.write_quorum(key) <= plan.replicas ||
+      return !outcome.strict || plan.is_local(key) ||
+             plan.read_quorum(key) + plan.write_quorum(key) <= plan.replicas ||
              (command.kind == kRange && 2U * plan.read_quorum(key) <= plan.replicas);
     }
     if (command.kind == kSet) {

@@ -1,6 +1,6 @@
-// The `sessions` workload: each client stays in one site, where it mixes local and atomic commands on
-// values that nobody else writes. Every command must see the client's last write. Meanwhile, other
-// clients write to the same hash and change the TTLs of all keys.
+// The `sessions` workload: each client stays in one site, where it mixes local and atomic commands
+// on values that nobody else writes. Every command must see the client's last write. Meanwhile,
+// other clients write to the same hash and change the TTLs of all keys.
 #include <string>
 #include <utility>
 #include <vector>
@@ -85,7 +85,8 @@ class SessionClient final : public WorkloadClient {
     bool is_local = true;
     for (size_t i = 0; i < count; ++i) {
       Access& access = pipeline_[i];
-      access.form = prng_.one_in(2) ? Form::kPlain : static_cast<Form>(prng_.below(is_single ? 4 : 3));
+      access.form =
+          prng_.one_in(2) ? Form::kPlain : static_cast<Form>(prng_.below(is_single ? 4 : 3));
       if (access.form == Form::kMergeable || !prng_.one_in(3)) {
         access.written =
             prng_.one_in(4) ? "" : std::to_string(number_) + ":" + std::to_string(++writes_);
@@ -175,7 +176,8 @@ class SessionClient final : public WorkloadClient {
       return wait_for_other_site(last.reply.outcome.dot);
     }
     // An immediate request races with the replication of the previous one.
-    return prng_.one_in(3) && is_ordered(last) && !cluster_.is_healing() ? send_pipeline() : think();
+    return prng_.one_in(3) && is_ordered(last) && !cluster_.is_healing() ? send_pipeline()
+                                                                         : think();
   }
 
   void check(const Access& access) {
@@ -192,7 +194,8 @@ class SessionClient final : public WorkloadClient {
     if (access.form != Form::kPlain || !access.written) {
       cluster_.probes().add(access.is_atomic() ? "session_atomic_read" : "session_plain_read");
       if (const std::string read = value_read(access); !value_->may_read(read)) {
-        cluster_.oracle().fail("a session missed its own write: " + value_->describe_mismatch(read));
+        cluster_.oracle().fail("a session missed its own write: " +
+                               value_->describe_mismatch(read));
       }
     }
     if (access.written) {

@@ -224,7 +224,12 @@ void WorkloadClient::check_served(const Call& call, const Reply& reply, WriteRes
   }
   const uint64_t took_us = cluster_.queue().now_us() - call.began_us;
   cluster_.probes().add("contest_calmed");
-  const uint64_t most_us = 2 * plan.atomic_latency_us_max() + cluster_.paused_since(call.began_us);
+  // A new leader may first have to reconcile a collection that other sites keep changing.
+  const bool may_reconcile = std::ranges::any_of(workloads_, [&](size_t workload) {
+    return type_of(workload) != kTypeString && plan.is_local(key_of(workload, 0));
+  });
+  const uint64_t most_us = (may_reconcile ? 12 : 2) * plan.sites.round_trip_us_max() +
+                           2 * plan.atomic_latency_us_max() + cluster_.paused_since(call.began_us);
   if (write_result == WriteResult::kAcked && took_us <= most_us) {
     return;
   }

@@ -352,7 +352,8 @@ bool SimCluster::all_see_each_other() {
 
 bool SimCluster::has_settled() {
   const std::vector<SimNode*> wanted = members();
-  return std::ranges::all_of(wanted, [](SimNode* node) { return node->all_bootstrapped() && node->idle(); }) &&
+  return std::ranges::all_of(
+             wanted, [](SimNode* node) { return node->all_bootstrapped() && node->idle(); }) &&
          all_see_each_other() && operator_.has_settled();
 }
 
@@ -449,7 +450,8 @@ void SimCluster::exchange_everywhere() {
   constexpr int kRoundsMax = 6;
   const auto cluster_config = members().front()->cluster_config();
   for (int round = 0; round < kRoundsMax && !oracle_.failed(); ++round) {
-    if (round >= (plan_.has_sites() ? 1 : kRoundsMin) && different_key(*cluster_config) == key_refs_.size()) {
+    if (round >= (plan_.has_sites() ? 1 : kRoundsMin) &&
+        different_key(*cluster_config) == key_refs_.size()) {
       break;
     }
     for (auto& node : nodes_) {

@@ -204,9 +204,10 @@ void Faults::set_wan_cut(uint32_t site, bool outbound, bool inbound) {
     }
   }
   if (cluster_.trace().on()) {
-    cluster_.trace().add(cluster_.queue().now_us(),
-                         "WAN of site " + std::to_string(site) + ": outbound " +
-                             (outbound ? "cut" : "open") + ", inbound " + (inbound ? "cut" : "open"));
+    cluster_.trace().add(cluster_.queue().now_us(), "WAN of site " + std::to_string(site) +
+                                                        ": outbound " +
+                                                        (outbound ? "cut" : "open") + ", inbound " +
+                                                        (inbound ? "cut" : "open"));
   }
 }
 
@@ -219,7 +220,8 @@ void Faults::crash_site() {
   Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   cluster_.probes().add("site_crash");
   refresh_loss();
-  for (SimNode* node : cluster_.nodes_of_site(static_cast<uint32_t>(prng.below(plan.sites.count)))) {
+  for (SimNode* node :
+       cluster_.nodes_of_site(static_cast<uint32_t>(prng.below(plan.sites.count)))) {
     if (node->has_vote()) {
       end_process(*node, plan.durability == Durability::kSynced, false);
       restart_later(*node);

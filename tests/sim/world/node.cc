@@ -689,7 +689,8 @@ void SimNode::install_in_shard(uint8_t shard,
           std::array<size_t, 3>{4, 100, pages::kEventLoopWorkMax}[plan.seed / 8 % 3];
     }
     config.paging.chunk_bytes = plan.splits_strings ? 5 : config.paging.chunk_bytes;
-    if (pages_early && plan.seed % 5 < 3) {
+    // These limits multiply the round trips of a reconciliation, which is too slow for a timed WAN.
+    if (pages_early && plan.seed % 5 < 3 && !(plan.has_sites() && plan.is_fault_free)) {
       config.difference_limits = {
           .ranges_max = 8, .elements_max = 6, .bytes_max = 256, .listed_max = 2, .parts = 2};
     }

@@ -319,9 +319,10 @@ std::string describe(const Plan& plan) {
              number("site_change", static_cast<uint64_t>(plan.sites.change)) +
              number("healthy_sites", plan.sites.are_healthy ? 1 : 0);
   }
-  return sites + number("nodes", plan.nodes) + number("founding", static_cast<uint64_t>(plan.formation)) +
-         number("Q", plan.partitions) + number("R", plan.quorum.read) +
-         number("W", plan.quorum.write) + number("sloppy", plan.quorum.is_sloppy ? 1 : 0) +
+  return sites + number("nodes", plan.nodes) +
+         number("founding", static_cast<uint64_t>(plan.formation)) + number("Q", plan.partitions) +
+         number("R", plan.quorum.read) + number("W", plan.quorum.write) +
+         number("sloppy", plan.quorum.is_sloppy ? 1 : 0) +
          number("durability", static_cast<uint64_t>(plan.durability)) +
          number("keys", plan.keys.size()) + number("clients", plan.clients) +
          number("timeout_ms", plan.request_timeout_ms) + number("drop", plan.drop_chance) +

@@ -47,7 +47,9 @@ struct Workload {
   uint32_t keys = 1;
   uint8_t type = kTypeString;  // The data type of the keys.
 
-  bool shares_partition() const { return keys > 1 && kind != Kind::kBank && kind != Kind::kSessions; }
+  bool shares_partition() const {
+    return keys > 1 && kind != Kind::kBank && kind != Kind::kSessions;
+  }
 };
 
 /// The conditions under which the cluster forms.
@@ -71,7 +73,7 @@ struct SitePlan {
   uint64_t delay_us = 0;           // The time that the WAN adds to a message.
   uint64_t delay_spread_us = 0;
   uint32_t outage_every_ms = 0;  // The mean interval between WAN outages, or 0 for none.
-  uint32_t crash_every_ms = 0;   // The mean interval between crashes of a whole site, or 0 for none.
+  uint32_t crash_every_ms = 0;  // The mean interval between crashes of a whole site, or 0 for none.
   SiteChange change = SiteChange::kNone;
   /// If true, nothing fails within a site, so every local request must succeed promptly.
   bool are_healthy = false;
@@ -234,12 +236,14 @@ struct Plan {
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            link_reset_every_ms == 0 && address_change_every_ms == 0 && store_failure_chance == 0 &&
            store_refusal_chance == 0 && load_failure_chance == 0 && disk_fault_every_ms == 0 &&
- sites.outage_every_ms == 0 && sites.crash_every_ms == 0 && sites.change != SiteChange::kLoss;
+           sites.outage_every_ms == 0 && sites.crash_every_ms == 0 &&
+           sites.change != SiteChange::kLoss;
   }
   /// Returns the longest time that an atomic command may take without faults: two round trips, two
   /// stalled loads and two stalled stores.
   uint64_t atomic_latency_us_max() const {
-    return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max + 2 * sites.round_trip_us_max();
+    return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max +
+           2 * sites.round_trip_us_max();
   }
   /// Returns true if requests have no reason to fail: there are no faults, and no frame is lost or
   /// delayed beyond the request timeout.

@@ -14,9 +14,9 @@ struct SiteShape {
 };
 
 /// The most common deployments are listed more than once.
-constexpr SiteShape kSiteShapes[] = {
-    {{3, 3}, 6},    {{3, 3}, 6}, {{3, 3}, 6}, {{1, 1, 1}, 3}, {{1, 1, 1}, 3}, {{1, 1}, 2},
-    {{2, 2, 1}, 5}, {{3, 1}, 4}, {{2, 2}, 3}, {{2, 1, 1}, 3}, {{3, 2}, 4},    {{4, 3}, 6}};
+constexpr SiteShape kSiteShapes[] = {{{3, 3}, 6},    {{3, 3}, 6},    {{3, 3}, 6},    {{1, 1, 1}, 3},
+                                     {{1, 1, 1}, 3}, {{1, 1}, 2},    {{2, 2, 1}, 5}, {{3, 1}, 4},
+                                     {{2, 2}, 3},    {{2, 1, 1}, 3}, {{3, 2}, 4},    {{4, 3}, 6}};
 
 void choose_site_shape(Plan& plan, Prng& prng) {
   const SiteShape& shape = kSiteShapes[prng.below(std::size(kSiteShapes))];
@@ -29,7 +29,10 @@ void choose_site_shape(Plan& plan, Prng& prng) {
   plan.nodes = static_cast<uint32_t>(sites.of_nodes.size());
   plan.replicas = shape.replicas;
   // Every partition has a leader from the start, so more partitions make a seed much slower.
-  plan.partitions = prng.one_in(16) ? 16 : 4;
+  // Each keyspace with its own N adds a further set of them.
+  const uint64_t size = prng.below(16);
+  plan.partitions = size == 0 ? 16 : 4;
+  plan.n_change_every_ms = size >= 10 ? plan.n_change_every_ms : 0;
 }
 
 void choose_scopes(Plan& plan, Prng& prng) {
@@ -57,7 +60,8 @@ void choose_scopes(Plan& plan, Prng& prng) {
 
 /// A preferred site gives the key its own partitions, which some workloads do not expect.
 void choose_leader_site(Plan& plan, Prng& prng) {
-  if (!plan.rules.empty() && std::ranges::none_of(plan.workloads, &Workload::shares_partition) && prng.one_in(2)) {
+  if (!plan.rules.empty() && std::ranges::none_of(plan.workloads, &Workload::shares_partition) &&
+      prng.one_in(2)) {
     const auto site = static_cast<uint32_t>(prng.below(plan.sites.count));
     plan.rules[prng.below(plan.rules.size())].leader_datacenter = plan.sites.name(site);
   }
@@ -97,7 +101,8 @@ void choose_site_change(Plan& plan, Prng& prng) {
     plan.nodes -= plan.spare_nodes;
     plan.replicas -= sites.replicas_min;
   } else if (sites.change == SiteChange::kLoss && !plan.workloads.empty()) {
-    plan.quorum.is_sloppy = false;  // Otherwise the lost site could acknowledge any write by itself.
+    plan.quorum.is_sloppy =
+        false;  // Otherwise the lost site could acknowledge any write by itself.
   }
 }
 

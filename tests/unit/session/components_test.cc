@@ -107,8 +107,9 @@ TEST(WriteHistoryTest, IgnoresAnEarlierCommandThatFinishesLater) {
 }
 
 TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
+  const colocation::KeyLayout layout(record::kKeyCodec);
   WriteHistory history;
-  history.set_keeps_earlier(true);
+  history.set_keeps_earlier(true, layout);
   const auto token = [](uint32_t part) { return TokenParts{{}, 0, part}; };
   for (uint32_t part = 0; part <= WriteHistory::kWritesMax; ++part) {
     history.note_submitted({.key = "k"}, token(part));
@@ -117,6 +118,7 @@ TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
   history.note_outcome(token(1), Dot{10, 1});
   history.note_outcome(token(2), Dot{});  // A read has reused the token.
   ASSERT_EQ(history.writes().size(), WriteHistory::kWritesMax);
+  EXPECT_EQ(history.forgotten().size(), 1U);
   EXPECT_EQ(history.writes()[0].dot.stamp, 10U);
   EXPECT_EQ(history.writes()[1].dot.stamp, 20U);
 }
