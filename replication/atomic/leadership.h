@@ -33,6 +33,7 @@ class Leadership final : public core::PartitionLogs {
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }
+  VersionWaits& version_waits() { return version_waits_; }
   SiteRequests& site_requests() { return site_requests_; }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }

@@ -202,6 +202,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case core::IdKind::kLog:
     case core::IdKind::kLogApply:
       return leadership_.on_stored(token, ok);
+    case core::IdKind::kKeyCheck:
+      return leadership_.version_waits().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
       return catch_ups_.on_stored(token, ok, now);
     case core::IdKind::kReap:

@@ -51,7 +51,30 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
   return !is_observed(session) && may_pipeline(session, footprint);
 }
 
+bool may_cross_wan(Session& session, const commands::CommandSpec& spec,
+                   std::span<const std::string_view> args) {
+  if (spec.id != commands::CommandId::kExec) {
+    return spec.name == "wait" || is_script_call(spec) ||
+           (is_on_keys(spec) && !stays_in_site(session, session.database(), spec, args));
+  }
+  bool crosses = !session.watches().empty();
+  session.transaction().for_each([&](const auto& queued, const auto& queued_args) {
+    crosses = crosses || may_cross_wan(session, queued, queued_args);
+  });
+  return crosses;
+}
+
 }  // namespace
+
+Lane choose_lane(Session& session, const commands::CommandSpec& spec,
+                 std::span<const std::string_view> args) {
+  if (session.internal().is_in_procedure) {
+    return kSiteLane;  // The operations in kWanLane may be waiting for this procedure.
+  }
+  const bool is_behind_wan =
+      session.schedule().lane == kWanLane && session.schedule().requests != 0;
+  return is_behind_wan || may_cross_wan(session, spec, args) ? kWanLane : kSiteLane;
+}
 
 bool stays_in_site(Session& session, uint8_t database, const commands::CommandSpec& spec,
                    std::span<const std::string_view> args) {

@@ -18,4 +18,9 @@ commands::CommandHandler route_command(Session& session, const commands::Command
 bool stays_in_site(Session& session, uint8_t database, const commands::CommandSpec& spec,
                    std::span<const std::string_view> args);
 
+/// Returns the lane that admits the command in a cluster with several sites. A connection stays in
+/// kWanLane until its operations have finished, because later replies must wait for them anyway.
+Lane choose_lane(Session& session, const commands::CommandSpec& spec,
+                 std::span<const std::string_view> args);
+
 }  // namespace kindred::session

@@ -84,7 +84,7 @@ void SessionHub::begin_iteration() {
     job();
   }
   for (const ClientToken token : std::exchange(tasks_to_wake_, {})) {
-    scheduler_.count_request();
+    scheduler_.count_request(sessions_.requester(TokenParts::unpack(token).session));
     number_done(token, 0);
   }
   scheduler_.end_yields();

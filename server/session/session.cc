@@ -173,7 +173,7 @@ void Session::process() {
   info_.last_active_ms = hub_.gateway().now_ms();
   const auto begin = std::chrono::steady_clock::now();
   stalled_ = !run();
-  if (!schedule_.waits_for_capacity) {
+  if (!schedule_.waits_for_capacity[kSiteLane]) {
     hub_.flow().revoke(flow_share_);  // Other stalls can last as long as the client likes.
   }
   if (lifecycle_.has_input_ended() && !stalled_) {
@@ -353,8 +353,9 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   if (uses_cluster && !reserve_command(args, returns_data)) {
     return false;
   }
-  if (uses_cluster && hub_.scheduler().is_full_for(*this)) {
-    hub_.scheduler().wait_for_capacity(*this);
+  if (uses_cluster &&
+      !hub_.scheduler().admit(
+          *this, hub_.gateway().has_several_sites() ? choose_lane(*this, spec, args) : kSiteLane)) {
     return false;
   }
   const bool skipped = replies_.skips_next();
@@ -499,13 +500,13 @@ void Session::end_transaction() {
 
 void Session::count_request() {
   ++outstanding_;
-  hub_.scheduler().count_request();
+  hub_.scheduler().count_request(*this);
 }
 
 void Session::count_response() {
   KINDRED_ASSERT(outstanding_ > 0, "A session must not get more responses than it has requested.");
   --outstanding_;
-  hub_.scheduler().count_response();
+  hub_.scheduler().count_response(*this);
 }
 
 void Session::wake_task(uint32_t sequence) {

@@ -31,14 +31,20 @@ class SessionHub;
 class StoreOverlay;
 struct Tracker;
 
+/// Each lane has its own limit on operations in flight, so that commands that wait for other sites
+/// cannot delay those that do not. A cluster with one site uses only kSiteLane.
+enum Lane : uint8_t { kSiteLane, kWanLane, kLaneCount };
+
 /// Records which lists of SessionScheduler and ClientPause contain a session.
 struct ScheduleFlags {
   bool is_changed = false;
   bool is_resumable = false;
   bool is_maintained = false;
   bool has_yielded = false;
-  bool waits_for_capacity = false;
+  bool waits_for_capacity[kLaneCount] = {};
   bool waits_for_pause_end = false;
+  Lane lane = kSiteLane;
+  uint32_t requests = 0;  // The session's operations in flight, which all count towards `lane`.
 };
 
 /// Describes how an internal session runs the commands of a script or transaction. In a client's

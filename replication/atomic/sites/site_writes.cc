@@ -42,7 +42,7 @@ void SiteWrites::await(const KeyVersion& version, uint16_t partition, Status& st
     status = ok ? Status::kStored : Status::kFailed;
     context_.wake(partition);
   };
-  context_.version_waits.await(version, guard_(then), now);
+  context_.version_waits.await(version, VersionWaits::Until::kVisible, guard_(then), now);
 }
 
 }  // namespace kindred::atomic

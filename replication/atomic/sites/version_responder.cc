@@ -33,7 +33,8 @@ void VersionResponder::on_query(NodeId from, uint16_t partition, const VersionQu
   for (size_t i = 0; i < query.keys.size(); ++i) {
     if (awaits) {
       waits_.await(
-          query.keys[i], [this, name](bool ok, Now) { finish_part(name, ok); }, now);
+          query.keys[i], VersionWaits::Until::kStored,
+          [this, name](bool ok, Now) { finish_part(name, ok); }, now);
     } else {
       report(name, topology.with_partition(query.keys[i].key.ref()), i, now);
     }

@@ -13,9 +13,10 @@ uint64_t VersionWaits::pull_delay_us(const Wait& wait) const {
   return kDelayUsMin + (holder != 0 ? core_.topology.distance_us(holder) / 2 : 0);
 }
 
-void VersionWaits::await(const KeyVersion& version, Callback then, Now now) {
-  const uint64_t id = ++last_id_;
-  Wait& wait = waits_.emplace(id, Wait{version, std::move(then), now.mono_us}).first->second;
+void VersionWaits::await(const KeyVersion& version, Until until, Callback then, Now now) {
+  const uint64_t id =
+      core::counted_id(core_.config.shard_index, core::IdKind::kKeyCheck, ++last_id_);
+  Wait& wait = waits_.emplace(id, Wait{version, until, std::move(then), now.mono_us}).first->second;
   wait.pull_at_us = now.mono_us + pull_delay_us(wait);
   core_.key_changes.watch(version.key.hash());
   examine(id, now);
@@ -23,24 +24,48 @@ void VersionWaits::await(const KeyVersion& version, Callback then, Now now) {
 
 void VersionWaits::examine(uint64_t id, Now now) {
   Wait& wait = waits_.at(id);
-  wait.is_loading = true;
+  wait.is_in_storage = true;
   const auto then = [this, id](bool ok, const KeyRef& key, core::LocalKeyState& held, Now later) {
     Wait& loaded = waits_.at(id);
-    loaded.is_loading = false;
+    loaded.is_in_storage = false;
     loaded.changes = core_.key_changes.count(key.hash);
     const CausalContext& wanted = loaded.version.context;
-    if (!ok || includes_context(held.state.context, wanted) ||
-        wanted.highest_stamp() <= core_.topology.dead().up_to(key)) {
+    const bool was_visible = loaded.is_visible;
+    loaded.is_visible = includes_context(held.state.context, wanted) ||
+                        wanted.highest_stamp() <= core_.topology.dead().up_to(key);
+    if (!ok ||
+        (loaded.is_visible && (loaded.until == Until::kVisible || !core_.ports.is_storing(key)))) {
       finish(id, ok, later);
+    } else if (loaded.is_visible && was_visible) {
+      store_again(id, key, held, later);
     }
   };
   core_.loads.load_one(key_of(wait), now, then);
 }
 
+/// A busy key may always have a store in progress. Its stores complete in order, so one more shows
+/// when the awaited writes have been stored.
+void VersionWaits::store_again(uint64_t id, const KeyRef& key, const core::LocalKeyState& held,
+                               Now now) {
+  waits_.at(id).is_in_storage = true;
+  const auto then = [this, id](const core::Updated& updated, Now later) {
+    if (updated.status != StoreStatus::kPending) {
+      finish(id, updated.status == StoreStatus::kDone, later);
+    }
+  };
+  const State nothing;
+  const core::UpdateOptions options{
+      .durability = core_.config.durability, .token = id, .skips_unchanged = true, .then = then};
+  if (const auto updated = core_.updates.merge(key, held, {nothing}, options, now)) {
+    then(*updated, now);
+  }
+}
+
 void VersionWaits::run(Now now) {
   for (auto next = waits_.begin(); next != waits_.end();) {
     const auto& [id, wait] = *next++;
-    if (!wait.is_loading && wait.changes != core_.key_changes.count(wait.version.key.hash())) {
+    if (!wait.is_in_storage && (wait.changes != core_.key_changes.count(wait.version.key.hash()) ||
+                                (wait.is_visible && !core_.ports.is_storing(key_of(wait))))) {
       examine(id, now);
     }
   }
@@ -56,7 +81,7 @@ void VersionWaits::tick(Now now) {
 void VersionWaits::advance(uint64_t id, Now now) {
   Wait& wait = waits_.at(id);
   const KeyRef key = key_of(wait);
-  if (wait.is_loading || now.mono_us < wait.pull_at_us) {
+  if (wait.is_in_storage || wait.is_visible || now.mono_us < wait.pull_at_us) {
     return;
   }
   if (is_overdue(core_, key.partition, wait.began_us, now)) {

@@ -17,12 +17,17 @@ namespace kindred::atomic {
 class VersionWaits {
  public:
   using Callback = std::function<void(bool ok, Now now)>;
+  enum class Until : uint8_t {
+    kVisible,  // Loads return the writes.
+    kStored,   // They are also as durable as an acknowledged write.
+  };
 
   VersionWaits(core::ShardCore& core, replica::CatchUps& catch_ups, PeerMonitor& monitor)
       : core_(core), catch_ups_(catch_ups), monitor_(monitor) {}
 
   /// Calls `then` exactly once, possibly before returning.
-  void await(const KeyVersion& version, Callback then, Now now);
+  void await(const KeyVersion& version, Until until, Callback then, Now now);
+  void on_stored(StoreToken token, bool ok, Now now) { finish(token, ok, now); }
   /// Examines the awaited keys that have changed.
   void run(Now now);
   void tick(Now now);
@@ -31,11 +36,13 @@ class VersionWaits {
  private:
   struct Wait {
     KeyVersion version;
+    Until until = Until::kVisible;
     Callback then;
     uint64_t began_us = 0;
     uint64_t pull_at_us = 0;
-    uint64_t changes = 0;  // The key's KeyChanges::count() when it was last loaded.
-    bool is_loading = false;
+    uint64_t changes = 0;        // The key's KeyChanges::count() when it was last loaded.
+    bool is_in_storage = false;  // True while a load or store of this wait is in progress.
+    bool is_visible = false;
     NodeId source = 0;               // The replica from which the key is being fetched, or 0.
     std::vector<NodeId> tried = {};  // The sources of the current pass over the replicas.
     size_t merged = 0;               // How many of them have been merged.
@@ -46,6 +53,7 @@ class VersionWaits {
   }
   uint64_t pull_delay_us(const Wait& wait) const;
   void examine(uint64_t id, Now now);
+  void store_again(uint64_t id, const KeyRef& key, const core::LocalKeyState& held, Now now);
   void advance(uint64_t id, Now now);
   NodeId next_source(const Wait& wait) const;
   void pull(uint64_t id, Wait& wait, Now now);

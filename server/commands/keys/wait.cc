@@ -123,10 +123,11 @@ void Wait::operation_done(Call& call, uint32_t part, Outcome& outcome) {
 
 void Wait::end_pass(Call& call) {
   const uint64_t now_ms = call.now_ms();
-  // Try again only if this pass used at least half of its timeout. A quicker answer means that no
-  // more replicas were left to wait for, so the count would not grow.
+  // Try again only if this pass used over half of its timeout. A quicker answer means that no
+  // more replicas were left to wait for, so the count would not grow. The comparison is strict,
+  // because the clock does not advance between passes that are answered at once.
   const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
-  const bool may_grow = is_wanted && now_ms - pass_began_ms_ >= attempt_ms_ / 2;
+  const bool may_grow = is_wanted && now_ms - pass_began_ms_ > attempt_ms_ / 2;
   if (attainable_ < replicas_ && now_ms < until_ms_ && may_grow) {
     return begin_pass(call, /*window=*/1);  // One key shows whether more replicas are reachable.
   }

@@ -38,7 +38,8 @@ void SessionScheduler::resume() {
     }
   }
   resuming_.clear();
-  admit_waiting();
+  admit_waiting(kSiteLane);
+  admit_waiting(kWanLane);
 }
 
 void SessionScheduler::yield(Session& session) {
@@ -56,28 +57,30 @@ void SessionScheduler::end_yields() {
   }
 }
 
-void SessionScheduler::count_response() {
-  KINDRED_ASSERT(outstanding_ > 0, "The service must answer each request only once.");
-  --outstanding_;
+void SessionScheduler::count_response(Session& session) {
+  KINDRED_ASSERT(session.schedule().requests > 0,
+                 "The service must answer each request only once.");
+  --session.schedule().requests;
+  --outstanding_[session.schedule().lane];
   ++answers_;
 }
 
-void SessionScheduler::wait_for_capacity(Session& session) {
-  if (!std::exchange(session.schedule().waits_for_capacity, true)) {
-    waiting_.push_back(session.id());
+void SessionScheduler::wait_for_capacity(Session& session, Lane lane) {
+  if (!std::exchange(session.schedule().waits_for_capacity[lane], true)) {
+    waiting_[lane].push_back(session.id());
   }
 }
 
 /// Resumes queued sessions in arrival order until the limit on operations in flight is reached.
-void SessionScheduler::admit_waiting() {
-  while (!waiting_.empty() && outstanding_ < settings_.operations_max) {
-    Session* session = sessions_.find_running(waiting_.front());
-    waiting_.pop_front();
+void SessionScheduler::admit_waiting(Lane lane) {
+  while (!waiting_[lane].empty() && outstanding_[lane] < settings_.operations_max) {
+    Session* session = sessions_.find_running(waiting_[lane].front());
+    waiting_[lane].pop_front();
     if (session != nullptr) {
-      session->schedule().waits_for_capacity = false;
-      admitted_ = session;
+      session->schedule().waits_for_capacity[lane] = false;
+      admitted_[lane] = session;
       session->process();
-      admitted_ = nullptr;
+      admitted_[lane] = nullptr;
       sessions_.release_if_finished(*session);
     }
   }

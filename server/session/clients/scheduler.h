@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <deque>
 #include <functional>
 #include <map>
@@ -34,18 +35,28 @@ class SessionScheduler {
   bool any_yields() const { return !yielding_.empty(); }
   void end_yields();
 
-  void count_request() { ++outstanding_; }
-  void count_response();
+  void count_request(Session& session) {
+    ++session.schedule().requests;
+    ++outstanding_[session.schedule().lane];
+  }
+  void count_response(Session& session);
   /// Returns the number of responses received from the service, so that callers can detect a lack
   /// of progress.
   uint64_t answers() const { return answers_; }
-  /// Returns whether the session must queue with wait_for_capacity(), because the limit on
-  /// operations in flight is reached or other sessions are queued already. Time in this queue does
-  /// not count towards the request timeout.
-  bool is_full_for(const Session& session) const {
-    return outstanding_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
+  /// Returns whether the session may start a command in the lane. If the lane is full or other
+  /// sessions wait for it, the session is queued. That time does not count towards its timeout.
+  [[nodiscard]] bool admit(Session& session, Lane lane) {
+    if (outstanding_[lane] >= settings_.operations_max ||
+        (!waiting_[lane].empty() && admitted_[lane] != &session)) {
+      wait_for_capacity(session, lane);
+      return false;
+    }
+    if (ScheduleFlags& flags = session.schedule(); flags.lane != lane) [[unlikely]] {
+      outstanding_[std::exchange(flags.lane, lane)] -= flags.requests;
+      outstanding_[lane] += flags.requests;
+    }
+    return true;
   }
-  void wait_for_capacity(Session& session);
 
   void schedule_login_delay(Session& session, uint64_t delay_ms);
   /// Returns the milliseconds until the next failed-login delay expires, or 0 if no session is
@@ -61,7 +72,8 @@ class SessionScheduler {
   void maintain_sessions();
 
  private:
-  void admit_waiting();
+  void wait_for_capacity(Session& session, Lane lane);
+  void admit_waiting(Lane lane);
 
   SessionTable& sessions_;
   const SessionSettings& settings_;
@@ -73,12 +85,12 @@ class SessionScheduler {
   std::vector<SessionId> maintained_;
   /// Sessions delayed after a failed login, ordered by the end of the delay.
   std::multimap<uint64_t, SessionId> login_delays_;
-  size_t outstanding_ = 0;  // The number of outstanding service requests of all sessions.
+  std::array<size_t, kLaneCount> outstanding_{};  // The service requests of all sessions.
   uint64_t answers_ = 0;
-  /// The FIFO queue of sessions that wait for the number of operations in flight to drop.
-  std::deque<SessionId> waiting_;
+  /// The FIFO queues of sessions that wait for the number of operations in flight to drop.
+  std::array<std::deque<SessionId>, kLaneCount> waiting_;
   /// The session from `waiting_` that is currently being resumed.
-  const Session* admitted_ = nullptr;
+  std::array<const Session*, kLaneCount> admitted_{};
 };
 
 }  // namespace kindred::session

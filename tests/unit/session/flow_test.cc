@@ -97,6 +97,24 @@ TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   EXPECT_TRUE(session_.wants_read() && other.wants_read() && third.wants_read());
 }
 
+TEST_F(FlowTest, LocalCommandsDoNotQueueBehindThoseThatCrossTheWan) {
+  worker_.settings().operations_max = 2;
+  worker_.settings().quorum_scope = QuorumScope::kLocal;
+  service().add_remote_member();
+  receive(session_, line("GET a") + line("INCR b") + line("INCR c"));
+  ASSERT_EQ(asked(), 2U);
+  receive(worker_.connect(), line("GET d") + line("GET e") + line("GET f"));
+  ASSERT_EQ(asked(), 4U);
+  service().answer_value(2, "d");
+  resume();
+  ASSERT_EQ(asked(), 5U);
+  EXPECT_EQ(service().asked()[4].key, "f");
+  service().answer_value(0, "a");
+  resume();
+  ASSERT_EQ(asked(), 6U);
+  EXPECT_EQ(service().asked()[5].key, "c");
+}
+
 TEST_F(FlowTest, CapacityGoesToTheLongestWaiter) {
   worker_.settings().operations_max = 1;
   Session& waiting = worker_.connect();
@@ -441,6 +459,15 @@ TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   spread.integer = 2;
   service().answer(1, spread);
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
+}
+
+TEST_F(FlowTest, WaitOfOneMillisecondDoesNotRepeatAnImmediateAnswer) {
+  receive(session_, line("SET k v") + line("WAIT 2 1"));
+  service().answer(0);
+  resume();
+  service().answer(1);
+  EXPECT_EQ(asked(), 2U);
+  EXPECT_EQ(sent(session_), "+OK\r\n:0\r\n");
 }
 
 TEST_F(FlowTest, WaitWithoutLimitAsksInRounds) {

@@ -160,6 +160,13 @@ class ScriptedService final : public session::NodeService {
   }
   /// Replaces the cluster configuration with an equal copy.
   void renew_config() { renewed_ = std::make_shared<membership::ClusterConfig>(*cluster()); }
+  void add_remote_member() {
+    auto next = std::make_shared<membership::ClusterConfig>(*cluster());
+    next->members.push_back(next->members.back());
+    ++next->members.back().id;
+    next->members.back().datacenter = "remote";
+    renewed_ = std::move(next);
+  }
   NodeId self() override { return inner_.self(); }
   std::vector<session::MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<PartitionIndex> unavailable_partitions() override { return {}; }
