@@ -165,6 +165,10 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
   Request& request = found->second;
   switch (reply.status) {
     case Status::kDone:
+      if (reply.outcome->code == OutcomeCode::kNotAReplica) {
+        // The key has moved to a new layer, and no attempt was executed before that.
+        return finish(partition, reply.id.sequence, Result::kReturned, nullptr, now);
+      }
       core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
       return finish(partition, reply.id.sequence, Result::kDone, &reply, now);
     case Status::kUnknown:
@@ -232,7 +236,9 @@ void Forwarder::end_failed_requests(uint16_t partition, Now now) {
     const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
                             (is_leaderless && !queue.contains(after) &&
                              (request.may_fall_back || !core_.storage.accepts_writes()));
-    if (cannot_elect || has_moved || (falls_back && !request.is_in_doubt())) {
+    // A request in doubt stays even if its key has moved, because only this partition's leader
+    // knows whether it was executed.
+    if (cannot_elect || ((has_moved || falls_back) && !request.is_in_doubt())) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kReturned;
     } else if (now.mono_us >= request.deadline_us) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kExpired;

@@ -228,7 +228,11 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
 void Coordinator::on_new_partitions() {
   for (const uint64_t id : requests_.ids()) {
     CoordinatedOp& op = *requests_.find(id);
-    op.key.set_partition(core_.topology.with_partition(op.key.ref()).partition);
+    const uint16_t partition = core_.topology.with_partition(op.key.ref()).partition;
+    if (partition != op.key.partition()) {
+      op.leader_sequence = 0;  // The new partition's leader does not know this request.
+    }
+    op.key.set_partition(partition);
     op.operation.key.partition = op.key.partition();
   }
 }

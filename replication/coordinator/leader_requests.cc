@@ -204,6 +204,10 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
   if (result == Result::kDone) {
     return requests_.end(op, Outcome(*outcome), now);
   }
+  if (result == Result::kReturned && op.leader_sequence == 0 && op.spec.timeout_ms == 0) {
+    // The key has moved to a new partition, which still has to elect its first leader.
+    op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
+  }
   // A read can be repeated unless it would then see a later write of its own pipeline.
   const bool is_repeatable =
       op.kind == OpKind::kRead && !op.pipeline.is_overtaken &&

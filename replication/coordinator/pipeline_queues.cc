@@ -10,7 +10,9 @@ namespace {
 bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node,
                             bool may_overlap, Now now) {
   if (node == PipelinePosition::kLeader || before.pipeline.runs_at == PipelinePosition::kLeader) {
-    return before.pipeline.runs_at == node && before.key.partition() == op.key.partition();
+    // The leader can keep the order only if the request can name its predecessor.
+    return before.pipeline.runs_at == node && before.key.partition() == op.key.partition() &&
+           before.leader_sequence != 0;
   }
   if (!before.pipeline.is_under_way() || before.kind != op.kind) {
     return false;

@@ -261,6 +261,8 @@ constexpr MetricSpec kMetrics[] = {
 
     {"kindred_ring_epoch", kGauge, "ring_epoch", "Epoch (version number) of the cluster configuration.",
      [](Metrics f) { return number(f.node.ring_epoch); }},
+    {"kindred_protocol_version", kGauge, "protocol_version", "Peer protocol version that the cluster uses.",
+     [](Metrics f) { return number(f.node.protocol_version); }},
     {"kindred_members_up", kGauge, "members_up", "Cluster members that this node considers up, including itself.",
      [](Metrics f) { return number(f.node.members_up); }},
     {"kindred_members_down", kGauge, "members_down", "Cluster members that this node considers down.",

@@ -192,6 +192,13 @@ bool Executor::try_execute(Request& request, Now now) {
     return true;
   }
   const Operation& operation = request.operation();
+  if (const core::Topology& topology = term_.core.topology;
+      topology.has_layers() &&
+      topology.with_partition(operation.key).partition != term_.partition()) {
+    // The key has moved to a new layer. Once the history has shown that the request was not
+    // executed here, its sender may submit it there.
+    return request.is_new && complete(request, failure(OutcomeCode::kNotAReplica));
+  }
   const bool is_procedure = operation.modification == Modification::kProcedure;
   const bool is_executable = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                              operation.kind == OpKind::kModify;

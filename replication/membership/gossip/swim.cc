@@ -440,12 +440,7 @@ void Swim::receive(NodeId from, const SwimMessage& message, uint64_t now_us, Swi
     on_exchange(*peer, message);
   } else {
     for (const Rumour& rumour : message.rumours) {
-      // After a WAN outage, distant members still report nearby ones as failed. Verify that first.
-      SwimPeer* subject = peer->distance_us != 0 ? find_peer(rumour.node) : nullptr;
-      const bool is_doubtful = subject != nullptr && subject->distance_us == 0;
-      if (!hear(rumour, is_doubtful ? Source::kExchange : Source::kOther)) {
-        probe_early(*subject, &rumour);
-      }
+      hear(rumour, Source::kOther);
     }
   }
   switch (message.kind) {
@@ -749,7 +744,13 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
     }
   } else {
     const bool is_dead = rumour.state == SwimState::kDead;
-    should_contact = is_dead ? answered_since_suspected(peer) : peer.link == LinkState::kDown;
+    // After a WAN outage, other sites still report our neighbours as dead, so our own probe
+    // decides.
+    const bool is_doubtful =
+        is_dead && peer.link == LinkState::kUp &&
+        std::ranges::any_of(peers_, [](const SwimPeer& one) { return one.distance_us != 0; });
+    should_contact =
+        is_dead ? is_doubtful || answered_since_suspected(peer) : peer.link == LinkState::kDown;
     if (is_dead && peer.link == LinkState::kUp && !should_contact) {
       // The member's last reply to us is too old to disprove the rumour that it is dead.
       peer.link = LinkState::kUnknown;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/sites/site_cluster.h"
 
 namespace kindred::site_test {
@@ -81,9 +82,46 @@ TEST_P(DistantSites, FirstCommandAfterAnOutageNeedsNoElection) {
   cut_off();
   pass_ms(3000);
   heal();
+  // The leaders' exchanges follow the repair. Until they end, a key's first use has to fetch it.
+  for (NodeId node = 1; node <= node_count(); ++node) {
+    const std::string other = site_of(node) == kEast ? "west" : "east";
+    ASSERT_TRUE(run_until(
+        [&] { return shard(node).site_backlogs()[other].partitions_to_repair == 0; }, 20'000));
+  }
   pass_ms(5000);
   EXPECT_LE(elapsed_ms(7, increment()), allowed_ms(7));
   EXPECT_LE(elapsed_ms(2, increment(kOther)), allowed_ms(2));
+}
+
+TEST_P(DistantSites, CommandsExecuteOnceAndInOrderWhileTheirKeyMovesToANewLayer) {
+  start_sites({.nodes = {1, 1, 1}});
+  std::vector<std::pair<NodeId, ClientToken>> sent;
+  const auto send_for_ms = [&](uint64_t duration_ms) {
+    for (const uint64_t end_ms = now_ms() + duration_ms; now_ms() < end_ms; pass_ms(10)) {
+      const NodeId node = sent.size() % node_count() + 1;
+      sent.emplace_back(node, submit(node, increment(), /*connection=*/1));
+    }
+  };
+  send_for_ms(3 * GetParam());
+  Keyspace keyspace;
+  keyspace.pattern = increment().key.key;
+  keyspace.leader_datacenter = "east";
+  ++world_.cluster_config.epoch;
+  ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, keyspace));
+  ASSERT_EQ(membership::add_layers(&world_.cluster_config), "");
+  for (auto& peer : world_.peers) {
+    world_.install_config(*peer);
+    send_for_ms(GetParam() / 2);
+  }
+  send_for_ms(12 * GetParam());
+
+  std::map<NodeId, int64_t> latest;
+  for (const auto& [node, token] : sent) {
+    const Outcome outcome = await(token);
+    ASSERT_EQ(outcome.code, OutcomeCode::kOk) << "request " << token;
+    ASSERT_GT(outcome.integer, std::exchange(latest[node], outcome.integer));
+  }
+  EXPECT_EQ(std::max({latest[1], latest[2], latest[3]}), std::ssize(sent));
 }
 
 TEST_P(DistantSites, CommandsSucceedFromTheMomentOfHealing) {

@@ -738,11 +738,13 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
           (!later.is_logged || (writes_[later.write].applied &&
                                 &later == &history.dots[writes_[later.write].dots.back()]));
       // During a network partition, a DEL may be repeated with a higher timestamp, like a SET. It
-      // does not remove a DPUT that arrived between the attempts.
-      const bool is_spared = acked && dot.is_put &&
-                             (!writes_[later.write].is_strict || plan_.is_local(key)) &&
-                             writes_[later.write].modification == Modification::kDelete &&
-                             writes_[dot.write].invoked_us > writes_[later.write].invoked_us;
+      // does not remove a DPUT that arrived between the attempts, or after the DEL took its
+      // snapshot.
+      const bool is_spared =
+          acked && dot.is_put && (!writes_[later.write].is_strict || plan_.is_local(key)) &&
+          writes_[later.write].modification == Modification::kDelete &&
+          (plan_.has_sites() ? !precedes(writes_[dot.write], writes_[later.write])
+                             : writes_[dot.write].invoked_us > writes_[later.write].invoked_us);
       if (acked && !is_spared && knows(later.direct, number) && later.write != dot.write &&
           !is_flushed(writes_[later.write], later)) {
         return fail("a replaced version reappeared: " + text(dot.dot) + " '" + dot.value +

@@ -9,17 +9,22 @@
 namespace kindred::sim {
 
 bool SiteChecker::has_started() {
+  if (!cluster_.plan().has_sites()) {
+    return true;
+  }
   const auto has_leader = [this](const KeyRef& key) {
     return std::ranges::any_of(cluster_.members(), [&](SimNode* node) {
       ShardHost& host = node->shard_of_partition(key.partition);
       return host.shard().leads(host.key_at(cluster_.key_index(key)).partition);
     });
   };
-  has_started_ = has_started_ || !cluster_.plan().has_sites() ||
-                 (cluster_.all_see_each_other() &&
-                  std::ranges::all_of(cluster_.members(), &SimNode::is_serving) &&
-                  std::ranges::all_of(cluster_.keys(), has_leader));
-  return has_started_;
+  const uint64_t now_us = cluster_.queue().now_us();
+  if (started_us_ == kNever && cluster_.all_see_each_other() &&
+      std::ranges::all_of(cluster_.members(), &SimNode::is_serving) &&
+      std::ranges::all_of(cluster_.keys(), has_leader)) {
+    started_us_ = now_us + 2 * cluster_.plan().sites.round_trip_us_max();
+  }
+  return now_us >= started_us_;
 }
 
 SiteChecker::Done SiteChecker::watch(Number number, const Request& request, Done done) {

@@ -31,7 +31,7 @@ class SiteChecker {
   void check_local_reply(const Reply& reply, Number number, uint32_t key, uint64_t asked_us);
 
   SimCluster& cluster_;
-  bool has_started_ = false;
+  uint64_t started_us_ = kNever;  // When all nodes know the first leaders.
   /// When a node of each site last marked another one of that site up or down.
   std::array<uint64_t, SitePlan::kCountMax> disturbed_us_{};
 };

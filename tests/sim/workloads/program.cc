@@ -95,6 +95,9 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
     }
     if (step.may_retry && node_.cluster().prng(RandomPurpose::kThreads).one_in(2)) {
       probes.add("procedure_retried");
+      // Across a WAN, the discarded attempt may have spent three round trips on each step.
+      node_.cluster().note_pause(3 * outcomes_.size() *
+                                 node_.cluster().plan().sites.round_trip_us_max());
       return Status::kRetry;
     }
     if (step.suspend_us != 0) {

@@ -107,6 +107,10 @@ TEST(Metrics, CoverEveryNumericInfoField) {
       "gossip_bytes_sent_per_sec",
       // Sums of a metric with labels.
       "keys_with_siblings",
+      "datacenters",
+      // Constants of the program, which its version identifies.
+      "protocol_version_min",
+      "protocol_version_max",
   };
   std::set<std::string_view> told;
   for (const metrics::MetricSpec& metric : metrics::metric_table()) {

@@ -44,12 +44,18 @@ class RandomStates {
   }
 
  private:
+  uint8_t any_element_type() {
+    constexpr uint8_t kReservedByEncoding = 0xfd;
+    const auto type = static_cast<uint8_t>(1 + below(255));
+    return type == kReservedByEncoding ? kTypeExpiryMarker : type;
+  }
+
   void write(State& state, size_t copy) {
     NewVersion version;
     // Actors are shared by few writes, so that vectors, older dots and single dots all turn up.
     version.dot = {++stamp_ * 65536 + below(8), 1 + copy * 3 + below(3)};
     version.expire_at_ms = below(3) == 0 ? 1 + prng_() : 0;
-    version.type = below(5) == 0 ? static_cast<uint8_t>(1 + below(255)) : kTypeString;
+    version.type = below(5) == 0 ? any_element_type() : kTypeString;
     version.value = Value::copied(bytes(below(4) == 0 ? below(3000) : below(20)));
     const NewVersion* given = below(4) == 0 ? nullptr : &version;
     if (below(2) == 0) {
