@@ -178,6 +178,12 @@ std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now
 std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, Now now) {
   const LogIndex base = entries_.base().position.index;
   if (other.previous.index >= base && !entries_.contains(other.previous)) {
+    // A log that ends earlier in the same term is a prefix of the other one. It takes the commit
+    // index, so that a transaction whose outcome it already holds needs no repair.
+    if (const LogPosition last = entries_.last();
+        last.term == other.previous.term && last.index < other.previous.index) {
+      commit_through(std::min(other.committed, last.index), now);
+    }
     return std::nullopt;
   }
   for (const SharedEntry& entry : other.entries) {

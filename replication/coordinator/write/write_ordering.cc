@@ -11,6 +11,18 @@ namespace {
 /// asks the leader for confirmation.
 constexpr uint64_t kLeaderAckWaitUs = 25'000;
 constexpr uint64_t kPrimaryWatchUs = 1'000;
+constexpr uint64_t kSuccessorWatchUs = 1'000;
+
+/// Returns true if a later SET of the same key and pipeline is running concurrently with `op`.
+bool has_running_successor(const CoordinatedOp& op) {
+  for (const CoordinatedOp* later = op.pipeline.behind;
+       later != nullptr && later->pipeline.dispatched_us != 0; later = later->pipeline.behind) {
+    if (later->pipeline.is_under_way() && later->key.ref().key == op.key.ref().key) {
+      return true;
+    }
+  }
+  return false;
+}
 
 }  // namespace
 
@@ -50,6 +62,11 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
     return give_up(op);
   }
   if (is_overtaken || order.phase == Phase::kOvertaken) {
+    if (has_running_successor(op)) {
+      // A repeat would overwrite the later SET, and is unnecessary if that one succeeds.
+      requests_.wake_at(op, now.mono_us + kSuccessorWatchUs);
+      return Next::kWait;
+    }
     return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, now);
   }
   return is_strict ? await_leader(op, now) : await_primaries(op, now);

@@ -182,6 +182,10 @@ class Oracle {
   void flush_done(size_t flush, Stamp everywhere, bool asked_all, uint64_t now_us);
   /// Records that a node has installed this flush timestamp.
   void flush_installed(Stamp stamp) { flush_stamps_.try_emplace(stamp, kNever); }
+  /// Returns true if some node has installed a flush that discards this version.
+  bool is_flushed_anywhere(const Dot& dot) const {
+    return !dot.is_zero() && flush_stamps_.lower_bound(dot.stamp) != flush_stamps_.end();
+  }
 
   /// Checks the state that all replicas of a key hold after healing. `seen_writes` holds the writes
   /// that they have seen.

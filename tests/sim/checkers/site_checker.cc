@@ -33,8 +33,8 @@ SiteChecker::Done SiteChecker::watch(Number number, const Request& request, Done
   const uint32_t site = plan.sites.of(number);
   const uint64_t asked_us = cluster_.queue().now_us();
   if (plan.sites.are_healthy && request.is_mergeable && plan.is_local(key) && has_started()) {
-    return [=, this](Reply&& reply) {
-      check_local_reply(reply, number, key, asked_us);
+    return [=, this, kind = request.operation.kind](Reply&& reply) {
+      check_local_reply(reply, kind, number, key, asked_us);
       done(std::move(reply));
     };
   }
@@ -75,7 +75,7 @@ bool SiteChecker::is_degraded(uint32_t site) {
   });
 }
 
-void SiteChecker::check_local_reply(const Reply& reply, Number number, uint32_t key,
+void SiteChecker::check_local_reply(const Reply& reply, OpKind kind, Number number, uint32_t key,
                                     uint64_t asked_us) {
   const OutcomeCode code = reply.outcome.code;
   if (reply.is_refused || code == OutcomeCode::kTooManySiblings) {
@@ -83,7 +83,12 @@ void SiteChecker::check_local_reply(const Reply& reply, Number number, uint32_t 
   }
   cluster_.probes().add(cluster_.network().any_cut() ? "local_in_outage" : "local_checked");
   const uint64_t took_us = cluster_.queue().now_us() - asked_us;
-  if (code != OutcomeCode::kOk || took_us >= 2 * cluster_.plan().sites.delay_us) {
+  // Replicas refuse a write that a flush has overtaken, and DPUT and DDEL are never repeated.
+  const bool is_overtaken = (kind == OpKind::kPut || kind == OpKind::kRemove) &&
+                            code == OutcomeCode::kNoQuorumWrite &&
+                            cluster_.oracle().is_flushed_anywhere(reply.outcome.dot);
+  if ((code != OutcomeCode::kOk && !is_overtaken) ||
+      took_us >= 2 * cluster_.plan().sites.delay_us) {
     cluster_.oracle().fail("a local request failed or was slow in a healthy site: key " +
                            std::to_string(key) + " at node " + std::to_string(number) + ", code " +
                            std::to_string(static_cast<int>(code)) + " after " +

@@ -28,7 +28,8 @@ class SiteChecker {
 
  private:
   bool is_degraded(uint32_t site);
-  void check_local_reply(const Reply& reply, Number number, uint32_t key, uint64_t asked_us);
+  void check_local_reply(const Reply& reply, OpKind kind, Number number, uint32_t key,
+                         uint64_t asked_us);
 
   SimCluster& cluster_;
   uint64_t started_us_ = kNever;  // When all nodes know the first leaders.

@@ -457,6 +457,14 @@ void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now
 StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record,
                                       Durability durability, StoreToken token) {
   const uint32_t disk_index = disk_index_of(key);
+  std::optional<atomic::LogRecord> logged;
+  State state;
+  if (key.hint_for == kLogRecords && !record.empty() && decode(key, record, &state)) {
+    logged = atomic::decode_log_record(state).value();
+  }
+  // A refused entry is noted too, because the replica may have another actor when it tries again.
+  const SharedEntry entry = logged ? logged->entry : nullptr;
+  SeenWritesByKey effects = entry ? note_entry(*entry) : SeenWritesByKey();
   if (!cluster_.is_healing() &&
       cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_refusal_chance)) {
     return StoreStatus::kFailed;
@@ -467,17 +475,12 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   }
   DiskRecord& kept = node_.disk().at(disk_index).visible;
   kept = DiskRecord{std::string(record), nullptr, nullptr};
-  State state;
-  if (key.hint_for == kLogRecords && !record.empty() && decode(key, record, &state)) {
-    const atomic::LogRecord logged = atomic::decode_log_record(state).value();
-    kept.entry = logged.entry;
-    kept.effects = logged.entry ? note_entry(*logged.entry) : SeenWritesByKey();
-    if (cluster_.trace().on()) {
-      trace("logs p" + std::to_string(key.partition) +
-            " term=" + std::to_string(logged.promise.term) +
-            " base=" + std::to_string(logged.base.position.index) +
-            (logged.entry ? describe(*logged.entry) : ""));
-    }
+  kept.entry = entry;
+  kept.effects = std::move(effects);
+  if (logged && cluster_.trace().on()) {
+    trace("logs p" + std::to_string(key.partition) +
+          " term=" + std::to_string(logged->promise.term) +
+          " base=" + std::to_string(logged->base.position.index) + (entry ? describe(*entry) : ""));
   }
   return keep(disk_index, durability, token);
 }
