@@ -14,7 +14,9 @@ constexpr uint32_t kElectionPassesMax = 15;
 }  // namespace
 
 void EarlyElections::schedule() {
-  if (core_.topology.farthest_us() != 0 && passes_left_ != kElectionPassesMax) {
+  // Within one site, a slow peer may just be overloaded, and elections would add to its load.
+  const bool is_distant = core_.topology.sites().has_remote() && core_.topology.farthest_us() != 0;
+  if (is_distant && passes_left_ != kElectionPassesMax) {
     passes_left_ = kElectionPassesMax;
     pass_at_us_ = 0;
   }

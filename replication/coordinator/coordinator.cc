@@ -4,6 +4,7 @@
 
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
+#include "replication/core/local_reads.h"
 
 namespace kindred::coordinator {
 
@@ -119,11 +120,14 @@ bool Coordinator::waits_for_log(const CoordinatedOp& op, const Operation& operat
 }
 
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (const auto entries =
-          core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
-      entries && waits_for_log(op, operation)) {
+  const auto entries = core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
+  if (entries && waits_for_log(op, operation)) {
     op.keep(operation);
     return wait_for_log(op, entries, now);
+  }
+  if (entries && op.kind == OpKind::kRead && core::may_predate_second_site(core_, entries, now)) {
+    op.keep(operation);
+    return wait_for_log(op, entries.ignoring_prepared_if(true), now);
   }
   begin(op, operation, now);
 }

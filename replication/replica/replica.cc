@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/core/local_reads.h"
 
 namespace kindred::replica {
 
@@ -454,7 +455,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   table_.free(*task);
 }
 
-void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
+void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
   if (core_.topology.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }
@@ -462,12 +463,12 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
   }
   // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
-  // only the stored state, and a leader already has the entries. A local read must not, because
-  // committing an entry takes other sites.
-  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated && !message.is_local) {
-    if (const auto entries =
-            core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
-        entries) {
+  // only the stored state, and a leader already has the entries. A local read normally does not,
+  // because committing an entry takes other sites.
+  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated) {
+    if (const auto entries = core_.logs->pending(message.key)
+                                 .ignoring_prepared_if(message.is_leaderless || message.is_local);
+        entries && (!message.is_local || core::may_predate_second_site(core_, entries, now))) {
       auto resume = [this, from, fetch = message, key = KeyHolder(message.key)](bool is_decided,
                                                                                 Now) mutable {
         fetch.key = key.ref();
