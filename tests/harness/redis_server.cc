@@ -70,6 +70,7 @@ void RedisServer::kill() {
 
 void RedisServer::pause() {
   ::kill(pid_, SIGSTOP);
+  ::waitpid(pid_, nullptr, WUNTRACED);  // The signal takes effect asynchronously.
 }
 
 void RedisServer::resume() {
