@@ -2,9 +2,10 @@
 
 import collections
 import unittest
+from unittest import mock
 
 from endure.crashes import play
-from endure.ledger import ask
+from endure.ledger import String, ask
 from endure.log_damage import logs_of
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk
@@ -35,7 +36,9 @@ class CrashRoundsTest(unittest.TestCase):
         self.check(2, "power-all")
 
     def test_losses_with_async_durability_are_detected(self):
-        found, _ = findings(1, "power-all", durability="async", buffer_bytes=LARGE_BUFFER)
+        # Erasing the pages of a deleted hash syncs the log, which could leave nothing to lose.
+        with mock.patch("endure.ledger.WholeHash", String):
+            found, _ = findings(1, "power-all", durability="async", buffer_bytes=LARGE_BUFFER)
         self.assertIn("copies", [finding.guarantee for finding in found])
 
     def test_a_bit_flipped_within_a_log(self):
