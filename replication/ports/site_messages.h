@@ -23,7 +23,8 @@ struct ChangeSummary {
   NodeId node = 0;
   ActorId actor = 0;   // Counts are comparable only if the replica's actor is the same.
   uint64_t count = 0;  // The number of changes so far.
-  /// For each hash bucket, a lower bound on the number of changes since the last one in the bucket.
+  /// Keys are hashed into buckets. At least `ages[i]` changes to other keys have happened since a
+  /// key in bucket i last changed.
   std::vector<uint8_t> ages = {};
 };
 

@@ -27,7 +27,8 @@ class EarlyDeltas {
   /// write, a version that `delta` removes, or the write that last replaced the key.
   [[nodiscard]] static bool is_early(const DeltaHeader& header, const State& delta,
                                      const State& held);
-  /// Keeps a copy of the message. It is refused if too many are held or the key cannot be fetched.
+  /// Queues a copy of the write until this replica has fetched the earlier writes of its key. The
+  /// write is rejected if the queue is full or the fetch fails.
   void hold(NodeId from, const Replicate& message, Now now);
 
  private:

@@ -17,7 +17,8 @@ namespace {
 constexpr size_t kBatchHeaderBytes = 3;
 constexpr size_t kBatchedFrameHeaderBytes = 21;
 constexpr int kBatchWindowLog = 17;
-/// Consecutive messages differ in a few bytes of their ids and timestamps, so short matches matter.
+/// The shortest repetition that zstd looks for. It is small because consecutive messages share only
+/// short runs of bytes between their ids and timestamps.
 constexpr int kBatchMatchBytesMin = 4;
 
 /// A corrupt length would leave the link waiting for bytes that never come.

@@ -18,7 +18,7 @@ struct ZSTD_DCtx_s;
 // (docs/design/formats.md#batches).
 namespace kindred::peer {
 
-/// The most bytes that one batch decompresses to. A frame can span batches.
+/// The maximum size of a batch after decompression. A frame may continue in the next batch.
 inline constexpr size_t kBatchPlainBytesMax = size_t{32} << 10;
 /// The receiver returns one kCredit byte for each kCreditBytes of batches that it has read.
 inline constexpr size_t kCreditBytes = size_t{16} << 10;
