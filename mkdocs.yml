@@ -24,14 +24,17 @@ nav:
       - Connecting clients: clients.md
       - Running Redis applications: programs.md
       - Migrating from and to Redis: migration.md
+      - Using an existing redis.conf: redis-conf.md
       - Handling concurrent writes: versions.md
       - Configuring keyspaces: keyspaces.md
+      - Running a cache: caching.md
       - Running in several data centres: datacenters.md
       - Sizing a cluster: sizing.md
       - Running and monitoring a service: service.md
       - Finding hot and large keys: hot-keys.md
       - Running in containers: containers.md
       - Securing a cluster: security.md
+      - Sentinel clients: sentinel.md
       - Using a proxy: proxies.md
       - Finding nodes through DNS: discovery.md
       - The web console: console.md
@@ -59,6 +62,7 @@ nav:
           - commands/geo.md
           - commands/ring.md
           - commands/scripts.md
+          - commands/sentinel.md
           - commands/server.md
           - commands/sets.md
           - commands/sorted-sets.md
@@ -84,12 +88,14 @@ nav:
       - Atomic commands across sites: design/site-consistency.md
       - Script execution: design/scripts.md
       - Collection types: design/types.md
+      - Hash field TTLs: design/field-ttls.md
       - Large collections: design/large-collections.md
       - Large values: design/large-values.md
       - Large requests: design/large-requests.md
       - Blocking commands: design/waiting.md
       - Notifications: design/notifications.md
       - Databases: design/databases.md
+      - Sentinel: design/sentinel.md
       - Keyspaces and resolvers: design/keyspaces.md
       - Key colocation: design/colocation.md
       - Taking backups: design/backups.md
@@ -111,6 +117,7 @@ nav:
       - Anti-entropy: design/anti-entropy.md
       - Startup after a crash: design/startup.md
       - Tombstone reaping: design/reaping.md
+      - Eviction: design/eviction.md
       - Threads and event loops: design/runtime.md
       - Secrets and logs: design/secrets-and-logs.md
       - Memory, CPU and descriptor limits: design/resources.md
@@ -122,6 +129,7 @@ nav:
       - Upgrades: design/upgrades.md
       - Disk and wire formats: design/formats.md
       - RDB support: design/rdb.md
+      - Live import: design/live-import.md
       - Performance: design/performance.md
       - Build and test stages: design/build.md
       - Dependencies: design/dependencies.md

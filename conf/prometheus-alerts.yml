@@ -184,6 +184,27 @@ groups:
           description: >-
             Keys with an absolute expiry time may expire early or late. Check NTP on all nodes.
 
+      - alert: KindredOverMaxmemory
+        expr: kindred_live_data_bytes > (kindred_maxmemory_bytes > 0) and rate(kindred_evicted_keys_total[5m]) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is over maxmemory and evicts nothing."
+          description: >-
+            Commands that add data fail with OOM. Delete keys, raise `maxmemory`, or change `maxmemory-policy`.
+
+      - alert: KindredTombstonesGrowing
+        expr: >-
+          delta(kindred_tombstones[5m]) > 0 and kindred_reap_waiting_partitions > 0
+          and rate(kindred_evicted_keys_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot remove the tombstones of evicted keys."
+          description: >-
+            Its storage grows beyond `maxmemory`. Restart or remove the member that `reap_held_up_by` names in
+            `INFO versions`.
+
       - alert: KindredBackupFailed
         expr: increase(kindred_backup_failures_total[1h]) > 0
         labels: {severity: warning}

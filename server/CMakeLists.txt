@@ -20,7 +20,7 @@ kindred_module(worker kindred_log kindred_peers kindred_storage)
 kindred_module(restore kindred_atomic kindred_backup kindred_peer kindred_storage)
 kindred_module(client kindred_resp OpenSSL::Crypto OpenSSL::SSL fmt::fmt)
 kindred_module(terminal fmt::fmt)
-kindred_module(transfer kindred_client kindred_rdb kindred_restore kindred_terminal)
+kindred_module(transfer kindred_client kindred_rdb kindred_restore kindred_terminal Threads::Threads)
 kindred_module(ctl kindred_buffer kindred_large kindred_lmdb kindred_report kindred_rocksdb kindred_transfer)
 kindred_module(node kindred_backup kindred_console kindred_restore kindred_worker)
 

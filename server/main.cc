@@ -16,12 +16,17 @@
 #include "plugins/resolvers/builtin.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "server/backup/verify_command.h"
+#include "server/config/config_reader.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
+#include "server/config/startup_notes.h"
 #include "server/io/allocator.h"
 #include "server/io/loop.h"
 #include "server/log/log.h"
+#include "server/node/config_check.h"
+#include "server/node/daemon.h"
 #include "server/node/serve.h"
+#include "server/node/service_manager.h"
 
 #ifdef KINDRED_JEMALLOC
 // jemalloc's options, which the MALLOC_CONF environment variable can override. A background thread
@@ -37,12 +42,16 @@ namespace kindred {
 namespace {
 
 constexpr char kUsage[] =
-    "Usage: kindred-server [FILE.conf] [--directive value ...]\n"
+    "Usage: kindred-server [FILE.conf] [-] [--directive value ...]\n"
+    "       kindred-server --check-config [FILE.conf] [-] [--directive value ...]\n"
     "       kindred-server --verify-backup DIRECTORY\n\n"
-    "Runs one node of a Kindred cluster. Directives, with defaults in brackets:\n";
+    "Runs one node of a Kindred cluster. With -, it also reads directives from standard input.\n"
+    "Directives, with defaults in brackets:\n";
 
 int fail(const std::string& error) {
-  std::fprintf(stderr, "%s\n", error.c_str());
+  for (const std::string_view line : config::lines_of(error)) {
+    std::fprintf(stderr, "%s\n", std::string(line).c_str());
+  }
   return 1;
 }
 
@@ -86,6 +95,62 @@ std::string check_keyspaces(const config::Config& config,
   return "";
 }
 
+std::string check_engine(const config::Config& config, const plugins::Registry& engines) {
+  if (engines.find(config.storage_engine) != nullptr) {
+    return "";
+  }
+  std::string known;
+  for (const std::string& name : engines.names()) {
+    known += " " + name;
+  }
+  return "directive 'storage-engine': unknown engine '" + config.storage_engine +
+         "'; known:" + known;
+}
+
+/// Registers the plugins, and checks that they provide what the configuration names.
+std::string load_plugins(const config::Config& config, plugins::Registry* engines,
+                         plugins::ResolverRegistry* resolvers) {
+  if (std::string error = register_plugins(config, engines, resolvers); !error.empty()) {
+    return error;
+  }
+  config::Problems problems;
+  problems.add(check_keyspaces(config, *resolvers));
+  problems.add(check_engine(config, *engines));
+  return problems.text();
+}
+
+void log_startup_notes(const config::Config& config, logging::Log& log) {
+  if (!config.ignored.empty()) {
+    log.notice(config::ignored_directives_note(config));
+  }
+  for (const std::string& warning : config::startup_warnings(config)) {
+    log.warning(warning);
+    if (!config.logfile.empty()) {
+      std::fprintf(stderr, "%s\n", warning.c_str());
+    }
+  }
+}
+
+int check_config(const config::LoadedConfig& loaded) {
+  config::Problems problems;
+  problems.add(loaded.error);
+  plugins::Registry engines;
+  plugins::ResolverRegistry resolvers;
+  problems.add(load_plugins(loaded.config, &engines, &resolvers));
+  node::check_files_and_addresses(loaded.config, &problems);
+  if (!problems.text().empty()) {
+    return fail(problems.text());
+  }
+  if (!loaded.config.ignored.empty()) {
+    std::puts(config::ignored_directives_note(loaded.config).c_str());
+  }
+  for (const std::string& warning : config::startup_warnings(loaded.config)) {
+    std::printf("Warning: %s\n", warning.c_str());
+  }
+  std::puts("The configuration is valid.");
+  return 0;
+}
+
 int run_node(const config::Config& config) {
   std::string error;
   const std::unique_ptr<logging::Log> log =
@@ -95,22 +160,12 @@ int run_node(const config::Config& config) {
   }
   plugins::Registry engines;
   plugins::ResolverRegistry resolvers;
-  error = register_plugins(config, &engines, &resolvers);
-  if (error.empty()) {
-    error = check_keyspaces(config, resolvers);
-  }
+  error = load_plugins(config, &engines, &resolvers);
   if (!error.empty()) {
     return fail(error);
   }
-  if (engines.find(config.storage_engine) == nullptr) {
-    std::string known;
-    for (const std::string& name : engines.names()) {
-      known += " " + name;
-    }
-    return fail("directive 'storage-engine': unknown engine '" + config.storage_engine +
-                "'; known:" + known);
-  }
   log->notice("Kindred " KINDRED_VERSION " starts with the " + config.storage_engine + " engine");
+  log_startup_notes(config, *log);
   const int exit_code = node::serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
   if (!error.empty()) {
     log->warning(error);
@@ -135,7 +190,7 @@ int run(const std::vector<std::string>& arguments, const config::Environment& en
   if (loaded.config.log_format == config::LogFormat::kJson) {
     logging::format_stderr_as_json();
   }
-  if (!loaded.error.empty()) {
+  if (!loaded.error.empty() && loaded.action != config::StartAction::kCheckConfig) {
     return fail(loaded.error);
   }
   switch (loaded.action) {
@@ -148,8 +203,17 @@ int run(const std::vector<std::string>& arguments, const config::Environment& en
     case config::StartAction::kShowDirectivesPage:
       std::fputs(config::directives_page().c_str(), stdout);
       return 0;
+    case config::StartAction::kCheckConfig:
+      return check_config(loaded);
     case config::StartAction::kRun:
       break;
+  }
+  if (node::select_service_manager(loaded.config.supervised)) {
+    loaded.config.daemonize = false;
+  }
+  if (const std::string error = loaded.config.daemonize ? node::start_daemon() : "";
+      !error.empty()) {
+    return fail(error);
   }
   io::configure_allocator();
   io::ignore_broken_pipes();

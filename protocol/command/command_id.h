@@ -53,6 +53,13 @@ enum class CommandId : uint16_t {
   kHdel,
   kHmset,
   kHset,
+  kHsetex,
+  kHexpire,
+  kHexpireat,
+  kHgetex,
+  kHpersist,
+  kHpexpire,
+  kHpexpireat,
   // Set commands.
   kSadd,
   kSdiff,
@@ -166,11 +173,15 @@ enum class CommandId : uint16_t {
   kAclLoad,
   kAclSetuser,
 
+  kDelex,
+  kWait,
+  kWaitaof,
+
   // A table row with this id receives the next free number, starting with this one.
   kAutomatic,
 };
 
 // The size of arrays that are indexed by CommandId.
-inline constexpr size_t kCommandIdsMax = 400;
+inline constexpr size_t kCommandIdsMax = 448;
 
 }  // namespace kindred::commands

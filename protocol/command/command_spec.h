@@ -10,7 +10,7 @@
 #include "protocol/command/complexity.h"
 
 // Command metadata, used by dispatch, COMMAND, HELP and the generated command reference. The
-// metadata of Redis commands matches Redis 7.0.
+// metadata of Redis commands matches Redis 7.4, or the later server that introduced them.
 
 namespace kindred::session {
 class Call;
@@ -191,6 +191,9 @@ struct CommandSpec {
   /// True if each use is logged with the user and the address, because the command can destroy data
   /// or changes how the node or cluster runs.
   bool audited = false;
+  /// True for a command on keys that a leader running Kindred 0.9 would not recognize. This is set
+  /// automatically from `since`.
+  bool needs_protocol8 = false;
 
   // Returns true if `count` arguments, including the command names, satisfy the arity.
   constexpr bool accepts_arg_count(size_t count) const {

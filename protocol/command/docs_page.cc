@@ -80,6 +80,8 @@ constexpr Family kFamilies[] = {
     {"server", "server", "Server", ""},
     {"cluster", "cluster", "Cluster",
      "These commands let Redis Cluster clients discover which node serves each hash slot."},
+    {"sentinel", "sentinel", "Sentinel",
+     "These commands let [Sentinel clients](../sentinel.md) find a live node."},
 };
 
 std::string upper_case_name(std::string_view name) {

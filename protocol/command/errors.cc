@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/command/missing_commands.h"
 #include "protocol/resp/ascii.h"
 
 namespace kindred::commands {
@@ -25,6 +26,12 @@ std::string unknown_command_error(std::span<const std::string_view> args) {
     quoted_args += "'" + quotable(args[i], kQuotedBytes - quoted_args.size()) + "' ";
   }
   const std::string name = args.empty() ? std::string() : quotable(args[0], kQuotedBytes);
+  if (is_module_command(name)) {
+    quoted_args += "(Kindred does not support Redis modules, such as JSON, search and vector sets)";
+  } else if (is_missing_command(name)) {
+    quoted_args +=
+        "(Kindred does not support this command; see 'Differences from Redis' in its manual)";
+  }
   return "ERR unknown command '" + name + "', with args beginning with: " + quoted_args;
 }
 

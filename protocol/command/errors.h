@@ -18,6 +18,8 @@ inline constexpr std::string_view kNotAnInteger = "ERR value is not an integer o
 inline constexpr std::string_view kNotAFloat = "ERR value is not a valid float";
 inline constexpr std::string_view kOverflow = "ERR increment or decrement would overflow";
 inline constexpr std::string_view kDecrementOverflow = "ERR decrement would overflow";
+inline constexpr std::string_view kClusterDisabled =
+    "ERR This instance has cluster support disabled";
 inline constexpr std::string_view kDbIndexOutOfRange = "ERR DB index is out of range";
 inline constexpr std::string_view kInvalidCursor = "ERR invalid cursor";
 inline constexpr std::string_view kNoSuchKey = "ERR no such key";
@@ -56,6 +58,9 @@ inline constexpr std::string_view kInvalidCommand = "ERR Invalid command specifi
 inline constexpr std::string_view kInvalidArgCount =
     "ERR Invalid number of arguments specified for command";
 
+inline constexpr std::string_view kUpgradeUnfinished =
+    "ERR this command or option is not available until every node of the cluster has been "
+    "upgraded; finish the rolling upgrade first";
 }  // namespace error_text
 
 // Returns "ERR unknown command 'FOO', with args beginning with: 'a' 'b' ". `args` starts with the

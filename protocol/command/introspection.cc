@@ -286,25 +286,27 @@ bool read_filter(std::span<const std::string_view> args, ListFilter& filter) {
 
 }  // namespace
 
-void write_command_table(resp::ReplyWriter& writer) {
-  writer.array(all_commands().size());
-  for (const CommandSpec* spec : all_commands()) {
+void write_command_table(resp::ReplyWriter& writer, const CommandRenames& renames) {
+  const std::vector<const CommandSpec*> specs = renames.enabled_commands();
+  writer.array(specs.size());
+  for (const CommandSpec* spec : specs) {
     write_info(*spec, writer);
   }
 }
 
-void write_command_count(resp::ReplyWriter& writer) {
-  writer.integer(static_cast<int64_t>(all_commands().size()));
+void write_command_count(resp::ReplyWriter& writer, const CommandRenames& renames) {
+  writer.integer(static_cast<int64_t>(renames.enabled_commands().size()));
 }
 
-void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer) {
+void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer,
+                        const CommandRenames& renames) {
   if (names.empty()) {
-    write_command_table(writer);
+    write_command_table(writer, renames);
     return;
   }
   writer.array(names.size());
   for (const std::string_view name : names) {
-    const CommandSpec* const spec = find_command_by_full_name(name);
+    const CommandSpec* const spec = renames.find_by_full_name(name);
     if (spec == nullptr) {
       writer.null();
     } else {
@@ -313,16 +315,17 @@ void write_command_info(std::span<const std::string_view> names, resp::ReplyWrit
   }
 }
 
-void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer) {
+void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer,
+                        const CommandRenames& renames) {
   std::vector<const CommandSpec*> specs;
   for (const std::string_view name : names) {
-    const CommandSpec* const spec = find_command_by_full_name(name);
+    const CommandSpec* const spec = renames.find_by_full_name(name);
     if (spec != nullptr) {
       specs.push_back(spec);
     }
   }
   if (names.empty()) {
-    specs.assign(all_commands().begin(), all_commands().end());
+    specs = renames.enabled_commands();
   }
   writer.map(specs.size());
   for (const CommandSpec* spec : specs) {
@@ -330,7 +333,8 @@ void write_command_docs(std::span<const std::string_view> names, resp::ReplyWrit
   }
 }
 
-void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
+void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer,
+                        const CommandRenames& renames) {
   ListFilter filter = ListFilter::kNone;
   if (!read_filter(args, filter)) {
     writer.error(error_text::kSyntax);
@@ -338,7 +342,7 @@ void write_command_list(std::span<const std::string_view> args, resp::ReplyWrite
   }
   const std::string_view value = filter == ListFilter::kNone ? std::string_view() : args[2];
   std::vector<std::string_view> names;
-  for (const CommandSpec* spec : all_commands()) {
+  for (const CommandSpec* spec : renames.enabled_commands()) {
     if (passes(*spec, filter, value)) {
       names.push_back(spec->name);
     }
@@ -358,8 +362,9 @@ namespace {
 
 // Writes the array header for a request's keys and returns its command. If the keys cannot be
 // determined, writes an error and returns null.
-const CommandSpec* begin_keys(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
-  const CommandSpec* const spec = find_requested(args);
+const CommandSpec* begin_keys(std::span<const std::string_view> args, resp::ReplyWriter& writer,
+                              const CommandRenames& renames) {
+  const CommandSpec* const spec = renames.find_requested(args);
   if (spec == nullptr) {
     writer.error(error_text::kInvalidCommand);
     return nullptr;
@@ -374,7 +379,8 @@ const CommandSpec* begin_keys(std::span<const std::string_view> args, resp::Repl
   }
   if (const int count_at = spec->keys.count_at; count_at != 0) {
     const auto numkeys = resp::parse_int64(args[static_cast<size_t>(count_at)]);
-    if (!numkeys || *numkeys < 1 || *numkeys > static_cast<int64_t>(args.size()) - count_at - 1) {
+    if (!numkeys || *numkeys < 1 ||
+        *numkeys > (std::ssize(args) - count_at - 1) / spec->keys.stride) {
       writer.error("ERR Invalid arguments specified for command");
       return nullptr;
     }
@@ -391,15 +397,16 @@ const CommandSpec* begin_keys(std::span<const std::string_view> args, resp::Repl
 
 }  // namespace
 
-void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
-  if (const CommandSpec* const spec = begin_keys(args, writer)) {
+void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer,
+                           const CommandRenames& renames) {
+  if (const CommandSpec* const spec = begin_keys(args, writer, renames)) {
     for_each_key(*spec, args, [&](size_t index) { writer.bulk(args[index]); });
   }
 }
 
 void write_command_getkeysandflags(std::span<const std::string_view> args,
-                                   resp::ReplyWriter& writer) {
-  const CommandSpec* const spec = begin_keys(args, writer);
+                                   resp::ReplyWriter& writer, const CommandRenames& renames) {
+  const CommandSpec* const spec = begin_keys(args, writer, renames);
   if (spec == nullptr) {
     return;
   }

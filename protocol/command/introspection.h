@@ -5,6 +5,7 @@
 #include <span>
 #include <string_view>
 
+#include "protocol/command/command_renames.h"
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
@@ -19,22 +20,26 @@
 namespace kindred::commands {
 
 // Replies to COMMAND without arguments.
-void write_command_table(resp::ReplyWriter& writer);
-void write_command_count(resp::ReplyWriter& writer);
+void write_command_table(resp::ReplyWriter& writer, const CommandRenames& renames = {});
+void write_command_count(resp::ReplyWriter& writer, const CommandRenames& renames = {});
 // Replies to COMMAND INFO [name ...]. An empty list means all commands, and unknown names produce
 // null.
-void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer);
+void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer,
+                        const CommandRenames& renames = {});
 // Replies to COMMAND DOCS [name ...]. An empty list means all commands, and unknown names are
 // skipped.
-void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer);
+void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer,
+                        const CommandRenames& renames = {});
 // Replies to COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>].
-void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer);
+void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer,
+                        const CommandRenames& renames = {});
 // Replies to COMMAND GETKEYS command [arg ...].
-void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer);
+void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer,
+                           const CommandRenames& renames = {});
 
 // Replies to COMMAND GETKEYSANDFLAGS command [arg ...].
 void write_command_getkeysandflags(std::span<const std::string_view> args,
-                                   resp::ReplyWriter& writer);
+                                   resp::ReplyWriter& writer, const CommandRenames& renames = {});
 
 // Replies to a command's HELP with the syntax and summary of each subcommand.
 void write_help(const CommandSpec& container, resp::ReplyWriter& writer);
@@ -96,7 +101,7 @@ void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
       first = keys.count_at + 1;
     }
     const auto numkeys = resp::parse_int64(args[static_cast<size_t>(keys.count_at)]);
-    last = std::clamp<int64_t>(numkeys.value_or(0), 0, count) + first - 1;
+    last = std::clamp<int64_t>(numkeys.value_or(0), 0, count) * keys.stride + first - 1;
   }
   for (int64_t i = first; i <= last && i < count; i += keys.stride) {
     visit(static_cast<size_t>(i));

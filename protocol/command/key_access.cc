@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/command/comparison.h"
 #include "protocol/resp/ascii.h"
 
 namespace kindred::commands {
@@ -18,8 +19,11 @@ bool has_word(std::span<const std::string_view> args, size_t from, std::string_v
 }  // namespace
 
 KeyFlags key_flags_of(const CommandSpec& spec, std::span<const std::string_view> args) {
-  if (spec.id == CommandId::kSet && !has_word(args, 3, "get")) {
-    return {KeyFlag::kOw, KeyFlag::kUpdate};
+  if (spec.id == CommandId::kSet && !has_set_option(args, "get")) {
+    return {is_compare_and_set(spec, args) ? KeyFlag::kRw : KeyFlag::kOw, KeyFlag::kUpdate};
+  }
+  if (spec.id == CommandId::kDelex) {
+    return {args.size() > 2 ? KeyFlag::kRw : KeyFlag::kRm, KeyFlag::kDelete};
   }
   if (spec.id == CommandId::kBitfield && !has_word(args, 2, "set") &&
       !has_word(args, 2, "incrby")) {

@@ -13,7 +13,7 @@ struct Letter {
 constexpr Letter kLetters[] = {{'g', event_class::kGeneric},  {'$', event_class::kString},
                                {'l', event_class::kList},     {'s', event_class::kSet},
                                {'h', event_class::kHash},     {'z', event_class::kSortedSet},
-                               {'x', event_class::kExpired},  {'e', 1U << 9},
+                               {'x', event_class::kExpired},  {'e', event_class::kEvicted},
                                {'t', event_class::kStream},   {'d', 1U << 11},
                                {'K', event_class::kKeyspace}, {'E', event_class::kKeyevent},
                                {'m', event_class::kKeyMiss},  {'n', event_class::kNewKey}};

@@ -42,7 +42,8 @@ inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
                                                 MessageKind::kWake,
                                                 MessageKind::kDifferenceFetch,
                                                 MessageKind::kDifferenceReply,
-                                                MessageKind::kRelayReceipt};
+                                                MessageKind::kRelayReceipt,
+                                                MessageKind::kAccessReport};
 static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
 
 struct ListShape {
@@ -245,6 +246,15 @@ void data_fields(auto& io, MaybeConst<Await> auto& message) {
   io.flags(message.takes);
   io.varint(message.since, message.seen);
   io.rest(message.key);
+}
+
+void data_fields(auto& io, MaybeConst<AccessReport> auto& message) {
+  io.partition(message.partition);
+  io.list(message.uses, {.count_max = kReportedUsesMax, .element_bytes_min = 13}, [&io](auto& use) {
+    io.fixed(use.key_hash);
+    io.choice(use.kind, KeyUse::Kind::kSetFrequency);
+    io.fixed(use.amount);
+  });
 }
 
 void data_fields(auto& io, MaybeConst<Wake> auto& message) {

@@ -30,6 +30,7 @@ enum class MessageKind : uint8_t {
   kDifferenceFetch = 32,
   kDifferenceReply = 33,
   kRelayReceipt = 40,
+  kAccessReport = 41,
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;

@@ -20,7 +20,7 @@ struct MessageStorage {
   RelayRoute route;
   /// There is one list for each element type, so a message cannot have two lists of the same type.
   std::tuple<std::vector<RangeEntry>, std::vector<StateDigest>, std::vector<ReapItem>,
-             std::vector<uint32_t>, std::vector<uint64_t>>
+             std::vector<uint32_t>, std::vector<uint64_t>, std::vector<KeyUse>>
       lists;
 };
 

@@ -82,7 +82,7 @@ char* store_operation(char* to, const Operation& operation) {
 bool load_operation(record::ByteReader& body, const KeyPartitions& partitions,
                     Operation* operation) {
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
-  operation->modification = read_enum(body, Modification::kNone, Modification::kSplitString);
+  operation->modification = read_enum(body, Modification::kNone, Modification::kEvict);
   operation->flags = body.u16();
   operation->quorum.r = body.u8();
   operation->quorum.w = body.u8();

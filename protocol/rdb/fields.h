@@ -52,6 +52,8 @@ class FieldReader {
   /// Moves out the last string, if it was decompressed or converted from an integer. Invalidates
   /// its view.
   std::string take_string() { return std::move(buffer_); }
+  void skip(size_t size) { reader_.raw(size); }
+  void skip_string() { string(); }
   record::ByteReader& bytes() { return reader_; }
 
  private:

@@ -6,6 +6,7 @@
 
 #include "protocol/rdb/crc64.h"
 #include "protocol/rdb/fields.h"
+#include "protocol/rdb/module_data.h"
 #include "protocol/rdb/payload.h"
 #include "replication/types/stream/stream.h"
 
@@ -17,6 +18,7 @@ constexpr size_t kBufferBytes = 1 << 20;
 
 /// RDB opcodes, which appear in place of a value type.
 enum class Opcode : uint8_t {
+  kSlotImport = 243,  // Only in Valkey. Redis uses the number for key metadata.
   kSlotInfo = 244,
   kFunction = 245,
   kModuleData = 247,
@@ -33,9 +35,6 @@ enum class Opcode : uint8_t {
 constexpr uint16_t kVersionOfChecksum = 5;
 constexpr uint64_t kNameBytesMax = 512ULL << 20;
 
-/// The type of the next field in a Redis module's value.
-enum class ModulePart : uint8_t { kEnd, kSigned, kUnsigned, kFloat, kDouble, kString };
-
 }  // namespace
 
 FileReader::FileReader(Read read, uint64_t payload_bytes_max)
@@ -47,7 +46,7 @@ FileReader::Next FileReader::next(FileKey* key) {
   }
   *key = FileKey{};
   uint8_t mark = byte();
-  while (ok() && read_opcode(mark, key)) {
+  while (ok() && !is_key_metadata(mark, version_) && read_opcode(mark, key)) {
     if (static_cast<Opcode>(mark) == Opcode::kEnd) {
       return ok() ? Next::kEnd : Next::kDamaged;
     }
@@ -55,15 +54,18 @@ FileReader::Next FileReader::next(FileKey* key) {
   }
   key->position = position() - 1;
   key->database = database_;
+  if (is_key_metadata(mark, version_)) {
+    key->payload.push_back(static_cast<char>(mark));
+    keep(&key->payload, payload_bytes_max_);
+    skip_key_metadata();
+    key->payload_bytes = 1 + kept();
+    mark = byte();
+  }
   key->name = string();
   key->payload.push_back(static_cast<char>(mark));
   keep(&key->payload, payload_bytes_max_);
-  if (is_valkey_type(mark, version_)) {
-    skip_value_of_valkey(mark);
-  } else {
-    skip_value(mark);
-  }
-  key->payload_bytes = 1 + kept();
+  skip_value(mark);
+  key->payload_bytes += 1 + kept();
   if (key->payload_bytes > payload_bytes_max_) {
     key->payload = {};
   } else {
@@ -90,14 +92,18 @@ void FileReader::read_head() {
 
 bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
   switch (static_cast<Opcode>(mark)) {
+    case Opcode::kSlotImport:
+      fail(
+          "finish or cancel the slot migration and save again: the file has a partly imported "
+          "slot");
+      return true;
     case Opcode::kSlotInfo:  // Skip the slot number, key count and expiring key count.
       length();
       length();
       length();
       return true;
     case Opcode::kFunction:
-      ++functions_;
-      skip_string();
+      read_library();
       return true;
     case Opcode::kModuleData:
       skip_module();
@@ -109,7 +115,7 @@ bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
       byte();
       return true;
     case Opcode::kNote:
-      skip_strings(2);
+      read_note();
       return true;
     case Opcode::kSizes:
       length();
@@ -131,6 +137,23 @@ bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
   return false;
 }
 
+void FileReader::read_library() {
+  ++functions_;
+  if (on_library_) {
+    on_library_(string());
+  } else {
+    skip_string();
+  }
+}
+
+void FileReader::read_note() {
+  if (string() != "repl-stream-db") {
+    return skip_string();
+  }
+  const std::string digits = string();
+  std::from_chars(digits.data(), digits.data() + digits.size(), stream_database_);
+}
+
 void FileReader::check_end() {
   if (version_ < kVersionOfChecksum) {
     return;
@@ -145,7 +168,7 @@ void FileReader::check_end() {
 }
 
 void FileReader::skip_value(uint8_t type) {
-  const auto known = static_cast<ValueType>(type);
+  const auto known = value_type_of(type, version_);
   switch (known) {
     case ValueType::kString:
     case ValueType::kHashZipmap:
@@ -182,24 +205,40 @@ void FileReader::skip_value(uint8_t type) {
     case ValueType::kHashWithTtls:
     case ValueType::kHashListpackWithTtls:
       return skip_hash_with_ttls(known);
+    case ValueType::kValkeyHashWithTtls:
+      return skip_valkey_hash();
+    case ValueType::kArray:
+      return skip_array();
     case ValueType::kModuleUnmarked:
       break;
   }
-  refuse(type);
+  fail(describe_unsupported_type(type, version_) + " is unsupported and cannot be skipped");
 }
 
-void FileReader::skip_value_of_valkey(uint8_t type) {
-  if (type != kValkeyHashWithTtls) {
-    return refuse(type);
-  }
+void FileReader::skip_valkey_hash() {
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_strings(2);
     skip(sizeof(uint64_t));  // The field's expiry time.
   }
 }
 
-void FileReader::refuse(uint8_t type) {
-  fail(describe_unsupported_type(type, version_) + " is unsupported and cannot be skipped");
+void FileReader::skip_array() {
+  enum class Tag : uint64_t { kString, kInteger, kDouble, kShortString };
+  const uint64_t elements = length();
+  if (length() != 0) {
+    length();  // The index of the last insertion.
+  }
+  for (uint64_t left = elements; left > 0 && ok(); --left) {
+    length();  // The element's index.
+    const auto tag = static_cast<Tag>(length());
+    if (tag == Tag::kString || tag == Tag::kShortString) {
+      skip_string();
+    } else if (tag == Tag::kInteger || tag == Tag::kDouble) {
+      skip(sizeof(uint64_t));
+    } else {
+      fail("an array is malformed");
+    }
+  }
 }
 
 void FileReader::skip_scored(ValueType type) {
@@ -271,33 +310,28 @@ void FileReader::skip_group(ValueType type) {
       skip(kIdBytes);
     }
   }
-  if (type >= ValueType::kStream5 && length() != 0) {
-    fail("unsupported stream consumer group data");
+  if (type >= ValueType::kStream5) {
+    for (uint64_t released = length(); released > 0 && ok(); --released) {
+      skip(kIdBytes);
+    }
   }
 }
 
 void FileReader::skip_module() {
   length();  // The module id.
-  while (ok()) {
-    switch (static_cast<ModulePart>(length())) {
-      case ModulePart::kEnd:
-        return;
-      case ModulePart::kSigned:
-      case ModulePart::kUnsigned:
-        length();
-        break;
-      case ModulePart::kFloat:
-        skip(sizeof(float));
-        break;
-      case ModulePart::kDouble:
-        skip(sizeof(double));
-        break;
-      case ModulePart::kString:
-        skip_string();
-        break;
-      default:
-        fail("a module's value is malformed");
-    }
+  skip_module_data();
+}
+
+void FileReader::skip_key_metadata() {
+  for (uint64_t left = length(); left > 0 && ok(); --left) {
+    skip(sizeof(uint32_t));  // The class id.
+    skip_module_data();
+  }
+}
+
+void FileReader::skip_module_data() {
+  if (!skip_module_fields(*this)) {
+    fail("a module's value is malformed");
   }
 }
 

@@ -39,8 +39,15 @@ class FileReader {
   const std::string& defect() const { return defect_; }
   uint64_t position() const { return buffer_begins_at_ + at_; }
   uint64_t functions() const { return functions_; }
+  /// Makes next() pass the source code of each function library to `visit`.
+  void on_library(std::function<void(std::string)> visit) { on_library_ = std::move(visit); }
+  /// Returns the database that is selected in the replication stream that follows this snapshot.
+  uint64_t stream_database() const { return stream_database_; }
 
  private:
+  template <typename Input>
+  friend bool skip_module_fields(Input& input);
+
   // After the first error, these methods return zero or an empty value.
   uint8_t byte();
   uint64_t number(size_t bytes);  // Reads a big-endian integer.
@@ -53,17 +60,21 @@ class FileReader {
   void read_head();
   /// Handles an RDB opcode between keys. Returns false if `mark` is a value type instead.
   bool read_opcode(uint8_t mark, FileKey* key);
+  void read_library();
+  void read_note();
   void check_end();
 
+  void skip_key_metadata();
   void skip_value(uint8_t type);
-  void skip_value_of_valkey(uint8_t type);
-  void refuse(uint8_t type);
   void skip_scored(ValueType type);
   void skip_listpacks();
   void skip_stream(ValueType type);
   void skip_group(ValueType type);
   void skip_producers();
   void skip_module();
+  void skip_module_data();
+  void skip_array();
+  void skip_valkey_hash();
   void skip_hash_with_ttls(ValueType type);
 
   /// Starts capturing the bytes that are read into `to`, up to `bytes_max`.
@@ -91,6 +102,8 @@ class FileReader {
   uint16_t version_ = 0;
   uint64_t database_ = 0;
   uint64_t functions_ = 0;
+  uint64_t stream_database_ = 0;
+  std::function<void(std::string)> on_library_;
   std::string defect_;
 };
 

@@ -1,6 +1,7 @@
 #include "protocol/rdb/payload.h"
 
 #include "protocol/rdb/crc64.h"
+#include "protocol/rdb/module_data.h"
 #include "protocol/rdb/value_reader.h"
 #include "protocol/rdb/value_type.h"
 #include "protocol/rdb/value_writer.h"
@@ -8,6 +9,21 @@
 #include "protocol/record/dump.h"
 
 namespace kindred::rdb {
+
+namespace {
+
+/// Skips the metadata that modules allow to be discarded, and rejects any other, as Redis does.
+void discard_key_metadata(FieldReader& fields) {
+  for (uint64_t left = fields.count(); left > 0 && fields.ok(); --left) {
+    if ((fields.bytes().u32() & kMetadataIsOptional) == 0) {
+      fields.fail(DecodeError::kUnknownType);
+    } else if (!skip_module_fields(fields)) {
+      fields.fail(DecodeError::kMalformed);
+    }
+  }
+}
+
+}  // namespace
 
 std::string encode_payload(uint8_t type, std::string_view contents) {
   std::string payload;
@@ -44,12 +60,14 @@ bool is_payload(std::string_view bytes) {
 
 DecodeError decode_payload(std::string_view payload, const ContentLimits& limits,
                            Contents* contents) {
-  const auto type = static_cast<uint8_t>(payload.front());
-  if (is_valkey_type(type, version_of(payload))) {
-    return DecodeError::kUnknownType;
+  const uint16_t version = version_of(payload);
+  FieldReader fields(payload.substr(0, payload.size() - kFooterBytes), limits.bytes_max);
+  uint8_t type = fields.bytes().u8();
+  if (is_key_metadata(type, version)) {
+    discard_key_metadata(fields);
+    type = fields.bytes().u8();
   }
-  FieldReader fields(payload.substr(1, payload.size() - 1 - kFooterBytes), limits.bytes_max);
-  read_value(static_cast<ValueType>(type), fields, Budget(limits.bytes_max, limits.elements_max),
+  read_value(value_type_of(type, version), fields, Budget(limits.bytes_max, limits.elements_max),
              contents);
   return fields.defect() == DecodeError::kNone && !fields.complete() ? DecodeError::kMalformed
                                                                      : fields.defect();

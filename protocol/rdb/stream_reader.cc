@@ -164,21 +164,27 @@ class StreamDecoder {
         fields_.fail(DecodeError::kMalformed);
       }
     }
+    bool has_nameless = false;
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
-      read_consumer(name, &pending);
+      const std::string consumer(fields_.string());
+      has_nameless = has_nameless || consumer.empty();
+      read_consumer(name, consumer, &pending);
     }
-    // The kStream5 encoding has an extra count at the end of each consumer group. Kindred does not
-    // know the format of the items that it counts, so only a count of 0 is accepted.
-    const bool is_known = type_ < ValueType::kStream5 || fields_.length() == 0;
-    if (!is_known || !pending.empty() || !budget_.take_element(fields_) ||
+    if (type_ >= ValueType::kStream5) {
+      // Entries that XNACK has released have no consumer, which XPENDING shows as an empty name.
+      if (!pending.empty() && !has_nameless && take_part(name, "")) {
+        change_.put_consumer(name, "", {0, 0});
+      }
+      assign_pending(name, "", &pending);
+    }
+    if (!pending.empty() || !budget_.take_element(fields_) ||
         !budget_.take_bytes(name.size(), fields_)) {
       return fields_.fail(DecodeError::kMalformed);
     }
     change_.put_group(name, group);
   }
 
-  void read_consumer(std::string_view group, Pending* pending) {
-    const std::string name(fields_.string());
+  void read_consumer(std::string_view group, std::string_view name, Pending* pending) {
     const uint64_t seen_ms = fields_.bytes().u64();
     if (type_ >= ValueType::kStream3) {
       fields_.bytes().u64();  // Skip the consumer's active time.
@@ -186,7 +192,12 @@ class StreamDecoder {
     if (!take_part(group, name)) {
       return;
     }
-    change_.put_consumer(group, name, seen_ms);
+    change_.put_consumer(group, name, {seen_ms, seen_ms});
+    assign_pending(group, name, pending);
+  }
+
+  /// Reads a list of ids, and moves those entries from `pending` to the consumer `name`.
+  void assign_pending(std::string_view group, std::string_view name, Pending* pending) {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       const auto found = pending->find(raw_id());
       if (found == pending->end()) {

@@ -103,9 +103,9 @@ void write_group(std::string_view name, const types::StreamGroup& group, FieldWr
     delivered[entry.consumer].push_back(entry.id);
   }
   fields.length(group.consumers.size());
-  for (const auto& [consumer, seen_ms] : group.consumers) {
+  for (const auto& [consumer, times] : group.consumers) {
     fields.string(consumer);
-    fields.bytes().u64(seen_ms);
+    fields.bytes().u64(times.seen_ms);
     fields.length(delivered[consumer].size());
     for (const types::StreamId& id : delivered[consumer]) {
       fields.bytes().raw(raw_id(id));

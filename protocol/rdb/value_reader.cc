@@ -4,11 +4,13 @@
 #include <cmath>
 #include <iterator>
 #include <string_view>
+#include <vector>
 
 #include "protocol/rdb/packed.h"
 #include "protocol/rdb/stream_reader.h"
 #include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
+#include "replication/types/hash/field_requests.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::rdb {
@@ -94,14 +96,64 @@ class CollectionReader {
     }
   }
 
+  /// Each field is preceded by 0 if it has no TTL, and otherwise by 1 plus the milliseconds from
+  /// the hash's earliest expiry time to its own.
+  void take_fields_with_offsets() {
+    const uint64_t earliest_ms = fields_.bytes().u64();
+    for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
+      const uint64_t offset = fields_.length();
+      add(fields_.string());
+      add(fields_.string());
+      add_expiry(offset != 0, earliest_ms + offset - 1);
+    }
+  }
+
+  /// Reads a listpack of names, values and expiry times, in which 0 means no TTL.
+  void take_field_triples() {
+    fields_.skip(sizeof(uint64_t));  // The earliest expiry time.
+    ListpackReader items(fields_.string());
+    for (auto item = items.next(); item && fields_.ok(); item = items.next()) {
+      add(*item);
+      if (count_ % stride_ == 0) {
+        const int64_t at_ms = items.next_integer().value_or(0);
+        add_expiry(at_ms != 0, static_cast<uint64_t>(at_ms));
+      }
+    }
+    if (!items.complete()) {
+      fields_.fail(DecodeError::kMalformed);
+    }
+  }
+
+  /// Each field is followed by its expiry time or -1. Valkey allows later times than Redis does, so
+  /// those are reduced to the maximum, which is in the year 10889.
+  void take_valkey_fields() {
+    for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
+      add(fields_.string());
+      add(fields_.string());
+      const auto at_ms =
+          std::min(static_cast<int64_t>(fields_.bytes().u64()), int64_t{types::kFieldExpiryMsMax});
+      add_expiry(at_ms != -1, static_cast<uint64_t>(at_ms));
+    }
+  }
+
   /// Call this last. It rejects incomplete pairs and, like Redis, empty collections.
   void finish() {
     if (count_ == 0 || count_ % stride_ != 0) {
       fields_.fail(DecodeError::kMalformed);
     }
+    if (std::ranges::any_of(expiries_, [](int64_t at_ms) { return at_ms != types::kNoFieldTtl; })) {
+      contents_->items.add(types::encode_field_numbers(expiries_));
+    }
   }
 
  private:
+  void add_expiry(bool has_ttl, uint64_t at_ms) {
+    if (has_ttl && at_ms > types::kFieldExpiryMsMax) {
+      fields_.fail(DecodeError::kMalformed);
+    } else if (budget_.take_bytes(sizeof at_ms, fields_)) {
+      expiries_.push_back(has_ttl ? static_cast<int64_t>(at_ms) : types::kNoFieldTtl);
+    }
+  }
   void take_scored(double (*read_score)(FieldReader&)) {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       add(fields_.string());
@@ -128,6 +180,7 @@ class CollectionReader {
   Contents* contents_;
   size_t stride_;
   size_t count_ = 0;
+  std::vector<int64_t> expiries_;  // One for each field, if the encoding has field TTLs.
 };
 
 struct CollectionForm {
@@ -151,6 +204,9 @@ constexpr CollectionForm kCollectionForms[] = {
     {ValueType::kSortedSetListpack, kTypeSortedSet, &CollectionReader::take_packed<ListpackReader>},
     {ValueType::kSetListpack, kTypeSet, &CollectionReader::take_packed<ListpackReader>},
     {ValueType::kListOfListpacks, kTypeList, &CollectionReader::take_listpacks},
+    {ValueType::kHashWithTtls, kTypeHash, &CollectionReader::take_fields_with_offsets},
+    {ValueType::kHashListpackWithTtls, kTypeHash, &CollectionReader::take_field_triples},
+    {ValueType::kValkeyHashWithTtls, kTypeHash, &CollectionReader::take_valkey_fields},
 };
 
 void read_string(FieldReader& fields, Budget budget, Contents* contents) {

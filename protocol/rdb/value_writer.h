@@ -9,7 +9,7 @@
 
 namespace kindred::rdb {
 
-/// Appends a type byte and a value that Redis 7.0 can load, and returns the RDB version to use.
+/// Appends a type byte and a value in its oldest encoding, and returns the RDB version to use.
 /// Only streams use listpacks, because Redis compacts other small values when loading them.
 /// `contents` has the format of `StringQuery::What::kContents`.
 /// Returns nullopt if Redis has no such type.

@@ -13,8 +13,9 @@ namespace kindred::record {
 namespace {
 
 constexpr std::string_view kNodeFileMagic = "KINDREDC";
-constexpr uint16_t kNodeFileVersion = 6;
+constexpr uint16_t kNodeFileVersion = 7;
 // These older versions are still written if no newer field is needed.
+constexpr uint16_t kVersionWithoutSettings = 6;
 constexpr uint16_t kVersionWithoutSites = 5;
 constexpr uint16_t kVersionWithoutDatabases = 4;
 // Format versions 1 to 3 can still be read but are never written.
@@ -173,8 +174,34 @@ void visit_site_fields(auto& cluster, const auto& visit) {
   }
 }
 
+/// Returns true if the configuration has directives or eviction rules, which need format 7.
+bool needs_settings(const membership::ClusterConfig& cluster) {
+  const auto has_rule = [](const Keyspace& keyspace) { return keyspace.evict.has_value(); };
+  return !cluster.settings.empty() || std::ranges::any_of(cluster.keyspaces, has_rule) ||
+         std::ranges::any_of(cluster.key_migration.other, has_rule);
+}
+
+void write_settings(ByteWriter& writer, const membership::ClusterConfig& cluster) {
+  writer.varint(cluster.settings.size());
+  for (const membership::CommittedSetting& setting : cluster.settings) {
+    writer.sized(setting.name);
+    writer.sized(setting.value);
+  }
+  for (const Keyspaces* keyspaces : {&cluster.keyspaces, &cluster.key_migration.other}) {
+    for (const Keyspace& keyspace : *keyspaces) {
+      writer.boolean(keyspace.evict.has_value());
+      if (keyspace.evict.has_value()) {
+        writer.boolean(*keyspace.evict);
+      }
+    }
+  }
+}
+
 /// Returns the oldest format that can hold the configuration.
 uint16_t version_for(const membership::ClusterConfig& cluster) {
+  if (needs_settings(cluster)) {
+    return kNodeFileVersion;
+  }
   bool has_sites = std::ranges::any_of(cluster.staged, [](const auto& change) {
     return change.kind > membership::ChangeKind::kReplace;
   });
@@ -182,7 +209,7 @@ uint16_t version_for(const membership::ClusterConfig& cluster) {
     has_sites = has_sites || field != Field{};
   });
   if (has_sites) {
-    return kNodeFileVersion;
+    return kVersionWithoutSettings;
   }
   return needs_databases(cluster) ? kVersionWithoutSites : kVersionWithoutDatabases;
 }
@@ -407,6 +434,21 @@ void read_databases(ByteReader& reader, membership::ClusterConfig* cluster) {
   key_migration.other = read_keyspaces(reader, kNodeFileVersion);
 }
 
+void read_settings(ByteReader& reader, membership::ClusterConfig* cluster) {
+  cluster->settings.resize(reader.count(2, membership::kSettingsMax));
+  for (membership::CommittedSetting& setting : cluster->settings) {
+    setting.name = read_text(reader);
+    setting.value = read_text(reader);
+  }
+  for (Keyspaces* keyspaces : {&cluster->keyspaces, &cluster->key_migration.other}) {
+    for (Keyspace& keyspace : *keyspaces) {
+      if (reader.boolean()) {
+        keyspace.evict = reader.boolean();
+      }
+    }
+  }
+}
+
 /// Reads the fields that successive format versions appended after the ring.
 void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
                        membership::ClusterConfig* cluster) {
@@ -438,6 +480,9 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
   }
   if (version > kVersionWithoutSites) {
     visit_site_fields(*cluster, SiteFieldReader{reader});
+  }
+  if (version > kVersionWithoutSettings) {
+    read_settings(reader, cluster);
   }
   if (version != version_for(*cluster)) {
     reader.fail();
@@ -500,6 +545,9 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   }
   if (version > kVersionWithoutSites) {
     visit_site_fields(cluster, SiteFieldWriter{writer});
+  }
+  if (version > kVersionWithoutSettings) {
+    write_settings(writer, cluster);
   }
   writer.u64(hash64(*out));
 }

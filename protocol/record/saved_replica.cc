@@ -13,7 +13,9 @@ namespace {
 
 // The format version. Also increase it if the digest of a key's state or the order of Merkle leaves
 // changes, because that makes saved trees invalid.
-constexpr uint8_t kSaveVersion = 3;
+constexpr uint8_t kSaveVersion = 4;
+// The marker has its own version, so that other releases still recognise a clean shutdown.
+constexpr uint8_t kMarkerVersion = 3;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
 constexpr uint8_t kSaveLevelMax = 22;
 
@@ -43,15 +45,16 @@ void read_histogram(ByteReader& reader, Histogram* histogram) {
 void write_count(ByteWriter& writer, const entropy::SavedKeyCounts& count) {
   write_histogram(writer, count.by_siblings);
   write_histogram(writer, count.by_clock);
-  for (const uint64_t total :
-       {count.live, count.written, count.crowded, count.expiring, count.passed_tick}) {
+  for (const uint64_t total : {count.live, count.live_bytes, count.written, count.crowded,
+                               count.expiring, count.passed_tick}) {
     writer.varint(total);
   }
   writer.varint(count.dying.size());
   uint64_t before = 0;
-  for (const auto& [tick, keys] : count.dying) {
+  for (const auto& [tick, keys, bytes] : count.dying) {
     writer.varint(tick - before);
     writer.varint(keys);
+    writer.varint(bytes);
     before = tick;
   }
 }
@@ -59,16 +62,17 @@ void write_count(ByteWriter& writer, const entropy::SavedKeyCounts& count) {
 void read_count(ByteReader& reader, entropy::SavedKeyCounts* count) {
   read_histogram(reader, &count->by_siblings);
   read_histogram(reader, &count->by_clock);
-  for (uint64_t* total :
-       {&count->live, &count->written, &count->crowded, &count->expiring, &count->passed_tick}) {
+  for (uint64_t* total : {&count->live, &count->live_bytes, &count->written, &count->crowded,
+                          &count->expiring, &count->passed_tick}) {
     *total = reader.varint();
   }
-  count->dying.resize(reader.count(2));
+  count->dying.resize(reader.count(3));
   uint64_t tick = 0;
-  for (auto& [at, keys] : count->dying) {
+  for (auto& [at, keys, bytes] : count->dying) {
     tick += reader.varint();
     at = tick;
     keys = reader.varint();
+    bytes = reader.varint();
   }
 }
 
@@ -89,7 +93,7 @@ StoredKeyRange all_saved_range() {
 void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out) {
   out->clear();
   ByteWriter writer(out);
-  writer.u8(kSaveVersion);
+  writer.u8(kMarkerVersion);
   writer.u64(mark.id);
   writer.u32(mark.partition_count);
   writer.u64(mark.flush_stamp);
@@ -98,7 +102,7 @@ void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out) {
 
 bool decode_shutdown_marker(std::string_view bytes, ShutdownMarker* mark) {
   ByteReader reader(checked_content(bytes));
-  const bool is_known = reader.u8() == kSaveVersion;
+  const bool is_known = reader.u8() == kMarkerVersion;
   mark->id = reader.u64();
   mark->partition_count = reader.u32();
   mark->flush_stamp = reader.u64();
@@ -148,7 +152,7 @@ bool decode_saved_replica(std::string_view bytes, uint64_t save_id, uint16_t par
   replica->other_counts.clear();
   for (DatabaseId last = 0; reader.ok() && reader.remaining() != 0;) {
     const DatabaseId database = reader.u8();
-    if (database <= last || database >= kDatabases) {
+    if (database <= last) {
       return false;
     }
     read_count(reader, &replica->other_counts[database]);

@@ -4,7 +4,6 @@
 #include <cerrno>
 #include <charconv>
 #include <cmath>
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 
@@ -15,6 +14,37 @@ namespace kindred::resp {
 namespace {
 
 constexpr size_t kMaxFloatText = size_t{5} * 1024;
+
+/// Writes the positive number with these significant digits and this decimal exponent. The choice
+/// between plain and scientific notation is the same as in Redis.
+std::string place_decimal_point(std::string digits, int exponent) {
+  const int fraction_digits = static_cast<int>(digits.size()) - 1 - exponent;
+  if (fraction_digits <= 0 && fraction_digits > -8) {
+    return digits.append(static_cast<size_t>(-fraction_digits), '0');
+  }
+  if (fraction_digits > 0 && (fraction_digits < 7 || std::abs(exponent) < 4)) {
+    return exponent >= 0
+               ? digits.insert(static_cast<size_t>(exponent) + 1, 1, '.')
+               : std::string("0.").append(static_cast<size_t>(-exponent - 1), '0').append(digits);
+  }
+  if (digits.size() > 1) {
+    digits.insert(1, 1, '.');
+  }
+  return digits.append(exponent < 0 ? "e" : "e+").append(std::to_string(exponent));
+}
+
+std::string format_magnitude(double value) {
+  if (value <= 0x1p62 && value == std::trunc(value)) {
+    return std::to_string(static_cast<int64_t>(value));
+  }
+  std::array<char, 32> text{};
+  std::to_chars(text.data(), &text.back(), value, std::chars_format::scientific);
+  char* const exponent = std::strchr(text.data(), 'e');
+  std::string digits(text.data(), exponent);
+  std::erase(digits, '.');
+  return place_decimal_point(std::move(digits),
+                             static_cast<int>(std::strtol(exponent + 1, nullptr, 10)));
+}
 
 }  // namespace
 
@@ -59,9 +89,8 @@ std::string format_double(double value) {
   if (std::isnan(value)) {
     return "nan";
   }
-  std::array<char, 64> digits;
-  const int length = std::snprintf(digits.data(), digits.size(), "%.17g", value);
-  return std::string(digits.data(), static_cast<size_t>(length));
+  return std::signbit(value) ? std::string("-").append(format_magnitude(-value))
+                             : format_magnitude(value);
 }
 
 }  // namespace kindred::resp

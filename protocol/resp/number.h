@@ -16,7 +16,7 @@ namespace kindred::resp {
 // surrounding spaces, overflow, underflow to zero, and text of 5 KiB or more.
 [[nodiscard]] std::optional<double> parse_double(std::string_view text);
 
-// Formats a number as ZSCORE does in Redis 7.0: with 17 significant digits, or as "inf" or "-inf".
+// Formats a number as ZSCORE does: with the fewest digits that identify it, or as "inf" or "-inf".
 [[nodiscard]] std::string format_double(double value);
 
 }  // namespace kindred::resp

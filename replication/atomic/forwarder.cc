@@ -83,7 +83,7 @@ void Forwarder::set_site(uint16_t partition, Stamp sequence, std::shared_ptr<con
 /// still pending and has not been sent along the same route.
 void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
                      const LeaderLocator::Route& route, Now now) {
-  if (request.awaits_site) {
+  if (request.awaits_site || (request.stays_here && route.leader != core_.self)) {
     return;
   }
   ExecuteRequest& message = request.message;

@@ -43,6 +43,8 @@ class Forwarder {
     bool may_fall_back = false;
     /// If true, the request keeps its position in the queue, but is not sent before set_site().
     bool awaits_site = false;
+    /// If true, the request is sent only while this node is the leader, and otherwise times out.
+    bool stays_here = false;
     Callback then;
   };
 

@@ -3,11 +3,16 @@
 #include <cstring>
 #include <utility>
 
+#include "replication/causal/field_ttl.h"
+
 namespace kindred {
 
 namespace {
 
 __extension__ using Wide = unsigned __int128;
+
+/// The expiry time of siblings that clients never see.
+constexpr uint64_t kLongAgoMs = 1;
 
 /// Mixes two words into a hash by XORing the halves of their product, as wyhash does (Wang Yi,
 /// 2019). Speed matters because every write hashes its key's state twice.
@@ -76,6 +81,8 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
   has_chunk_header_ = chunk_header(state) != nullptr;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type != kTypeExpiryMarker) {
+      has_field_ttls_ |=
+          sibling.type == kTypeHash && (sibling.expire_at_ms != 0 || is_ttl_record(sibling));
       continue;
     }
     // Each EXPIRE on a collection is stored as a marker. A marker replaces the earlier ones whose
@@ -93,6 +100,53 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
       markers_.push_back({sibling.expire_at_ms});
     }
   }
+  if (has_field_ttls_) {
+    find_field_expiries(state);
+  }
+}
+
+void ExpiryTimes::find_field_expiries(const State& state) {
+  const ResolvedFields fields(state);
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type != kTypeHash) {
+      continue;
+    }
+    const uint64_t resolved_ms = fields.expire_at_ms(field_name_of(sibling));
+    if (resolved_ms != 0 && !sibling.dot.is_zero()) {
+      field_expiries_.emplace_back(sibling.dot, resolved_ms);
+    }
+    const uint64_t at_ms = earlier_expiry(resolved_ms, sibling.expire_at_ms);
+    has_retired_fields_ |= at_ms == kRetiredFieldMs;
+    if (at_ms > kRetiredFieldMs) {
+      next_field_expiry_ms_ = earlier_expiry(next_field_expiry_ms_, at_ms);
+    }
+  }
+}
+
+uint64_t ExpiryTimes::field_expiry_ms(const Sibling& sibling) const {
+  if (!has_field_ttls_ || sibling.type != kTypeHash) {
+    return 0;
+  }
+  const auto found =
+      std::ranges::lower_bound(field_expiries_, sibling.dot, {}, &std::pair<Dot, uint64_t>::first);
+  const bool is_listed = found != field_expiries_.end() && found->first == sibling.dot;
+  const uint64_t at_ms = is_listed ? found->second : sibling.expire_at_ms;
+  return at_ms != kRetiredFieldMs && is_ttl_record(sibling) ? kLongAgoMs : at_ms;
+}
+
+uint64_t ExpiryTimes::removal_time_ms(const Sibling& sibling) const {
+  const uint64_t field_ms = field_expiry_ms(sibling);
+  return field_ms != 0 && field_ms <= kRetiredFieldMs ? field_ms : key_expiry_ms(sibling);
+}
+
+void strip_values(State& state) {
+  const ExpiryTimes expiry(state);
+  for (Sibling& sibling : state.siblings) {
+    if (sibling.type == kTypeHash) {
+      sibling.expire_at_ms = expiry.field_expiry_ms(sibling);
+    }
+    sibling.value = Value();
+  }
 }
 
 uint64_t ExpiryTimes::next_expiry_ms(uint64_t now_ms) const {
@@ -108,7 +162,6 @@ uint64_t ExpiryTimes::last_passed_expiry_ms(uint64_t now_ms) const {
 }
 
 uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
-  constexpr uint64_t kLongAgoMs = 1;
   if (sibling.type == kTypeExpiryMarker) {
     return kLongAgoMs;
   }

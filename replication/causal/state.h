@@ -4,6 +4,8 @@
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <span>
+#include <utility>
+#include <vector>
 
 #include "replication/causal/context.h"
 #include "replication/causal/dot.h"
@@ -121,10 +123,16 @@ inline bool has_elements(const State& state) {
 /// Chunks without a header count as expired.
 [[nodiscard]] const Sibling* chunk_header(const State& state);
 
+/// Returns the earlier of two expiry times, where 0 means never.
+constexpr uint64_t earlier_expiry(uint64_t a_ms, uint64_t b_ms) {
+  return a_ms == 0 || b_ms == 0 ? std::max(a_ms, b_ms) : std::min(a_ms, b_ms);
+}
+
 /// Computes when each version or element of a key expires. A string carries its own expiry time. A
 /// collection's expiry time is stored in a separate marker (`kTypeExpiryMarker`) and applies to the
 /// elements written before that time. Elements written afterwards belong to a recreated key.
 /// Changing the TTL before it runs out writes a newer marker, which cancels the older one.
+/// A hash field may also have a TTL of its own (field_ttl.h).
 ///
 /// The object keeps no reference to the state.
 class ExpiryTimes {
@@ -135,11 +143,24 @@ class ExpiryTimes {
     }
   }
 
-  /// Returns the sibling's expiry time, or 0 if it never expires. An expiry marker has no visible
-  /// value, so it always counts as expired.
+  /// Returns the sibling's expiry time, or 0 if it never expires. An expiry marker or TTL record
+  /// has no visible value, so it always counts as expired.
   uint64_t expiry_time_ms(const Sibling& sibling) const {
+    return has_field_ttls_ ? earlier_expiry(key_expiry_ms(sibling), field_expiry_ms(sibling))
+                           : key_expiry_ms(sibling);
+  }
+  /// Like expiry_time_ms(), but these consider only the key's TTL, or only the field's.
+  uint64_t key_expiry_ms(const Sibling& sibling) const {
     return sibling.type == kTypeString ? sibling.expire_at_ms : element_expiry_time_ms(sibling);
   }
+  uint64_t field_expiry_ms(const Sibling& sibling) const;
+  /// Like expiry_time_ms(), but a field's TTL counts only once the field is retired. Statistics use
+  /// this, because a hash whose fields expire is not a key with a TTL.
+  uint64_t removal_time_ms(const Sibling& sibling) const;
+  bool has_field_ttls() const { return has_field_ttls_; }
+  /// Returns the earliest expiry time of a field that is not retired, or 0 if there is none.
+  uint64_t next_field_expiry_ms() const { return next_field_expiry_ms_; }
+  bool has_retired_fields() const { return has_retired_fields_; }
   bool is_alive(const Sibling& sibling, uint64_t now_ms) const {
     const uint64_t at_ms = expiry_time_ms(sibling);
     return at_ms == 0 || at_ms > now_ms;
@@ -161,12 +182,22 @@ class ExpiryTimes {
   };
 
   void find_expiry_markers(const State& state);
+  void find_field_expiries(const State& state);
   uint64_t element_expiry_time_ms(const Sibling& sibling) const;
 
   /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
   boost::container::small_vector<Marker, 1> markers_;
+  /// The expiry times that follow from TTL records, sorted by dot.
+  std::vector<std::pair<Dot, uint64_t>> field_expiries_;
+  uint64_t next_field_expiry_ms_ = 0;
+  bool has_field_ttls_ = false;
+  bool has_retired_fields_ = false;
   bool has_chunk_header_ = false;
 };
+
+/// Removes all values, for readers that need only metadata. The expiry times of hash fields follow
+/// from the values, so they move to Sibling::expire_at_ms. Never store the result.
+void strip_values(State& state);
 
 /// Merges two states of one key. The operation is commutative, associative and idempotent.
 ///
@@ -218,6 +249,7 @@ struct KeySize {
   uint64_t bytes = 0;
   uint32_t elements = 0;       // Concurrent versions count separately.
   uint8_t type = kTypeString;  // The type of the newest version.
+  friend bool operator==(const KeySize&, const KeySize&) = default;
 };
 
 inline KeySize key_size(const State& state) {

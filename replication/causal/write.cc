@@ -115,6 +115,12 @@ void apply_register(State& state, const Dot& dot, const NewVersion* version) {
   record_write(state, dot, /*floor=*/dot, version, /*is_register=*/true);
 }
 
+void apply_eviction(State& state, const Dot& dot) {
+  const Dot floor{state.highest_stamp(), kEvictionActor};
+  state.siblings.clear();
+  record_write(state, dot, floor, /*version=*/nullptr, /*is_register=*/true);
+}
+
 void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version) {
   erase_siblings(state,

@@ -90,6 +90,16 @@ constexpr bool is_floor_of_expiry(const Dot& floor) {
   return floor.actor == ~ActorId{0};
 }
 
+/// The dummy writer of the State::floor that an eviction leaves.
+inline constexpr ActorId kEvictionActor = ~ActorId{0} - 1;
+/// Returns true for a tombstone whose key was evicted after its last SET, if any.
+inline bool is_evicted(const State& state) {
+  return state.siblings.empty() && state.floor.actor == kEvictionActor;
+}
+/// Applies an eviction as the write `dot`. It removes all versions, and also discards older ones
+/// that arrive later. Unlike DEL, it spares any SET that is newer than the removed versions.
+void apply_eviction(State& state, const Dot& dot);
+
 /// Applies a collection write to `state`. The write uses stamps_of(write) consecutive timestamps,
 /// of which `dot` has the last. All existing timestamps of the key must be lower than these.
 void apply_elements(State& state, const Dot& dot, ElementsWrite write);

@@ -3,6 +3,27 @@
 #include <utility>
 
 namespace kindred::colocation {
+namespace {
+
+/// If only the basic databases have been swapped, the result lists their ids as hexadecimal digits,
+/// as protocol version 7 requires. Otherwise it is a hash.
+uint64_t digest_of_order(const std::array<DatabaseId, kDatabases>& ids) {
+  constexpr uint64_t kFnvPrime = 0x100000001b3;
+  uint64_t digits = 0;
+  uint64_t hash = 0;
+  bool is_basic = true;
+  for (unsigned number = 0; number < kDatabases; ++number) {
+    hash = (hash ^ ids[number]) * kFnvPrime;
+    if (number < kBasicDatabases) {
+      digits = digits * kBasicDatabases + ids[number];
+    } else if (ids[number] != number) {
+      is_basic = false;
+    }
+  }
+  return is_basic ? digits : hash;
+}
+
+}  // namespace
 
 KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& cluster,
                      KeyPartitions partitions)
@@ -10,12 +31,16 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& clu
       partitions_(std::move(partitions)),
       groups_(cluster.keyspaces),
       other_groups_(cluster.key_migration.other) {
-  for (uint8_t number = 0; number < kDatabases; ++number) {
-    ids_[number] = cluster.database_numbered(number);
+  for (unsigned index = 0; index < kDatabases; ++index) {
+    const auto id = static_cast<DatabaseId>(index);
+    ids_[cluster.database(id).number] = id;
   }
   const membership::KeyMigration& key_migration = cluster.key_migration;
-  moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : 0;
-  migrated_ = key_migration.phase == membership::KeyMigration::Phase::kMigrating ? moving_ : 0;
+  moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : DatabaseSet();
+  migrated_ =
+      key_migration.phase == membership::KeyMigration::Phase::kMigrating ? moving_ : DatabaseSet();
+  // A list of ids with its lowest bit flipped is no other valid list, because it has an id twice.
+  digest_ = digest_of_order(ids_) ^ (moving_.any() ? 1 : 0);
   is_plain_ =
       ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);
 }

@@ -12,7 +12,7 @@
 namespace kindred::colocation {
 
 /// Maps client key names to slots and partitions under one cluster configuration. A `database`
-/// argument is the number used with SELECT, and must be below kDatabases.
+/// argument is the number used with SELECT.
 class KeyLayout {
  public:
   explicit KeyLayout(const KeyCodec& codec)
@@ -29,15 +29,7 @@ class KeyLayout {
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
   /// Returns a fingerprint of the layout. It changes when SWAPDB renumbers the databases, and when
   /// a key migration starts or ends.
-  uint64_t digest() const {
-    uint64_t order = 0;
-    for (const DatabaseId id : ids_) {
-      order = order * kDatabases + id;
-    }
-    // Flip the lowest bit during a migration. The result cannot equal the fingerprint of another
-    // database order, because it would contain one database ID twice.
-    return order ^ (moving_ != 0 ? 1 : 0);
-  }
+  uint64_t digest() const { return digest_; }
   /// Returns true if keys in database 0 are stored under their own names in their usual hash slots,
   /// and no key migration is in progress.
   bool is_plain() const { return is_plain_; }
@@ -70,8 +62,9 @@ class KeyLayout {
   KeyGroups groups_;
   KeyGroups other_groups_;
   std::array<DatabaseId, kDatabases> ids_{};
-  DatabaseSet moving_ = 0;
-  DatabaseSet migrated_ = 0;
+  DatabaseSet moving_;
+  DatabaseSet migrated_;
+  uint64_t digest_ = 0;
   bool is_plain_ = true;
 };
 

@@ -29,6 +29,9 @@ struct CoordinatedOp;
 using ConnectionId = uint64_t;
 inline constexpr ConnectionId kNoConnection = ~ConnectionId{0};
 
+/// Receives the replies to the requests that a shard makes itself. It must not submit any.
+using InternalClient = std::function<void(ClientToken, const Outcome&)>;
+
 /// The destination of a request's reply: a local client or the node that forwarded the request.
 struct Origin {
   ClientToken client = 0;
@@ -38,7 +41,8 @@ struct Origin {
   /// True if the forwarding node cannot reach a usable replica and asks this node to run the
   /// request as a fallback, storing any write as a hint.
   bool as_fallback = false;
-  bool is_local = false;  // True if the forwarding node chose the local quorum scope.
+  bool is_local = false;     // True if the forwarding node chose the local quorum scope.
+  bool is_internal = false;  // True if `client` is a token of the InternalClient.
 
   bool forwarded() const { return forwarding_node != 0; }
 };

@@ -28,6 +28,9 @@ class Coordinator : private RequestRunner {
   Coordinator& operator=(const Coordinator&) = delete;
 
   void submit(const Origin& origin, const Operation& operation, Now now);
+  void set_internal_client(InternalClient client) {
+    requests_.set_internal_client(std::move(client));
+  }
   void on_ack(NodeId from, const ReplicateAck& ack, Now now) { writes_.on_ack(from, ack, now); }
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
     reads_.on_reply(from, reply, now);

@@ -29,6 +29,9 @@ Origin Requests::claim_reply(CoordinatedOp& op) {
 
 void Requests::answer(const Origin& origin, Outcome&& outcome) {
   outcome.epoch = core_.topology.has_cluster() ? core_.topology.cluster().epoch : 0;
+  if (origin.is_internal) [[unlikely]] {
+    return internal_client_(origin.client, outcome);
+  }
   if (!origin.forwarded()) {
     return core_.ports.reply(origin.client, std::move(outcome));
   }

@@ -30,6 +30,7 @@ class Requests {
     pipelines_.leave(op);
     table_.free(op);
   }
+  void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
   PipelineQueues& pipelines() { return pipelines_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
@@ -77,6 +78,7 @@ class Requests {
   core::Deadlines deadlines_;
   PipelineQueues pipelines_;
   uint64_t arrivals_ = 0;
+  InternalClient internal_client_;
 };
 
 }  // namespace kindred::coordinator

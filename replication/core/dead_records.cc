@@ -9,8 +9,8 @@ DeadRecords::DeadRecords(const membership::ClusterConfig& cluster)
       groups_(cluster.keyspaces),
       other_groups_(cluster.key_migration.is_under_way() ? cluster.key_migration.other
                                                          : cluster.keyspaces) {
-  for (DatabaseId id = 0; id < kDatabases; ++id) {
-    stamps_[id] = are_all_alike_ ? cluster.flush_stamp : cluster.database(id).flush_stamp;
+  for (unsigned id = 0; id < kDatabases; ++id) {
+    stamps_[id] = cluster.database(static_cast<DatabaseId>(id)).flush_stamp;
   }
 }
 
@@ -26,8 +26,10 @@ Stamp DeadRecords::of_key(const KeyRef& key) const {
 DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {
   DatabaseSet changed =
       groups_.differences(before.groups_) | groups_.differences(before.other_groups_);
-  for (DatabaseId id = 0; id < kDatabases; ++id) {
-    changed |= stamps_[id] != before.stamps_[id] ? only_database(id) : 0;
+  for (unsigned id = 0; id < kDatabases; ++id) {
+    if (stamps_[id] != before.stamps_[id]) {
+      changed.set(id);
+    }
   }
   return changed;
 }

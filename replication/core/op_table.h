@@ -35,6 +35,7 @@ enum class IdKind : uint8_t {
   kKeyCheck = 21,
   kCatchUp = 22,
   kPageWork = 23,
+  kEviction = 24,
 };
 
 /// Table entries are reused, so a delayed reply could be matched to the wrong request. To prevent

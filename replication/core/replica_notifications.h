@@ -24,6 +24,22 @@ struct ReplicaNotifications {
     uint8_t replicas_needed = 1;
   };
 
+  /// A key that this shard has evicted. If the request timed out, that is not certain.
+  struct Evicted {
+    std::string key;
+    bool is_certain = true;
+  };
+
+  bool wants_evicted = false;
+  std::vector<Evicted> evicted;
+  /// A hash from which this node has removed expired fields. No other node reports them.
+  struct ExpiredFields {
+    std::string key;
+    bool is_emptied = false;
+  };
+
+  bool wants_expired_fields = false;
+  std::vector<ExpiredFields> expired_fields;
   bool wants_late = false;
   std::vector<Expired> expired;
   bool misses_expired = false;  // True if some keys may have expired without being found yet.

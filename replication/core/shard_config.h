@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include "replication/core/quorum.h"
+#include "replication/keyspace/cache_settings.h"
 #include "replication/ports/messages.h"
 #include "replication/types/collections/difference.h"
 
@@ -16,6 +17,10 @@ struct ShardConfig {
   /// The seed for message ids. It differs for each process start and is read only once.
   uint64_t id_seed = 0;
   QuorumDefaults quorum;
+  CacheSettings cache;
+  /// The memory limit of the access table, and also of the index of evictable keys. All shards
+  /// share it.
+  size_t eviction_bytes_max = size_t{64} << 20;
   /// The default durability of writes. It must not exceed what the storage engine supports.
   Durability durability = Durability::kSynced;
   bool engine_can_sync = true;

@@ -72,6 +72,7 @@ struct ShardCore {
   WokenRetries woken_retries;
   ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};
+  FieldExpiryQueue field_expiries{config.expiry_bytes_max};
 
   /// The partitions' replicated logs. The pointer is set before the shard handles any event.
   PartitionLogs* logs = nullptr;

@@ -76,6 +76,8 @@ struct ShardMetrics {
   uint64_t hints_refused = 0;
   /// Requests that this node coordinated as a fallback for unreachable replicas.
   uint64_t fallback_coordinated = 0;
+  /// Keys that were evicted from the local replicas, at the request of any node.
+  uint64_t evicted_keys = 0;
 };
 
 }  // namespace kindred::core

@@ -12,7 +12,7 @@ namespace {
 bool is_sound(const SavedKeyCounts& count) {
   uint64_t dying = 0;
   uint64_t last_tick = count.passed_tick;
-  for (const auto& [tick, keys] : count.dying) {
+  for (const auto& [tick, keys, bytes] : count.dying) {
     if (tick <= last_tick || keys == 0) {
       return false;
     }

@@ -10,15 +10,23 @@ namespace kindred::entropy {
 
 /// A serializable snapshot of the key counts in a LiveCount.
 struct SavedKeyCounts {
+  struct Expiry {
+    uint64_t tick = 0;
+    uint64_t keys = 0;
+    uint64_t bytes = 0;
+    friend bool operator==(const Expiry&, const Expiry&) = default;
+  };
+
   std::array<uint64_t, 7> by_siblings{};
   std::array<uint64_t, 7> by_clock{};
   uint64_t live = 0;
+  uint64_t live_bytes = 0;
   uint64_t written = 0;
   uint64_t crowded = 0;
   uint64_t expiring = 0;
   uint64_t passed_tick = 0;
-  /// Pairs of a time tick and the number of keys that expire in it, sorted by tick.
-  std::vector<std::pair<uint64_t, uint64_t>> dying;
+  /// What expires in each time tick, sorted by tick.
+  std::vector<Expiry> dying;
   friend bool operator==(const SavedKeyCounts&, const SavedKeyCounts&) = default;
 };
 

@@ -4,8 +4,8 @@
 
 namespace kindred {
 
-// The event classes of notify-keyspace-events, as bits. The eviction and module classes are
-// accepted but have no effect.
+// The event classes of notify-keyspace-events, as bits. The module class is accepted but has
+// no effect.
 // Source: https://redis.io/docs/manual/keyspace-notifications/
 namespace event_class {
 inline constexpr uint32_t kKeyspace = 1;     // Flag K: publish to __keyspace@0__:<key>.
@@ -17,6 +17,7 @@ inline constexpr uint32_t kSet = 32;         // Flag s: set commands.
 inline constexpr uint32_t kHash = 64;        // Flag h: hash commands.
 inline constexpr uint32_t kSortedSet = 128;  // Flag z: sorted set commands.
 inline constexpr uint32_t kExpired = 256;    // Flag x: key expiry.
+inline constexpr uint32_t kEvicted = 512;    // Flag e: key eviction.
 inline constexpr uint32_t kStream = 1024;    // Flag t: stream commands.
 inline constexpr uint32_t kKeyMiss = 4096;   // Flag m: reads of missing keys.
 inline constexpr uint32_t kNewKey = 8192;    // Flag n: key creation.

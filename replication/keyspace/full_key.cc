@@ -9,39 +9,74 @@ namespace {
 
 using SlotTag = std::array<char, 2>;
 
-/// Finds a two-byte hash tag for each slot. CRC16 maps four byte pairs to each slot, and this picks
-/// the lowest one that does not contain '}'.
-std::vector<SlotTag> tags_by_slot() {
-  std::vector<SlotTag> tags(kSlotCount);
+/// CRC16 maps four byte pairs to each slot, and at least two of them can be hash tags because they
+/// do not contain '}'. The choice between them shows how long a prefix is.
+struct SlotTags {
+  SlotTag of_short_prefix{};  // The lowest pair.
+  SlotTag of_long_prefix{};   // The highest pair. Its first bit is always set.
+};
+
+std::vector<SlotTags> find_slot_tags() {
+  std::vector<SlotTags> tags(kSlotCount);
   for (uint32_t pair = UINT16_MAX + 1; pair-- > 0;) {
     const SlotTag tag = {static_cast<char>(pair >> 8), static_cast<char>(pair)};
     if (tag[0] != '}' && tag[1] != '}') {
-      tags[key_slot({tag.data(), tag.size()})] = tag;
+      SlotTags& found = tags[key_slot({tag.data(), tag.size()})];
+      found.of_short_prefix = tag;
+      if (found.of_long_prefix == SlotTag{}) {
+        found.of_long_prefix = tag;
+      }
     }
   }
   return tags;
 }
 
-std::string prefixed(DatabaseId database, SlotTag tag, std::string_view name) {
+const SlotTags& tags_of(SlotIndex slot) {
+  static const std::vector<SlotTags> tags = find_slot_tags();
+  return tags[slot];
+}
+
+bool marks_long_prefix(SlotTag tag) {
+  return (tag[0] & 0x80) != 0 && tag == tags_of(key_slot({tag.data(), tag.size()})).of_long_prefix;
+}
+
+/// The id is split into two bytes below 16, so that neither can be a brace or a wildcard.
+std::string prefixed(DatabaseId database, SlotIndex slot, std::string_view name) {
+  const auto low = static_cast<char>(database % kBasicDatabases);
+  const auto high = static_cast<char>(database / kBasicDatabases);
+  const SlotTag tag = high == 0 ? tags_of(slot).of_short_prefix : tags_of(slot).of_long_prefix;
   std::string key;
-  key.reserve(kKeyPrefixBytes + name.size());
-  key.append(kKeyMark).append({static_cast<char>(database), '{', tag[0], tag[1], '}'}).append(name);
+  key.reserve(kLongKeyPrefixBytes + name.size());
+  key.append(kKeyMark).append({low, '{', tag[0], tag[1], '}'});
+  if (high != 0) {
+    key.push_back(high);
+  }
+  key.append(name);
   return key;
 }
 
 }  // namespace
 
+KeyPrefix read_key_prefix(std::string_view full_key) {
+  const auto low = static_cast<uint8_t>(full_key[kKeyMark.size()]);
+  const SlotTag tag = {full_key[kKeyMark.size() + 2], full_key[kKeyMark.size() + 3]};
+  if (full_key.size() < kLongKeyPrefixBytes || !marks_long_prefix(tag)) {
+    return {low, kKeyPrefixBytes};
+  }
+  const auto high = static_cast<uint8_t>(full_key[kKeyPrefixBytes]);
+  return {static_cast<DatabaseId>(high * kBasicDatabases + low), kLongKeyPrefixBytes};
+}
+
 std::string full_key(DatabaseId database, SlotIndex slot, std::string_view name) {
   if (database == 0 && !has_key_prefix(name) && slot == key_slot(name)) {
     return std::string(name);
   }
-  static const std::vector<SlotTag> tags = tags_by_slot();
-  return prefixed(database, tags[slot], name);
+  return prefixed(database, slot, name);
 }
 
 std::string full_pattern(DatabaseId database, std::string_view pattern) {
   return database == 0 && !has_key_prefix(pattern) ? std::string(pattern)
-                                                   : prefixed(database, SlotTag{}, pattern);
+                                                   : prefixed(database, /*slot=*/0, pattern);
 }
 
 }  // namespace kindred

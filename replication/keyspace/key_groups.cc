@@ -6,8 +6,11 @@ namespace kindred {
 
 namespace {
 
-/// The slot offset per database, so that the same pattern uses a different slot in each one.
-constexpr uint32_t kDatabaseStride = kSlotCount / kDatabases;
+/// Returns a database's slot offset, so that the same pattern uses a different slot in each one.
+uint32_t slot_offset_of(DatabaseId database) {
+  return database % kBasicDatabases * (kSlotCount / kBasicDatabases) +
+         database / kBasicDatabases * (kSlotCount / kDatabases);
+}
 
 /// Returns up to `parts` leading colon-separated parts of the name. For example, 2 parts of
 /// "bull:mail:wait" are "bull:mail".
@@ -35,7 +38,7 @@ SlotIndex KeyGroups::slot_of(DatabaseId database, std::string_view name) const {
   for (const Rule& rule : rules_) {
     if (rule.database == database && matches_key_name(rule.pattern, name)) {
       return rule.parts != 0 ? key_slot(first_parts(name, rule.parts))
-                             : (key_slot(rule.pattern) + database * kDatabaseStride) % kSlotCount;
+                             : (key_slot(rule.pattern) + slot_offset_of(database)) % kSlotCount;
     }
   }
   return key_slot(name);
@@ -43,9 +46,11 @@ SlotIndex KeyGroups::slot_of(DatabaseId database, std::string_view name) const {
 
 DatabaseSet KeyGroups::differences(const KeyGroups& other) const {
   const auto missing = [](const std::vector<Rule>& these, const std::vector<Rule>& among) {
-    DatabaseSet databases = 0;
+    DatabaseSet databases;
     for (const Rule& rule : these) {
-      databases |= std::ranges::find(among, rule) == among.end() ? only_database(rule.database) : 0;
+      if (std::ranges::find(among, rule) == among.end()) {
+        databases.set(rule.database);
+      }
     }
     return databases;
   };

@@ -64,6 +64,9 @@ std::string_view pattern_error(std::string_view pattern) {
     return "is empty";
   }
   if (pattern.size() > kPatternBytesMax) {
+    if (database_of(pattern) >= kBasicDatabases) {
+      return "is longer than 244 bytes";
+    }
     return has_key_prefix(pattern) ? "is longer than 245 bytes" : "is longer than 255 bytes";
   }
   if (pattern.find('*') < pattern.size() - 1) {
@@ -88,6 +91,17 @@ const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key) 
     }
   }
   return closest;
+}
+
+bool is_evictable(const Keyspaces& keyspaces, std::string_view key) {
+  const Keyspace* best = nullptr;
+  for (const Keyspace& keyspace : keyspaces) {
+    if (keyspace.evict.has_value() && fits(keyspace.pattern, key) &&
+        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
+      best = &keyspace;
+    }
+  }
+  return best == nullptr || *best->evict;
 }
 
 const Keyspace* find_pattern(const Keyspaces& keyspaces, std::string_view pattern) {

@@ -52,6 +52,8 @@ struct Keyspace {
   /// The data centre in which the leaders of these keys should run. If it is empty, it is
   /// inherited from an enclosing pattern.
   std::string leader_datacenter = {};
+  /// Whether `maxmemory` may evict these keys. If unset, the rule of the enclosing pattern applies.
+  std::optional<bool> evict = std::nullopt;
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
@@ -88,6 +90,8 @@ inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // About 35 ye
 /// Returns the most specific keyspace that matches the key, or null. The pointer is valid until the
 /// table changes.
 [[nodiscard]] const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key);
+/// Returns whether `maxmemory` may evict a full key, which it may unless a keyspace opts out.
+[[nodiscard]] bool is_evictable(const Keyspaces& keyspaces, std::string_view key);
 /// Returns the keyspace with exactly this pattern, or null.
 [[nodiscard]] const Keyspace* find_pattern(const Keyspaces& keyspaces, std::string_view pattern);
 /// Adds a keyspace or replaces the one with the same pattern. Returns false if the table is full.

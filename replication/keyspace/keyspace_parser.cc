@@ -70,6 +70,10 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
     keyspace->has_registers = word == "on";
     return word == "on" || word == "off" ? "" : must_be(option, "on or off", value);
   }
+  if (option == "evict") {
+    keyspace->evict = lower(value) == "on";
+    return *keyspace->evict || lower(value) == "off" ? "" : must_be(option, "on or off", value);
+  }
   if (option == "resolver") {
     keyspace->resolver = lower(value);
     return is_resolver_name(keyspace->resolver) ? "" : must_be(option, "a resolver's name", value);
@@ -97,7 +101,7 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
   }
   return "'" + option +
          "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-         "quorum-scope, leader-datacenter";
+         "quorum-scope, leader-datacenter, evict";
 }
 
 }  // namespace
@@ -158,6 +162,9 @@ std::string keyspace_text(const Keyspace& keyspace) {
   }
   if (!keyspace.leader_datacenter.empty()) {
     text += " leader-datacenter " + keyspace.leader_datacenter;
+  }
+  if (keyspace.evict.has_value()) {
+    text += *keyspace.evict ? " evict on" : " evict off";
   }
   if (keyspace.together) {
     text += " together " + std::to_string(*keyspace.together);

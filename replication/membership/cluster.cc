@@ -43,6 +43,12 @@ bool are_valid(const std::vector<CommittedUser>& users) {
          });
 }
 
+bool are_valid(const std::vector<CommittedSetting>& settings) {
+  return settings.size() <= kSettingsMax &&
+         std::ranges::adjacent_find(settings, std::greater_equal(), &CommittedSetting::name) ==
+             settings.end();
+}
+
 bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
   for (std::size_t i = 0; i < layers.size(); ++i) {
     const auto first = std::ranges::find(layers, layers[i].pattern, &Layer::pattern);
@@ -66,13 +72,15 @@ bool is_valid_change(const StagedChange& change) {
 }
 
 bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
-  DatabaseSet numbers = 0;
+  DatabaseSet numbers;
   for (const Database& database : databases) {
-    if (database.number < kDatabases && database.flush_stamp <= flush_stamp) {
+    if (database.number < databases.size() && database.flush_stamp <= flush_stamp) {
       numbers |= only_database(database.number);
     }
   }
-  return databases.empty() || (databases.size() == kDatabases && numbers == kAllDatabases);
+  return numbers.count() == databases.size() &&
+         (databases.empty() || databases.size() == kBasicDatabases ||
+          databases.size() == kDatabases);
 }
 
 }  // namespace
@@ -205,7 +213,7 @@ std::optional<Address> address_from_text(std::string_view text) {
 
 DatabaseId ClusterConfig::database_numbered(uint8_t number) const {
   const auto found = std::ranges::find(databases, number, &Database::number);
-  return databases.empty() ? number : static_cast<DatabaseId>(found - databases.begin());
+  return found == databases.end() ? number : static_cast<DatabaseId>(found - databases.begin());
 }
 
 std::string id_text(uint64_t id) {
@@ -243,7 +251,7 @@ bool is_valid(const ClusterConfig& config) {
          are_valid(config.moves, config.ring, ids) && config.staged.size() <= kStagedMax &&
          config.ancestors.size() <= kAncestorsMax && kindred::is_valid(config.keyspaces) &&
          are_valid(config.layers, config.ring) && are_valid(config.users) &&
-         are_valid(config.databases, config.flush_stamp) &&
+         are_valid(config.settings) && are_valid(config.databases, config.flush_stamp) &&
          kindred::is_valid(config.key_migration.other) &&
          std::ranges::all_of(config.staged, is_valid_change) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());

@@ -12,6 +12,7 @@
 #include "replication/causal/dot.h"
 #include "replication/keyspace/key_partitions.h"
 #include "replication/keyspace/keyspace.h"
+#include "replication/membership/protocol_version.h"
 #include "replication/ring/ring.h"
 
 namespace kindred::membership {
@@ -103,6 +104,14 @@ struct CommittedUser {
   friend bool operator==(const CommittedUser&, const CommittedUser&) = default;
 };
 
+/// The value that CONFIG SET gave a cluster-wide directive. It overrides a node's own
+/// configuration.
+struct CommittedSetting {
+  std::string name;
+  std::string value;
+  friend bool operator==(const CommittedSetting&, const CommittedSetting&) = default;
+};
+
 /// A separate set of partitions for the keys of a pattern that has its own replication factor N or
 /// its own data centre for leaders.
 struct Layer {
@@ -181,15 +190,19 @@ struct ClusterConfig {
   std::vector<Layer> layers;
   std::vector<CommittedUser> users;  // Sorted by name, without duplicates.
   /// The state of each database, indexed by DatabaseId. An empty vector means that each database's
-  /// SELECT index equals its id and its flush timestamp equals `flush_stamp`.
+  /// SELECT index equals its id and its flush timestamp equals `flush_stamp`. A vector from
+  /// protocol version 7 has only kBasicDatabases entries, and the others have never been flushed.
   std::vector<Database> databases;
   KeyMigration key_migration;
   /// The history of `replicas`. Its fields are all empty until that setting is first changed.
   Layer default_layer = {};
   /// The peer protocol version that all members support, or 0 if none has been recorded yet.
-  uint16_t protocol_version = 0;
+  ProtocolVersion protocol_version = 0;
+  std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
+  /// Returns whether the members may use the messages and stored formats that `version` added.
+  bool supports(ProtocolVersion version) const { return protocol_version >= version; }
   /// Returns the member, or null. The pointer is valid until this object is changed or moved.
   const Member* find_member(NodeId id) const;
   /// Returns the first member with this address. One that is down may share it with another.
@@ -202,9 +215,14 @@ struct ClusterConfig {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
   Database database(DatabaseId id) const {
-    return databases.empty() ? Database{id, flush_stamp} : databases[id];
+    return id < databases.size() ? databases[id]
+                                 : Database{id, databases.empty() ? flush_stamp : 0};
   }
-  /// Returns the id of the database with this SELECT number, which must be below kDatabases.
+  /// Returns the number of databases that every member can store.
+  unsigned supported_databases() const {
+    return supports(kProtocolVersion8) ? kDatabases : kBasicDatabases;
+  }
+  /// Returns the id of the database with this SELECT number.
   DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
   const Layer& layer_at(uint32_t index) const {
@@ -240,6 +258,7 @@ inline constexpr std::size_t kTagKeysMax = 8;
 inline constexpr std::size_t kStagedMax = 256;
 inline constexpr std::size_t kAncestorsMax = 32;
 inline constexpr std::size_t kUsersMax = 4096;
+inline constexpr std::size_t kSettingsMax = 64;
 inline constexpr std::size_t kUserRulesBytesMax = 1 << 16;
 
 /// Returns the members as input for partition placement. Those that are leaving have weight 0.

@@ -60,6 +60,9 @@ struct Hello {
   Promise promised_to;
   Joining joining = Joining::kBound;
   ClusterId joining_cluster = 0;  // The only cluster that may admit the sender.
+  /// The newest version that the sender supports. It is not encoded, because the receiver knows it
+  /// from the link's handshake.
+  ProtocolVersion newest_protocol = kSupportedProtocols.newest;
   friend bool operator==(const Hello&, const Hello&) = default;
 };
 

@@ -37,6 +37,8 @@ struct PollQuery {
     /// The response to kScriptRuns for the request ID `number`. `words[0]` is the reason to abort
     /// the script, or an empty string to let it continue.
     kScriptVerdict,
+    /// Announces that a Sentinel client uses the service name `words[0]`. Needs protocol version 8.
+    kSentinelName,
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;
@@ -46,7 +48,9 @@ struct PollQuery {
   /// element of `words`, which normally holds the message, is then empty.
   Value large_message = {};
 
-  bool is_about_scripts() const { return kind >= Kind::kKillScripts; }
+  bool is_about_scripts() const {
+    return kind >= Kind::kKillScripts && kind <= Kind::kScriptVerdict;
+  }
   bool is_announcement() const { return kind >= Kind::kScriptRuns; }
   std::string_view message() const {
     return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());

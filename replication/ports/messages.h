@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "replication/pages/page_storage.h"
+#include "replication/ports/key_usage.h"
 #include "replication/ports/leader_messages.h"
 #include "replication/ports/operation.h"
 
@@ -412,10 +413,18 @@ struct DifferenceReply {
   std::string_view record = {};
 };
 
+/// Tells a replica which of a partition's keys the sender's clients have just used
+/// (docs/design/eviction.md). There is no reply. It requires protocol version 8.
+struct AccessReport {
+  MessageId id = 0;  // It is unused and never transmitted.
+  uint16_t partition = 0;
+  std::span<const KeyUse> uses = {};
+};
+
 using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply,
                              FetchRange, FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch,
                              KeyDigestsReply, RoundCall, RoundReply, LeaderMessage, Await, Wake,
-                             DifferenceFetch, DifferenceReply, RelayReceipt>;
+                             DifferenceFetch, DifferenceReply, RelayReceipt, AccessReport>;
 
 /// Returns the route of a relayed message, or null.
 inline const RelayRoute* route_of(const Message& message) {

@@ -109,6 +109,9 @@ enum class Modification : uint8_t {
   kMigrate,
   /// Stores a large string in chunks, without changing what clients see. It has no arguments.
   kSplitString,
+  /// Deletes a key to free memory, provided that its digest still equals the operation's `integer`.
+  /// With op_flag::kMergeable it needs no leader. It requires protocol version 8.
+  kEvict,
 };
 
 /// Bits of Operation::flags.
@@ -144,6 +147,8 @@ inline constexpr uint16_t kBehindOthers = 4096;
 inline constexpr uint16_t kMergeable = 1;
 // Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
 inline constexpr uint16_t kWholePartition = 2;
+// Makes a read return a packed KeyUsage in Outcome::integer, or 0 if accesses are not tracked.
+inline constexpr uint16_t kWantUsage = 8192;
 // Makes a write fill in Outcome::effects.
 inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag

@@ -10,6 +10,7 @@ namespace kindred::repair {
 namespace {
 
 constexpr uint32_t kHintPageEntriesMax = 64;
+constexpr uint32_t kCacheHintPageEntriesMax = 512;
 constexpr uint32_t kHintPageBytesMax = 1U << 20;
 // The number of lanes is prime, so that the partitions of any shard spread over all of them.
 constexpr uint8_t kRemoteLanes = 13;
@@ -21,6 +22,13 @@ constexpr double kUsPerSecond = 1e6;
 constexpr double kBurstS = 0.1;                // The burst allowance, in seconds of the rate limit.
 constexpr double kMinBytesPerHint = 512;       // The minimum charged to the rate limit for a hint.
 constexpr uint64_t kExpiryScanUs = 1'000'000;  // The interval between scans for expired hints.
+
+/// Returns whether the target's hints bypass the background budget. They block reaping, so a cache
+/// accumulates tombstones until they are delivered.
+bool is_urgent_target(const core::ShardCore& core, NodeId target) {
+  return core.config.cache.evicts() && core.topology.sites().is_local(target) &&
+         core.topology.is_up(target);
+}
 
 }  // namespace
 
@@ -208,7 +216,8 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
     target.next_us = target.next_pass_us;
     return;
   }
-  if (budget_bytes_ > 0 && core_.budget.may_begin(entropy::BackgroundWork::kHints, now.mono_us)) {
+  if (budget_bytes_ > 0 && (is_urgent_target(core_, target_id) ||
+                            core_.budget.may_begin(entropy::BackgroundWork::kHints, now.mono_us))) {
     read_page(target_id, target, now);
   }
 }
@@ -244,7 +253,7 @@ bool HintedHandoff::is_transferring(NodeId target_id, const Target& target, Now 
 void HintedHandoff::read_page(NodeId target_id, Target& target, Now now) {
   FetchRange range = target.cursor.range(target.partition, ++last_read_);
   range.hint_for = target_id;
-  range.entries_max = kHintPageEntriesMax;
+  range.entries_max = core_.config.cache.evicts() ? kCacheHintPageEntriesMax : kHintPageEntriesMax;
   range.bytes_max = kHintPageBytesMax;
   if (!core_.topology.sites().is_local(target_id)) {
     range.entries_max = kRemotePageEntriesMax;
@@ -328,8 +337,10 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   const Value kept = core_.store.encode_owned(entry.key, state);
   const std::string_view record = kept.bytes();
   budget_bytes_ -= std::max(kMinBytesPerHint, static_cast<double>(record.size()));
-  core_.budget.spend(entropy::BackgroundWork::kHints,
-                     (entropy::BackgroundBudget::kBytesPerKey + record.size()) * nodes.size());
+  if (!is_urgent_target(core_, entry.key.hint_for)) {
+    core_.budget.spend(entropy::BackgroundWork::kHints,
+                       (entropy::BackgroundBudget::kBytesPerKey + record.size()) * nodes.size());
+  }
   Replicate message;
   message.id = item.id;
   message.epoch = core_.topology.epoch(entry.key.partition);

@@ -18,7 +18,7 @@ void Sweep::start(DatabaseSet databases) {
     core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
     // Also restart any recount that an earlier sweep left unfinished.
     const DatabaseSet to_recount =
-        databases | (replica.sweep ? replica.sweep->recounted_databases : 0);
+        databases | (replica.sweep ? replica.sweep->recounted_databases : DatabaseSet());
     replica.sweep.reset();
     if (replica.state != core::ReplicaState::kNone) {
       replica.count.reset(to_recount);
@@ -103,7 +103,7 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now
     if (has_database(progress.recounted_databases, database)) {
       core_.replicas.at(entry.key.partition)
           .count.of(database)
-          .change(core::KeyStats(), core::key_stats(entry, state), now.cluster_ms);
+          .change(entry.key.key, core::KeyStats(), core::key_stats(entry, state), now.cluster_ms);
     }
     return true;
   }
@@ -122,7 +122,7 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   }
   core::LocalReplica& replica = core_.replicas.at(partitions_.back());
   core::SweepProgress& progress = *replica.sweep;
-  if (replica.state == core::ReplicaState::kNone && progress.recounted_databases != 0) {
+  if (replica.state == core::ReplicaState::kNone && progress.recounted_databases.any()) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }

@@ -134,7 +134,7 @@ void TreeKeeper::count_key(core::LocalReplica& replica, const KeyRef& key,
   if (!stats.written) {
     sweep_.add(key.partition);  // A flush has deleted the key, but its record remains.
   } else if (!replica.first_count->written.contains(key.hash)) {
-    replica.count.of(database_of(key.key)).change({}, stats, now.cluster_ms);
+    replica.count.of(database_of(key.key)).change(key.key, {}, stats, now.cluster_ms);
   }
   replica.first_count->advance_to(key);
 }
@@ -191,6 +191,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     if (!tree.building()->is_replaced(position)) {
       core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
     }
+    core_.field_expiries.note_change(entry.key, {}, stats, now.cluster_ms);
     tree.building()->add(position, stats.digest);
     if (!replica.is_counted) {
       count_key(replica, entry.key, stats, now);
@@ -218,7 +219,7 @@ void TreeKeeper::finish_scan() {
   core::ReplicaTree& tree = replica.tree;
   partition_ = kNone;
   if (!std::exchange(replica.is_counted, true) && replica.sweep) {
-    replica.sweep->recounted_databases = 0;  // The waiting sweep must not count the keys again.
+    replica.sweep->recounted_databases = {};  // The waiting sweep must not count the keys again.
   }
   replica.first_count.reset();
   if (!is_check_) {

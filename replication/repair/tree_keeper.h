@@ -38,6 +38,11 @@ class TreeKeeper {
   /// Verifies all trees, which also passes every stored key to the SizeRanking. Does nothing during
   /// another scan, or within a minute of the previous call that took effect.
   void refill_size_ranking(Now now);
+  /// Verifies one tree, which also passes the partition's keys to the FieldExpiryQueue.
+  void rescan(uint16_t partition) {
+    core_.replicas.at(partition).tree.request_check();
+    has_unchecked_ = true;
+  }
   bool active() const {
     return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_ ||
            is_counting_;

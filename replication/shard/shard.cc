@@ -103,6 +103,7 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
   coordinator_.on_new_cluster(now);
   scanner_.on_new_cluster(now);
   waits_.on_new_cluster();
+  evictor_.reconfigure();
   reaper_.round_lookup().request_unknown(now);
 }
 
@@ -181,6 +182,9 @@ void Shard::set_storage(StorageFault storage_fault) {
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
                    coordinator::ConnectionId connection) {
   const coordinator::Origin origin{.client = token, .connection = connection};
+  if (operation.has_flag(op_flag::kWantUsage)) [[unlikely]] {
+    evictor_.flush_uses();
+  }
   // The caller may have computed the key's partition from a different cluster configuration.
   const bool may_differ =
       core_.topology.has_cluster() &&
@@ -256,8 +260,7 @@ void Shard::revert_counts(const KeyRef& key, const State& lost, const State& sho
   core::LocalKeyState after{shown};
   if (core_.store.open(key, &before) == LoadStatus::kLoaded &&
       core_.store.open(key, &after) == LoadStatus::kLoaded) {
-    core_.replicas.note_change(key, before.stats(), after.stats(), now.cluster_ms);
-    core_.expiries.note_change(key, before.stats(), after.stats(), now.cluster_ms);
+    core_.store.update_derived(key, before.stats(), after.stats(), now);
     return;
   }
   // The head of a collection does not tell what a flush has left of it.
@@ -343,6 +346,8 @@ void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> en
       return scanner_.on_range_read(token, ok, entries, done, now);
     case core::IdKind::kSweep:
       return sweep_.on_range_read(token, ok, entries, done, now);
+    case core::IdKind::kEviction:
+      return evictor_.on_range_read(token, ok, entries, done, now);
     case core::IdKind::kExpiry:
       return expiry_.on_range_read(token, ok, entries, done, now);
     case core::IdKind::kOwnershipHandoffRead:
@@ -379,6 +384,7 @@ void Shard::tick(Now now) {
     bootstrap_.tick(now);
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
+    field_expirer_.tick(now);
     if (!tree_keeper_.is_counting()) {
       sweep_.tick(now);
     }
@@ -431,7 +437,8 @@ bool Shard::needs_tick() const {
          sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
          anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
          catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
-         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
+         field_expirer_.active() || core_.store.has_keys_to_rewrite() ||
+         (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -480,8 +487,9 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     replica.tree.deepen(core_.replicas.tree_level_max());
   }
   const core::KeyStats mark = current.stats();
-  replica.count.of(database_of(key.key)).change(core::KeyStats{}, mark, now.cluster_ms);
+  replica.count.of(database_of(key.key)).change(key.key, core::KeyStats{}, mark, now.cluster_ms);
   replica.tree.change({key.slot, key.hash}, 0, mark.digest);
+  core_.field_expiries.note_change(key, {}, mark, now.cluster_ms);
   core_.replicas.size_ranking().note(key, mark, now.cluster_ms);
   return true;
 }
@@ -538,6 +546,7 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
       [&](const Await& body) { waits_.on_await(from, body, now); },
       [&](const RelayReceipt& body) { core_.relay.on_receipt(from, body, now); },
+      [&](const AccessReport& body) { evictor_.on_report(body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
       [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
       [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },

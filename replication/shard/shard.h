@@ -14,6 +14,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
 #include "replication/core/waiting/key_waits.h"
+#include "replication/eviction/evictor.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
@@ -21,6 +22,7 @@
 #include "replication/ports/scan.h"
 #include "replication/repair/anti_entropy.h"
 #include "replication/repair/bootstrap.h"
+#include "replication/repair/field_expirer.h"
 #include "replication/repair/hinted_handoff.h"
 #include "replication/repair/ownership_handoff.h"
 #include "replication/repair/reaping/reaper.h"
@@ -152,6 +154,7 @@ class Shard {
   /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
   void set_config(const core::ShardConfig& config) {
     core_.set_config(config);
+    evictor_.reconfigure();
     reaper_.config_changed();
   }
 
@@ -233,6 +236,9 @@ class Shard {
   void tick(Now now);
   bool needs_tick() const;
   static constexpr uint64_t kTickMs = 5;
+  /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
+  bool needs_slow_tick() const { return field_expirer_.has_future_work(); }
+  static constexpr uint64_t kSlowTickMs = 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
@@ -274,6 +280,10 @@ class Shard {
   bool is_ready_to_leave() const;
   const core::ShardMetrics& metrics() const { return core_.metrics; }
   const entropy::BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
+  /// The driver must report its clients' accesses to the evictor, and poll it.
+  eviction::Evictor& evictor() { return evictor_; }
+  /// Returns what this shard counts towards `maxmemory`. It takes O(partitions).
+  uint64_t live_bytes(Now now) { return core_.replicas.live_data(now.cluster_ms).bytes; }
   core::LocalReplicas& replicas() { return core_.replicas; }
   const core::HintTracker& hints() const { return core_.hints; }
   /// Returns what each remote site has not acknowledged of this shard's writes.
@@ -327,6 +337,8 @@ class Shard {
   repair::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
+  repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
+  eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
 };
 

@@ -46,6 +46,8 @@ struct TypeTraits {
   size_t elements_max = kElementsMax;
   /// The OBJECT ENCODING of a key that is too large for the compact encodings of Redis.
   std::string_view encoding = "hashtable";
+  /// Up to this size, an element that is overwritten keeps its place in the order of insertion.
+  size_t ordered_elements_max = 0;
 
   /// Returns how many items an element takes in a request or reply.
   size_t items_per_element() const { return has_values ? 2 : 1; }
@@ -107,7 +109,7 @@ class DataType {
   virtual void adapt_to_partial_read(ElementRequest*) const {}
   /// Returns the keyspace event of a write, or an empty string if the request does not imply one.
   virtual std::string_view event_name(const ElementRequest& request) const;
-  /// Returns the OBJECT ENCODING that Redis 7.0 would report with its default settings.
+  /// Returns the OBJECT ENCODING that Redis 7.4 would report with its default settings.
   virtual std::string_view object_encoding(const State&, uint64_t /*now_ms*/) const {
     return traits_.encoding;
   }

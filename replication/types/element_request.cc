@@ -1,6 +1,7 @@
 #include "replication/types/element_request.h"
 
 #include "replication/types/data_type.h"
+#include "replication/types/hash/field_requests.h"
 #include "replication/types/packing.h"
 
 namespace kindred::types {
@@ -12,6 +13,12 @@ constexpr uint8_t kMark = 0xe1;
 constexpr uint32_t kMissing = UINT32_MAX;
 
 }  // namespace
+
+ElementRequest contents_request(uint8_t type) {
+  return {.what = ElementRequest::What::kAll,
+          .type = type,
+          .cursor = type == kTypeHash ? field_flag::kWithExpiries : 0};
+}
 
 std::string encode_request(const ElementRequest& request) {
   std::string bytes =
@@ -52,9 +59,8 @@ std::optional<ElementWriteHead> element_write_of(const Operation& operation) {
     return std::nullopt;
   }
   ElementWriteHead head;
-  int64_t unused_integer = 0;
   PackedDecoder decoder(bytes.substr(sizeof kMark));
-  decoder.read(&head.what, &head.type, &unused_integer, &head.cursor, &head.arguments);
+  decoder.read(&head.what, &head.type, &head.integer, &head.cursor, &head.arguments);
   return decoder.ok() ? std::optional(head) : std::nullopt;
 }
 

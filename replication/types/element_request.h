@@ -25,7 +25,7 @@ struct ElementRequest {
     kPage,        // Scans from `cursor`. Returns the next cursor and about `integer` elements.
     kRange,       // Takes a SortedRange and returns the members in it.
     kRangeCount,  // Takes a SortedRange and counts the members in it.
-    kRank,        // Returns a member's rank, counted from the highest if `cursor` is 1.
+    kRank,  // Returns a member's rank (descending if `cursor` is 1) and, if `integer` is 1, score.
     // List reads. As in Redis, negative indexes count from the tail.
     kListRange,  // LRANGE. Returns the elements from index `integer` to index `cursor`.
     kListFind,   // LPOS. Takes the element, COUNT and MAXLEN, with RANK in `integer`.
@@ -40,7 +40,10 @@ struct ElementRequest {
     kStreamParts,
     kPendingEntries,  // XPENDING. Takes the key, the group and an optional PendingRange.
     kGeoSearch = 24,  // Takes a GeoSearch. See `run_geo_search()`.
-    kLengths = 30,    // Like kFind, but returns the length of each value, in decimal.
+    /// HPEXPIRETIME. Takes field names, and returns encode_field_numbers() of each field's expiry
+    /// time or field_result (see hash/field_requests.h).
+    kFieldExpiries = 26,
+    kLengths = 30,  // Like kFind, but returns the length of each value, in decimal.
     // Writes.
     kPut = 32,     // Sets the given elements and returns how many are new.
     kPutIfAbsent,  // HSETNX. Takes a name and a value.
@@ -89,6 +92,18 @@ struct ElementRequest {
     // HyperLogLog writes. They return 1 if the key changed, 0 if not, or a `HyperLogLogError`.
     kAddHashed = 70,  // PFADD. Takes the elements to count.
     kMergeHashed,     // PFMERGE. Takes the encoded source HyperLogLogs.
+    // Writes of hash field TTLs (see hash/field_requests.h). `integer` is an expiry time,
+    // kNoFieldTtl or kKeepFieldTtl, and `cursor` holds field_flag bits. Outcome::integer has
+    // field_change bits.
+    /// HPEXPIREAT and HPERSIST. Takes names, and returns encode_field_numbers() of field_results.
+    kExpireFields = 72,
+    kGetAndExpireFields,  // HGETEX, and HGETDEL with the time 0. Returns values as kFind does.
+    kSetFields,           // HSETEX. Takes pairs of a name and a value.
+    /// Removes some of the fields that expired at or before `integer`. Nodes send it by themselves.
+    kRemoveExpiredFields,
+    /// XDELEX and XACKDEL. Takes the key, the group that acknowledges and ids. Returns one
+    /// EntryDeletion byte for each id, and the number of deleted entries.
+    kDeleteEntries = 80,
   };
   What what = What::kAll;
   /// The expected type. For DPUT and DDEL, kTypeString means whichever type the key has.
@@ -107,6 +122,9 @@ struct ElementRequest {
   }
 };
 
+/// Returns the request for everything that kReplace needs to recreate a collection of this type.
+[[nodiscard]] ElementRequest contents_request(uint8_t type);
+
 /// These convert a request to and from Operation::value. Decoding returns false for malformed
 /// input. The decoded arguments point into `bytes`.
 [[nodiscard]] std::string encode_request(const ElementRequest& request);
@@ -120,6 +138,7 @@ struct ElementWriteHead {
   uint8_t type = kTypeHash;
   uint64_t cursor = 0;
   uint32_t arguments = 0;
+  int64_t integer = 0;
 
   /// Returns whether the write needs its own dot (write id) instead of being combined with other
   /// writes. DPUT and DDEL do, because they return that id in the client's context token.

@@ -40,6 +40,9 @@ struct OmittedElements {
   size_t siblings = 0;
   uint64_t bytes = 0;
   uint8_t type = kTypeString;
+
+  /// Returns whether these elements make the key exist. Those of a hash may all have expired.
+  bool any_alive() const { return (type == kTypeHash ? count : siblings) > 0; }
 };
 
 /// Whether other sites accept writes of the key independently, as they do with local quorums.
@@ -50,6 +53,8 @@ struct MutationLimits {
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   OmittedElements omitted = {};
   OtherSites other_sites = OtherSites::kNone;
+  /// Whether Element::position may be stored, which needs protocol version 8.
+  bool stores_positions = true;
 };
 
 /// Returns whether the operation replies with the current value or computes the new one from it.

@@ -17,7 +17,12 @@ void AccessLog::add(Entry entry, uint64_t now_ms) {
   });
   if (same != entries_.end()) {
     entry.count += same->count;
+    entry.id = same->id;
+    entry.created_at_ms = same->created_at_ms;
     entries_.erase(same);
+  } else {
+    entry.id = next_id_++;
+    entry.created_at_ms = now_ms;
   }
   entries_.push_front(std::move(entry));
   entries_.resize(std::min(entries_.size(), entries_max_));

@@ -20,6 +20,8 @@ class AccessLog {
     std::string client;  // The client's description in CLIENT LIST format.
     uint64_t count = 1;
     uint64_t logged_at_ms = 0;
+    uint64_t created_at_ms = 0;
+    uint64_t id = 0;
   };
 
   void add(Entry entry, uint64_t now_ms);
@@ -37,6 +39,7 @@ class AccessLog {
   mutable std::mutex mutex_;
   std::list<Entry> entries_;
   size_t entries_max_ = 128;
+  uint64_t next_id_ = 0;
 };
 
 }  // namespace kindred::access

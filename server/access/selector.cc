@@ -90,7 +90,7 @@ RuleDefect Selector::apply(std::string_view rule) {
     return change_category(rule.substr(2), rule[0] == '+');
   } else if (rule.starts_with('+') || rule.starts_with('-')) {
     return change_command(rule.substr(1), rule[0] == '+');
-  } else {
+  } else if (!resp::equals_ignoring_case(rule, "alldbs")) {  // Valkey saves this default rule.
     return RuleDefect::kSyntax;
   }
   return RuleDefect::kNone;

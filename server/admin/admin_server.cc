@@ -226,10 +226,12 @@ class AdminServer::Client final : public io::TcpHandler {
 AdminServer::AdminServer(io::Loop& loop, Router router) : loop_(loop), router_(std::move(router)) {}
 AdminServer::~AdminServer() = default;
 
-std::string AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls) {
+std::string AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls,
+                                bool ipv6_only) {
   std::string error;
   listeners_.push_back(io::TcpListener::open(
-      loop_, address, [this, tls](int socket) { accept(socket, tls ? tls() : nullptr); }, &error));
+      loop_, address, [this, tls](int socket) { accept(socket, tls ? tls() : nullptr); }, &error,
+      ipv6_only));
   return error;
 }
 

@@ -47,7 +47,7 @@ class AdminServer {
   /// Adds a listening address, which uses TLS unless `tls` is null. Returns an error message, or an
   /// empty string on success.
   [[nodiscard]] std::string listen(const io::SocketAddress& address,
-                                   const CurrentTls& tls = nullptr);
+                                   const CurrentTls& tls = nullptr, bool ipv6_only = false);
   /// Returns the port of the first listening address.
   uint16_t port() const { return listeners_.front()->port(); }
 

@@ -33,6 +33,9 @@ class Connection {
   /// replies must have been read.
   bool wait_for_reply(std::chrono::milliseconds time);
 
+  /// Returns the socket, for exchanges that are not RESP. All replies must have been read.
+  Socket& socket() { return socket_; }
+
   bool has_failed() const { return !socket_.error().empty(); }
   /// Returns whether the failure is the server's refusal of the login.
   bool is_denied() const { return is_denied_; }

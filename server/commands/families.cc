@@ -7,6 +7,7 @@ std::span<const CommandSpec> acl_commands();
 std::span<const CommandSpec> bitmaps_commands();
 std::span<const CommandSpec> clients_commands();
 std::span<const CommandSpec> cluster_commands();
+std::span<const CommandSpec> conditional_writes_commands();
 std::span<const CommandSpec> config_commands();
 std::span<const CommandSpec> connection_commands();
 std::span<const CommandSpec> databases_commands();
@@ -15,6 +16,7 @@ std::span<const CommandSpec> exec_commands();
 std::span<const CommandSpec> functions_commands();
 std::span<const CommandSpec> geo_commands();
 std::span<const CommandSpec> geo_search_commands();
+std::span<const CommandSpec> hash_ttls_commands();
 std::span<const CommandSpec> hashes_commands();
 std::span<const CommandSpec> hyperloglogs_commands();
 std::span<const CommandSpec> introspection_commands();
@@ -32,6 +34,7 @@ std::span<const CommandSpec> ring_commands();
 std::span<const CommandSpec> save_commands();
 std::span<const CommandSpec> scan_commands();
 std::span<const CommandSpec> scripts_commands();
+std::span<const CommandSpec> sentinel_commands();
 std::span<const CommandSpec> server_commands();
 std::span<const CommandSpec> set_algebra_commands();
 std::span<const CommandSpec> sets_commands();
@@ -55,6 +58,7 @@ std::span<const CommandFamily> command_families() {
       {"bitmap", bitmaps_commands()},
       {"connection", clients_commands()},
       {"cluster", cluster_commands()},
+      {"string", conditional_writes_commands()},
       {"server", config_commands()},
       {"connection", connection_commands()},
       {"server", databases_commands()},
@@ -63,6 +67,7 @@ std::span<const CommandFamily> command_families() {
       {"scripting", functions_commands()},
       {"geo", geo_commands()},
       {"geo", geo_search_commands()},
+      {"hash", hash_ttls_commands()},
       {"hash", hashes_commands()},
       {"hyperloglog", hyperloglogs_commands()},
       {"server", introspection_commands()},
@@ -80,6 +85,7 @@ std::span<const CommandFamily> command_families() {
       {"server", save_commands()},
       {"generic", scan_commands()},
       {"scripting", scripts_commands()},
+      {"sentinel", sentinel_commands()},
       {"server", server_commands()},
       {"set", set_algebra_commands()},
       {"set", sets_commands()},

@@ -26,6 +26,10 @@ inline constexpr CommandFlags kAdminFlags = {CommandFlag::kAdmin, CommandFlag::k
 
 // The following handlers are defined in a different file from their table rows.
 
+// INFO and ROLE on the Sentinel port.
+void run_sentinel_port_info(Call& call);
+void run_sentinel_port_role(Call& call);
+
 // CLIENT subcommands.
 void run_client_caching(Call& call);
 void run_client_getname(Call& call);

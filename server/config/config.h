@@ -6,14 +6,17 @@
 #include <vector>
 
 #include <map>
+#include "protocol/command/command_renames.h"
+#include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred::config {
 
 enum class DurabilityDirective : uint8_t { kNone, kAsync, kGroup };
-enum class LogVerbosity : uint8_t { kDebug, kVerbose, kNotice, kWarning };
+enum class LogVerbosity : uint8_t { kDebug, kVerbose, kNotice, kWarning, kNothing };
 
 enum class LogFormat : uint8_t { kText, kJson };
+enum class Supervisor : uint8_t { kNo, kAuto, kSystemd, kUpstart };
 /// Whether TLS clients must present a certificate.
 enum class TlsClients : uint8_t { kYes, kNo, kOptional };
 
@@ -59,10 +62,23 @@ struct Secret {
 /// and documents them.
 struct Config {
   std::string config_file;  // The absolute path of the configuration file, or empty for none.
+  /// The Redis directives that were given but have no effect, with their last values.
+  std::map<std::string, std::string> ignored;
+  /// The arguments of `bind`, from which load_config() derives `bind` and `ipv6_only`. It is empty
+  /// if the directive was not given.
+  std::vector<std::string> bind_arguments;
   /// The IP addresses to listen on. The first one is announced to other nodes by default.
   std::vector<std::string> bind = {"127.0.0.1"};
+  bool ipv6_only = false;        // Whether "::" excludes IPv4 connections.
+  std::string unixsocket;        // load_config() makes this path absolute.
+  uint32_t unixsocket_mode = 0;  // With 0, the umask determines the permissions.
   uint16_t port = 6379;
-  uint16_t peer_port = 0;  // 0 means the client port + 10000.
+  uint16_t peer_port = 0;      // 0 means the client port + 10000.
+  uint16_t sentinel_port = 0;  // 0 disables the port.
+  /// The names that "SENTINEL MASTERS" always lists.
+  std::vector<std::string> sentinel_names = {"mymaster"};
+  bool cluster_enabled = true;
+  uint32_t databases = 16;
   std::string announce_host;
   uint16_t admin_port = 0;  // 0 disables the port.
   uint16_t admin_tls_port = 0;
@@ -119,6 +135,11 @@ struct Config {
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;
+  uint64_t maxmemory_bytes = 0;
+  EvictionPolicy maxmemory_policy = EvictionPolicy::kNoEviction;
+  uint32_t maxmemory_samples = 5;
+  uint32_t lfu_log_factor = 10;
+  uint32_t lfu_decay_minutes = 1;
   uint32_t timeout_s = 0;
   uint32_t tcp_keepalive_s = 300;  // 0 disables keepalive probes.
   /// The notify-keyspace-events setting, as a mask of `event_class` bits.
@@ -133,6 +154,7 @@ struct Config {
   Secret requirepass;
   std::vector<std::vector<std::string>> users;  // The arguments of each `user` directive.
   std::string aclfile;
+  commands::CommandRenames renames;
   bool protected_mode = true;
   Secret cluster_secret;
   Secret cluster_secret_alternate;
@@ -148,12 +170,16 @@ struct Config {
   LogFormat log_format = LogFormat::kText;
   std::string logfile;
   std::string pidfile;
+  bool daemonize = false;
+  Supervisor supervised = Supervisor::kAuto;
 
   uint16_t effective_peer_port() const {
     return peer_port != 0 ? peer_port : static_cast<uint16_t>(client_port() + 10000);
   }
   /// Returns the client port that is announced unless announce-port overrides it.
   uint16_t client_port() const { return port != 0 ? port : tls_port; }
+  /// Returns whether the announced client port, and therefore sentinel-port, uses TLS.
+  bool announces_tls() const { return tls_port != 0 && (port == 0 || announce_port == tls_port); }
   bool has_tls_clients() const { return tls_port != 0 || admin_tls_port != 0; }
   bool uses_tls() const { return has_tls_clients() || tls_peers; }
 };

@@ -4,13 +4,15 @@
 #include <bit>
 #include <boost/algorithm/string/join.hpp>
 #include <boost/algorithm/string/replace.hpp>
+#include <charconv>
+#include <numeric>
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 #include "replication/keyspace/keyspace_parser.h"
 #include "server/access/users.h"
 #include "server/config/directive_setters.h"
-#include "server/config/fixed_directives.h"
+#include "server/config/redis_directives.h"
 #include "server/config/secrets.h"
 #include "server/config/value_text.h"
 
@@ -20,6 +22,13 @@ namespace {
 
 using namespace directive_setters;  // NOLINT: the table reads better
 
+constexpr auto kEvictionPolicies = [] {
+  std::array<Choice<EvictionPolicy>, kEvictionPolicyNames.size()> choices{};
+  for (size_t i = 0; i < choices.size(); ++i) {
+    choices[i] = {kEvictionPolicyNames[i], static_cast<EvictionPolicy>(i)};
+  }
+  return choices;
+}();
 constexpr Choice<DurabilityDirective> kDurabilities[] = {{"none", DurabilityDirective::kNone},
                                                          {"async", DurabilityDirective::kAsync},
                                                          {"group", DurabilityDirective::kGroup}};
@@ -30,16 +39,55 @@ constexpr Choice<bool> kPipelineOrders[] = {{"partition", false}, {"strict", tru
 constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
 constexpr Choice<TlsClients> kTlsClients[] = {
     {"yes", TlsClients::kYes}, {"no", TlsClients::kNo}, {"optional", TlsClients::kOptional}};
-constexpr Choice<LogFormat> kLogFormats[] = {{"text", LogFormat::kText},
-                                             {"json", LogFormat::kJson}};
+constexpr Choice<LogFormat> kLogFormats[] = {
+    {"text", LogFormat::kText}, {"json", LogFormat::kJson}, {"legacy", LogFormat::kText}};
+constexpr Choice<Supervisor> kSupervisors[] = {{"no", Supervisor::kNo},
+                                               {"auto", Supervisor::kAuto},
+                                               {"systemd", Supervisor::kSystemd},
+                                               {"upstart", Supervisor::kUpstart}};
 constexpr Choice<LogVerbosity> kLogLevels[] = {{"debug", LogVerbosity::kDebug},
                                                {"verbose", LogVerbosity::kVerbose},
                                                {"notice", LogVerbosity::kNotice},
-                                               {"warning", LogVerbosity::kWarning}};
+                                               {"warning", LogVerbosity::kWarning},
+                                               {"nothing", LogVerbosity::kNothing}};
 
 std::string set_bind(Config& config, Words words) {
-  config.bind.assign(words.begin(), words.end());
+  if (words.size() > 1 && std::ranges::count(words, "") != 0) {
+    return "must be either addresses or an empty string";
+  }
+  config.bind_arguments.assign(words.begin(), words.end());
   return "";
+}
+
+std::string print_bind(const Config& config) {
+  return boost::algorithm::join(config.bind_arguments.empty() ? config.bind : config.bind_arguments,
+                                " ");
+}
+
+std::string set_socket_mode(Config& config, Words words) {
+  const char* const end = words[0].data() + words[0].size();
+  uint32_t mode = 0;
+  const auto [parsed_to, error] = std::from_chars(words[0].data(), end, mode, 8);
+  if (words.size() != 1 || error != std::errc() || parsed_to != end || mode > 0777) {
+    return must_be("an octal number from 0 to 777", words);
+  }
+  config.unixsocket_mode = mode;
+  return "";
+}
+
+std::string print_socket_mode(const Config& config) {
+  char digits[12];
+  return {digits, std::to_chars(digits, std::end(digits), config.unixsocket_mode, 8).ptr};
+}
+
+// ConfigReader reads the files.
+std::string check_include(Config&, Words words) {
+  return words.size() == 1 && !words[0].empty() ? "" : must_be("one path or pattern", words);
+}
+
+std::string add_rename(Config& config, Words words) {
+  return words.size() == 2 ? config.renames.rename(words[0], words[1])
+                           : "must be a command and its new name, or \"\" to disable it";
 }
 
 std::string set_admin_hosts(Config& config, Words words) {
@@ -50,6 +98,16 @@ std::string set_admin_hosts(Config& config, Words words) {
   }
   const std::vector<std::string_view> names = access::words_of(text, " ");
   config.admin_hosts.assign(names.begin(), names.end());
+  return "";
+}
+
+std::string set_sentinel_names(Config& config, Words words) {
+  const std::string text = boost::algorithm::join(std::vector(words.begin(), words.end()), " ");
+  if (std::ranges::any_of(text, [](unsigned char byte) { return byte < ' '; })) {
+    return must_be("names separated by spaces", words);
+  }
+  const std::vector<std::string_view> names = access::words_of(text, " ");
+  config.sentinel_names.assign(names.begin(), names.end());
   return "";
 }
 
@@ -233,6 +291,8 @@ template <auto List>
 void clear_list(Config& config) {
   (config.*List).clear();
 }
+/// Marks a repeatable directive whose flags add to the lines of the file.
+void keep_list(Config&) {}
 constexpr std::nullptr_t kOnce = nullptr;
 
 template <auto Member, uint64_t Min, uint64_t Max>
@@ -248,11 +308,21 @@ constexpr DirectiveValue kChoice{set_choice<Member, Choices>, print_choice<Membe
 
 // clang-format off
 constexpr Directive kDirectives[] = {
-    {"bind", "ADDRESS...", "127.0.0.1", kStart, kOnce,
-     "Addresses to listen on for clients and peers. Outgoing peer connections use the first one. Non-loopback "
-     "addresses require cluster-secret or tls-peers.", {set_bind, print_words<&Config::bind>}},
+    {"include", "PATH", "", kStart, keep_list,
+     "File to read at this point, or a glob pattern for files to read in alphabetical order. A relative path starts "
+     "at dir, if that has already been given.", {check_include, nullptr}},
+    {"bind", "ADDRESS ...", "127.0.0.1", kStart, kOnce,
+     "Addresses to listen on for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An "
+     "address that starts with `-` is skipped if it is unavailable. With a non-loopback address, a cluster requires "
+     "cluster-secret or tls-peers, and outgoing peer connections use the first such address.", {set_bind, print_bind}},
     {"port", "PORT", "6379", kStart, kOnce,
-     "Port for clients without TLS. Use 0 to accept only TLS clients.", kNumber<&Config::port, 0, 65535>},
+     "Port for clients without TLS. Use 0 to accept clients only on tls-port or unixsocket.",
+     kNumber<&Config::port, 0, 65535>},
+    {"unixsocket", "PATH", "", kStart, kOnce,
+     "Unix socket to listen on for clients. A relative path starts at dir.", kText<&Config::unixsocket>},
+    {"unixsocketperm", "MODE", "0", kStart, kOnce,
+     "Permissions of unixsocket in octal, such as 770. With 0, the umask determines them.",
+     {set_socket_mode, print_socket_mode}},
     {"peer-port", "PORT", "port + 10000", kStart, kOnce,
      "Port for connections from other nodes.",
      {set_number<&Config::peer_port, 1, 65535>, print_peer_port}},
@@ -266,6 +336,17 @@ constexpr Directive kDirectives[] = {
     {"announce-peer-port", "PORT", "0", kStart, kOnce,
      "Peer port advertised to other nodes. Use 0 to advertise peer-port.",
      kNumber<&Config::announce_peer_port, 0, 65535>},
+    {"sentinel-port", "PORT", "0", kStart, kOnce,
+     "Additional port that answers only Sentinel's commands, without a password. It must be at the same distance "
+     "from the client port on every node. Use 0 to disable it.", kNumber<&Config::sentinel_port, 0, 65535>},
+    {"sentinel-master-names", "NAME...", "mymaster", kRuntime, kOnce,
+     "Names that SENTINEL MASTERS always lists, as redis-py requires. Other SENTINEL commands accept any name.",
+     {set_sentinel_names, print_words<&Config::sentinel_names>}},
+    {"cluster-enabled", "yes|no", "yes", kStart, kOnce,
+     "Whether clients see a Redis Cluster node or a standalone Redis. Replication is the same in both modes.",
+     kChoice<&Config::cluster_enabled, kYesOrNo>},
+    {"databases", "NUMBER", "16", kStart, kOnce,
+     "Number of databases that this node's clients can select, up to 256.", kNumber<&Config::databases, 1, 256>},
     {"admin-port", "PORT", "0", kStart, kOnce,
      "Plain HTTP port for the web console, /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
      kNumber<&Config::admin_port, 0, 65535>},
@@ -434,6 +515,23 @@ constexpr Directive kDirectives[] = {
      "clients; `replica`, or `slave`, has no effect. If `normal` has no soft size and no hard size below 1gb, a "
      "client's commands are paused while its unread replies exceed its pending input.",
      {set_output_limits, print_output_limits}},
+    {"maxmemory", "SIZE", "0", kRuntime, kOnce,
+     "Limit on the live data that each node holds, in memory or on disk. Use 0 for no limit. CONFIG SET stores this "
+     "and the next four directives for the whole cluster, and they then override each node's own values.",
+     kSize<&Config::maxmemory_bytes, 0>},
+    {"maxmemory-policy", "POLICY", "noeviction", kRuntime, kOnce,
+     "Which keys are evicted at maxmemory: allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, "
+     "volatile-random, volatile-ttl, allkeys-lrm or volatile-lrm. With noeviction, commands that add data fail with OOM.",
+     kChoice<&Config::maxmemory_policy, kEvictionPolicies>},
+    {"maxmemory-samples", "COUNT", "5", kRuntime, kOnce,
+     "Number of keys examined for each eviction. Higher values are more accurate and slower.",
+     kNumber<&Config::maxmemory_samples, 1, 64>},
+    {"lfu-log-factor", "NUMBER", "10", kRuntime, kOnce,
+     "How slowly a key's logarithmic access counter grows under an LFU policy.",
+     kNumber<&Config::lfu_log_factor, 0, INT32_MAX>},
+    {"lfu-decay-time", "MINUTES", "1", kRuntime, kOnce,
+     "Idle time after which a key's access counter falls by one. Use 0 to disable the decay.",
+     kNumber<&Config::lfu_decay_minutes, 0, INT32_MAX>},
     {"maxmemory-clients", "SIZE|PERCENT%", "25%", kRuntime, kOnce,
      "Maximum memory for all client buffers, including pending commands, unread replies and MULTI queues. Above it "
      "the largest clients are disconnected, except those with CLIENT NO-EVICT ON. A percentage refers to the "
@@ -454,6 +552,9 @@ constexpr Directive kDirectives[] = {
      "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", {add_user, nullptr}},
     {"aclfile", "PATH", "", kStart, kOnce,
      "File of `user` lines. It is read at startup and by ACL LOAD, and written by ACL SAVE.", kText<&Config::aclfile>},
+    {"rename-command", "COMMAND NAME", "", kStart, keep_list,
+     "Renames a command for this node's clients and their scripts. An empty name disables the command.",
+     {add_rename, nullptr}},
     {"protected-mode", "yes|no", "yes", kRuntime, kOnce,
      "Whether to reject clients from other machines while the default user has no password.",
      kChoice<&Config::protected_mode, kYesOrNo>},
@@ -509,7 +610,7 @@ constexpr Directive kDirectives[] = {
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
      kNumber<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>,
      "busy-reply-threshold"},
-    {"loglevel", "debug|verbose|notice|warning", "notice", kRuntime, kOnce,
+    {"loglevel", "debug|verbose|notice|warning|nothing", "notice", kRuntime, kOnce,
      "Minimum severity of the messages to log.", kChoice<&Config::loglevel, kLogLevels>},
     {"log-format", "text|json", "text", kStart, kOnce,
      "Whether each log line is text as in Redis, or one JSON object.", kChoice<&Config::log_format, kLogFormats>},
@@ -518,6 +619,30 @@ constexpr Directive kDirectives[] = {
      kText<&Config::logfile>},
     {"pidfile", "PATH", "", kStart, kOnce, "A file that holds the process id while the node runs.",
      kText<&Config::pidfile>},
+    {"daemonize", "yes|no", "no", kStart, kOnce,
+     "Whether the node continues in the background once it has started. It has no effect under a service manager.",
+     kChoice<&Config::daemonize, kYesOrNo>},
+    {"supervised", "no|auto|systemd|upstart", "auto", kStart, kOnce,
+     "Service manager to notify when the node is ready. `auto` detects it from NOTIFY_SOCKET or UPSTART_JOB.",
+     kChoice<&Config::supervised, kSupervisors>},
+    {"cluster-port", "PORT", "0", kStart, kOnce,
+     "Redis's name for `peer-port`.",
+     kNumber<&Config::peer_port, 0, 65535>, "peer-port"},
+    {"cluster-announce-ip", "HOST", "", kStart, kOnce,
+     "Redis's name for `announce-host`.",
+     kText<&Config::announce_host>, "announce-host"},
+    {"cluster-announce-port", "PORT", "0", kStart, kOnce,
+     "Redis's name for `announce-port`.",
+     kNumber<&Config::announce_port, 0, 65535>, "announce-port"},
+    {"cluster-announce-bus-port", "PORT", "0", kStart, kOnce,
+     "Redis's name for `announce-peer-port`.",
+     kNumber<&Config::announce_peer_port, 0, 65535>, "announce-peer-port"},
+    {"commandlog-execution-slower-than", "MICROSECONDS", "10000", kRuntime, kOnce,
+     "Valkey's name for `slowlog-log-slower-than`.",
+     {set_slowlog_threshold, print_number<&Config::slowlog_log_slower_than_us>}, "slowlog-log-slower-than"},
+    {"commandlog-slow-execution-max-len", "NUMBER", "128", kRuntime, kOnce,
+     "Valkey's name for `slowlog-max-len`.",
+     kNumber<&Config::slowlog_max_len, 0, 1'000'000>, "slowlog-max-len"},
 };
 // clang-format on
 
@@ -537,6 +662,58 @@ std::string why_secret_is_fixed(const Config& config, std::string_view directive
     return "the cluster has no secret yet; stop all nodes and start them with one";
   }
   return "";
+}
+
+/// Returns why CONFIG SET cannot accept a value, or an empty string if it can.
+std::string why_not_settable(const RedisDirective& directive, const std::string& value,
+                             const Config& config) {
+  if (directive.fixed_value && !resp::equals_ignoring_case(value, *directive.fixed_value)) {
+    return "it is always '" + std::string(*directive.fixed_value) +
+           "': " + std::string(directive.advice);
+  }
+  return directive.check(value, config);
+}
+
+/// A directive with several arguments also accepts them as one word, as CONFIG SET passes them.
+std::string set_value(Config& config, const Directive& directive, Words words) {
+  if (words.size() == 1 && directive.argument.find(' ') != std::string_view::npos &&
+      !directive.repeatable()) {
+    if (const std::vector<std::string_view> parts = access::words_of(words[0], " ");
+        !parts.empty()) {
+      return directive.value.set(config, std::vector<std::string>(parts.begin(), parts.end()));
+    }
+  }
+  return directive.value.set(config, words);
+}
+
+/// Returns the Levenshtein distance.
+size_t edit_distance(std::string_view from, std::string_view to) {
+  std::vector<size_t> row(to.size() + 1);
+  std::iota(row.begin(), row.end(), 0);
+  for (const char letter : from) {
+    size_t diagonal = row[0]++;
+    for (size_t i = 1; i < row.size(); ++i) {
+      const size_t replaced = diagonal + (letter == to[i - 1] ? 0 : 1);
+      diagonal = std::exchange(row[i], std::min({replaced, row[i] + 1, row[i - 1] + 1}));
+    }
+  }
+  return row.back();
+}
+
+std::string unknown_directive_error(std::string_view name) {
+  constexpr size_t kComparedBytesMax = 64;
+  const std::string lower = resp::lower_case(name.substr(0, kComparedBytesMax));
+  std::string advice = " (kindred-server --help lists them)";
+  size_t nearest = 3 + lower.size() / 10;
+  const auto compare = [&](const auto& directive) {
+    if (const size_t distance = edit_distance(lower, directive.name); distance < nearest) {
+      nearest = distance;
+      advice = "; did you mean '" + std::string(directive.name) + "'?";
+    }
+  };
+  std::ranges::for_each(kDirectives, compare);
+  std::ranges::for_each(redis_directives(), compare);
+  return "unknown directive '" + std::string(name) + "'" + advice;
 }
 
 std::string refused_setting(const std::string& name, const std::string& why) {
@@ -593,13 +770,13 @@ std::string set_directive(Config& config, std::string_view name,
       return "directive '" + std::string(name.substr(0, end)) +
              "' and its value must be separate words";
     }
-    return "unknown directive '" + std::string(name) + "' (kindred-server --help lists them)";
+    return unknown_directive_error(name);
   }
   const std::string subject = "directive '" + std::string(directive->name) + "' ";
   if (words.empty()) {
     return subject + "needs a value: " + std::string(directive->argument);
   }
-  const std::string error = directive->value.set(config, words);
+  const std::string error = set_value(config, *directive, words);
   return error.empty() ? "" : subject + error;
 }
 
@@ -608,10 +785,9 @@ std::string set_at_runtime(Config& config,
   Config changed = config;
   for (size_t i = 0; i < settings.size(); ++i) {
     const auto& [name, value] = settings[i];
-    if (const FixedDirective* fixed = find_fixed_directive(name)) {
-      if (resp::lower_case(value) != fixed->value) {
-        return refused_setting(
-            name, "it is always '" + std::string(fixed->value) + "': " + std::string(fixed->why));
+    if (const RedisDirective* const ignored = find_redis_directive(name)) {
+      if (const std::string why = why_not_settable(*ignored, value, config); !why.empty()) {
+        return refused_setting(name, why);
       }
       continue;
     }
@@ -631,12 +807,7 @@ std::string set_at_runtime(Config& config,
     if (const std::string why = why_secret_is_fixed(config, directive->name); !why.empty()) {
       return refused_setting(name, why);
     }
-    std::vector<std::string> words = {value};
-    if (directive->argument.find(' ') != std::string_view::npos) {
-      const std::vector<std::string_view> parts = access::words_of(value, " ");
-      words.assign(parts.begin(), parts.end());
-    }
-    const std::string error = directive->value.set(changed, words);
+    const std::string error = set_value(changed, *directive, {&value, 1});
     if (!error.empty()) {
       return refused_setting(name, error);
     }
@@ -660,9 +831,9 @@ std::vector<std::pair<std::string, std::string>> matching_directives(
       found.emplace_back(directive.name, directive.value.print(config));
     }
   }
-  for (const FixedDirective& fixed : fixed_directives()) {
-    if (matches(fixed.name, globs)) {
-      found.emplace_back(fixed.name, fixed.value);
+  for (const RedisDirective& directive : redis_directives()) {
+    if (directive.fixed_value && matches(directive.name, globs)) {
+      found.emplace_back(directive.name, *directive.fixed_value);
     }
   }
   return found;
@@ -689,7 +860,9 @@ std::string directives_page() {
       "uses redis.conf syntax: each line holds one directive, lines that start with `#` "
       "are comments, and values may be quoted. Every directive is also a command-line "
       "flag, and flags override the file. If a directive is unknown or malformed, the "
-      "server exits with code 1 and reports the file, line and directive.\n\n"
+      "server exits with code 1 and reports the file and line of every problem. "
+      "`--check-config` does so without starting a node. An existing "
+      "[redis.conf](redis-conf.md) can be used too.\n\n"
       "This page is generated from the server's directive table (`kindred-server "
       "--directives-page`).\n\n"
       "| directive | value | default | CONFIG SET | what it does |\n"

@@ -1,18 +1,13 @@
 #include "server/config/load.h"
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <set>
-#include <sstream>
+#include <map>
 
-#include "protocol/resp/ascii.h"
-#include "protocol/resp/inline_request.h"
+#include "server/config/config_reader.h"
 #include "server/config/directives.h"
+#include "server/config/listening.h"
 #include "server/io/interfaces.h"
-#include "server/io/tcp.h"
 
 namespace kindred::config {
 
@@ -23,7 +18,22 @@ namespace {
 struct Flags {
   std::vector<std::pair<std::string, std::vector<std::string>>> directives;
   std::string file;
+  bool reads_standard_input = false;
 };
+
+/// Like redis-server, accepts a flag and its values in one argument: "--appendonly yes".
+void add_flag(const std::string& text, Flags* flags) {
+  if (const auto words = split_line(text); words && !words->empty()) {
+    flags->directives.emplace_back(words->front(), std::vector(words->begin() + 1, words->end()));
+  } else {
+    flags->directives.emplace_back(text, std::vector<std::string>());
+  }
+}
+
+/// Returns whether "-" stands for standard input here, and not for the value of a flag.
+bool may_name_standard_input(const Flags& flags, bool is_last) {
+  return flags.directives.empty() || (is_last && !flags.directives.back().second.empty());
+}
 
 std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
                         StartAction* action) {
@@ -35,9 +45,13 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
       *action = StartAction::kShowVersion;
     } else if (argument == "--directives-page") {
       *action = StartAction::kShowDirectivesPage;
+    } else if (argument == "--check-config") {
+      *action = StartAction::kCheckConfig;
+    } else if (argument == "-" && may_name_standard_input(*flags, i + 1 == arguments.size())) {
+      flags->reads_standard_input = true;
     } else if (argument.starts_with("--") && argument.size() > 2) {
-      flags->directives.emplace_back(argument.substr(2), std::vector<std::string>());
-    } else if (flags->directives.empty() && i == 0) {
+      add_flag(argument.substr(2), flags);
+    } else if (flags->directives.empty() && flags->file.empty()) {
       flags->file = argument;
     } else if (flags->directives.empty()) {
       return "command line: '" + argument + "' is not preceded by a --directive";
@@ -48,122 +62,93 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
   return "";
 }
 
-/// Parsing continues after an error, so that a later log-format directive applies to its report.
-void keep_first(std::string* first, std::string error) {
-  if (first->empty()) {
-    *first = std::move(error);
-  }
-}
-
-std::string apply_flags(const Flags& flags, Config* config) {
-  std::string error;
-  std::set<const Directive*> cleared;
+void apply_flags(const Flags& flags, ConfigReader& reader, Config* config) {
+  // The lists are cleared first, so that they keep what an --include adds to them.
   for (const auto& [name, words] : flags.directives) {
-    const Directive* const directive = find_directive(name);
-    if (directive != nullptr && directive->repeatable() && cleared.insert(directive).second) {
+    if (const Directive* const directive = find_directive(name);
+        directive != nullptr && directive->repeatable()) {
       directive->clear(*config);
     }
-    const std::string wrong = set_directive(*config, name, words);
-    if (!wrong.empty()) {
-      keep_first(&error,
-                 "command line, --" + name.substr(0, name.find_first_of("= ")) + ": " + wrong);
-    } else if (const auto secret = secret_member(resp::lower_case(name))) {
-      (config->*secret).is_external = true;
-    }
   }
-  return error;
+  for (const auto& [name, words] : flags.directives) {
+    reader.apply("command line, --" + name.substr(0, name.find_first_of("= ")), name, words);
+  }
 }
 
-std::string make_numeric(std::string* host, std::string_view directive) {
-  const std::string numeric = io::resolve_host(*host);
-  if (numeric.empty()) {
-    return "directive '" + std::string(directive) + "': cannot resolve the host '" + *host + "'";
+void check_ports(const Config& config, const std::string& where, Problems* problems) {
+  if (config.client_port() == 0 && config.unixsocket.empty()) {
+    problems->add("directive 'port' may be 0 only if tls-port or unixsocket is set", where);
   }
-  *host = numeric;
-  return "";
+  if (config.peer_port == 0 && config.client_port() > 65535 - 10000) {
+    problems->add(
+        "directive 'peer-port' must be given if port is above 55535 (its default is port + 10000)",
+        where);
+  }
+  const std::pair<std::string, uint16_t> ports[] = {{"port", config.port},
+                                                    {"tls-port", config.tls_port},
+                                                    {"peer-port", config.effective_peer_port()},
+                                                    {"admin-port", config.admin_port},
+                                                    {"admin-tls-port", config.admin_tls_port},
+                                                    {"sentinel-port", config.sentinel_port}};
+  std::map<uint16_t, std::string> taken;
+  for (const auto& [name, port] : ports) {
+    if (const auto [other, is_new] = taken.emplace(port, name); !is_new && port != 0) {
+      problems->add("directive '" + name + "' must differ from " + other->second, where);
+    }
+  }
 }
 
-// Checks the constraints that involve several directives, and resolves the names in `bind`.
-std::string check_across_directives(Config* config) {
-  for (std::string& host : config->bind) {
-    std::string error = make_numeric(&host, "bind");
-    if (!error.empty()) {
-      return error;
-    }
-    if (!io::is_loopback(host) && config->cluster_secret.value.empty() && !config->tls_peers) {
-      return "directive 'bind' beyond loopback ('" + host +
-             "') needs a cluster-secret or tls-peers: otherwise anyone who can reach the peer "
-             "port could join the cluster";
-    }
+void check_across_directives(const Config& config, const std::string& where, Problems* problems) {
+  check_ports(config, where, problems);
+  if (!config.seeds.empty()) {
+    problems->add(why_peer_port_is_closed(config), where);
   }
-  if (config->client_port() == 0) {
-    return "directive 'port' may be 0 only if tls-port is set";
+  if (!config.users.empty() && !config.aclfile.empty()) {
+    problems->add("directives 'user' and 'aclfile' can't be given together", where);
   }
-  if (config->port == config->tls_port) {
-    return "directive 'tls-port' must differ from port";
+  if (!config.announce_host.empty() && io::is_wildcard(config.announce_host)) {
+    problems->add(
+        "directive 'announce-host' can't be a wildcard address; omit it to let the node choose",
+        where);
   }
-  if (config->peer_port == 0 && config->client_port() > 65535 - 10000) {
-    return "directive 'peer-port' must be given if port is above 55535 (its default is port + "
-           "10000)";
+  if (config.bootstrap_expect > 1 && config.seeds.empty()) {
+    problems->add(
+        "directive 'bootstrap-expect' needs a seed through which the nodes find each other", where);
   }
-  if (config->effective_peer_port() == config->port ||
-      config->effective_peer_port() == config->tls_port) {
-    return "directive 'peer-port' must differ from port and tls-port";
+  if (const QuorumConfigError quorum = quorum_above_replicas(config); !quorum.name.empty()) {
+    problems->add("directive '" + std::string(quorum.name) + "' " + quorum.why, where);
   }
-  const uint16_t admin = config->admin_port;
-  if (admin != 0 && (admin == config->port || admin == config->tls_port ||
-                     admin == config->effective_peer_port())) {
-    return "directive 'admin-port' must differ from port, tls-port and peer-port";
+}
+
+std::string read_all_sources(const Flags& flags, const Environment& environment, Config* config) {
+  Problems problems;
+  ConfigReader reader(*config, problems);
+  if (!flags.file.empty()) {
+    reader.read_file(flags.file);
+    config->config_file = std::filesystem::absolute(flags.file).string();
   }
-  for (const uint16_t other :
-       {config->port, config->tls_port, config->effective_peer_port(), admin}) {
-    if (other != 0 && other == config->admin_tls_port) {
-      return "directive 'admin-tls-port' must differ from port, tls-port, peer-port and admin-port";
-    }
+  reader.leave_main_file();
+  if (flags.reads_standard_input) {
+    reader.read_standard_input();
   }
-  if (!config->users.empty() && !config->aclfile.empty()) {
-    return "directives 'user' and 'aclfile' can't be given together";
-  }
-  if (!config->announce_host.empty() && io::is_wildcard(config->announce_host)) {
-    return "directive 'announce-host' can't be a wildcard address; omit it to let the node choose";
-  }
-  if (config->bootstrap_expect > 1 && config->seeds.empty()) {
-    return "directive 'bootstrap-expect' needs a seed through which the nodes find each other";
-  }
-  const QuorumConfigError quorum = quorum_above_replicas(*config);
-  return quorum.name.empty() ? "" : "directive '" + std::string(quorum.name) + "' " + quorum.why;
+  problems.add(apply_environment(environment, config));
+  apply_flags(flags, reader, config);
+  problems.add(read_secret_files(config));
+
+  const std::string where = flags.file.empty() ? "command line" : flags.file;
+  problems.add(resolve_bind(config), where);
+  problems.add(resolve_unixsocket(config), where);
+  reader.check_ignored();
+  check_across_directives(*config, where, &problems);
+  return problems.text();
 }
 
 }  // namespace
 
 std::string apply_config_text(const std::string& file, std::string_view text, Config* config) {
-  std::string error;
-  size_t line_number = 0;
-  while (!text.empty()) {
-    ++line_number;
-    const size_t end = std::min(text.find('\n'), text.size());
-    std::string line(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-    const size_t begin = line.find_first_not_of(" \t\r");
-    if (begin == std::string::npos || line[begin] == '#') {
-      continue;
-    }
-    const std::string where = file + ", line " + std::to_string(line_number) + ": ";
-    std::vector<std::string_view> views;
-    if (!resp::split_inline_request(line.data(), line.size(), views)) {
-      keep_first(&error, where + "unbalanced quotes");
-      continue;
-    }
-    if (views.empty()) {
-      continue;
-    }
-    const std::vector<std::string> words(views.begin() + 1, views.end());
-    const std::string wrong = set_directive(*config, views[0], words);
-    if (!wrong.empty()) {
-      keep_first(&error, where + wrong);
-    }
-  }
-  return error;
+  Problems problems;
+  ConfigReader(*config, problems).read_text(file, text);
+  return problems.text();
 }
 
 LoadedConfig load_config(const std::vector<std::string>& arguments,
@@ -171,28 +156,9 @@ LoadedConfig load_config(const std::vector<std::string>& arguments,
   LoadedConfig loaded;
   Flags flags;
   loaded.error = parse_flags(arguments, &flags, &loaded.action);
-  if (!loaded.error.empty() || loaded.action != StartAction::kRun) {
-    return loaded;
-  }
-  if (!flags.file.empty()) {
-    std::ifstream stream(flags.file, std::ios::binary);
-    std::ostringstream text;
-    if (!stream || !(text << stream.rdbuf())) {
-      loaded.error = flags.file + ": can't be read: " + std::strerror(errno);
-    }
-    keep_first(&loaded.error, apply_config_text(flags.file, text.str(), &loaded.config));
-    loaded.config.config_file = std::filesystem::absolute(flags.file).string();
-  }
-  keep_first(&loaded.error, apply_environment(environment, &loaded.config));
-  keep_first(&loaded.error, apply_flags(flags, &loaded.config));
-  if (loaded.error.empty()) {
-    loaded.error = read_secret_files(&loaded.config);
-  }
-  if (loaded.error.empty()) {
-    const std::string wrong = check_across_directives(&loaded.config);
-    if (!wrong.empty()) {
-      loaded.error = (flags.file.empty() ? "command line" : flags.file) + ": " + wrong;
-    }
+  if (loaded.error.empty() &&
+      (loaded.action == StartAction::kRun || loaded.action == StartAction::kCheckConfig)) {
+    loaded.error = read_all_sources(flags, environment, &loaded.config);
   }
   return loaded;
 }

@@ -9,17 +9,17 @@
 
 namespace kindred::config {
 
-enum class StartAction { kRun, kShowHelp, kShowVersion, kShowDirectivesPage };
+enum class StartAction { kRun, kCheckConfig, kShowHelp, kShowVersion, kShowDirectivesPage };
 
 struct [[nodiscard]] LoadedConfig {
-  std::string error;  // A one-line error message, or empty if `config` is valid.
+  std::string error;  // One line for each problem, or empty if `config` is valid.
   StartAction action = StartAction::kRun;
   Config config;
 };
 
-/// Parses the command line `[FILE.conf] [--directive value ...]`, reads the file and resolves host
-/// names. Flags override the environment, which overrides the file. `config.log_format` is set even
-/// after an error.
+/// Parses the command line `[FILE.conf] [-] [--directive value ...]`, reads the file and resolves
+/// host names. Flags override the environment, which overrides standard input (`-`) and the file.
+/// `config.log_format` is set even after an error.
 LoadedConfig load_config(const std::vector<std::string>& arguments,
                          const Environment& environment = {});
 

@@ -4,6 +4,9 @@
 #include <map>
 #include <vector>
 
+#include "protocol/resp/ascii.h"
+#include "server/access/users.h"
+#include "server/config/config_reader.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
 #include "server/config/secrets.h"
@@ -53,16 +56,6 @@ std::string line_of(const Directive& directive, const Config& config) {
   return std::string(directive.name) + " " + (has_several_words ? value : quoted_word(value));
 }
 
-std::vector<std::string_view> lines_of(std::string_view text) {
-  std::vector<std::string_view> lines;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    lines.push_back(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return lines;
-}
-
 /// Returns the directive that a line sets, resolving aliases, or null if it sets none.
 const Directive* directive_in(std::string_view line) {
   const size_t begin = line.find_first_not_of(" \t\r");
@@ -74,6 +67,60 @@ const Directive* directive_in(std::string_view line) {
   return named != nullptr && !named->alias_of.empty() ? find_directive(named->alias_of) : named;
 }
 
+/// Returns the number of lines up to and including the last `include`.
+size_t lines_through_last_include(const std::vector<std::string>& lines) {
+  size_t count = lines.size();
+  while (count > 0 && directive_in(lines[count - 1]) != find_directive("include")) {
+    --count;
+  }
+  return count;
+}
+
+bool is_password_rule(const std::string& rule) {
+  return rule.find_first_of("><#!") == 0 || resp::equals_ignoring_case(rule, "nopass");
+}
+
+/// A `user default` line, which Redis adds to every file that it rewrites, overrides requirepass.
+/// Gives that line the new password too. Returns false if it is not among `lines`.
+bool set_default_password(const std::string& password, std::vector<std::string>* lines) {
+  for (std::string& line : *lines) {
+    const std::vector<std::string> words = split_line(line).value_or(std::vector<std::string>());
+    if (directive_in(line) == find_directive("user") && words[1] == access::kDefaultUser) {
+      line.clear();
+      for (const std::string& word : words) {
+        line += is_password_rule(word) ? "" : quoted_word(word) + " ";
+      }
+      line += password.empty() ? "nopass" : quoted_word(">" + password);
+      return true;
+    }
+  }
+  return false;
+}
+
+/// Puts each directive's new line in the position of its first old line. If it has none, or an
+/// included file could override it there, the new line is appended.
+std::string replace_lines(const std::vector<std::string>& lines,
+                          const std::map<std::string_view, std::string>& changed) {
+  const size_t overridable = lines_through_last_include(lines);
+  std::map<std::string_view, std::string> unwritten = changed;
+  std::string text;
+  for (size_t i = 0; i < lines.size(); ++i) {
+    const Directive* const directive = directive_in(lines[i]);
+    if (directive == nullptr || !changed.contains(directive->name)) {
+      text.append(lines[i]).append("\n");
+    } else if (i >= overridable && unwritten.erase(directive->name) != 0) {
+      text.append(changed.at(directive->name)).append("\n");
+    }
+  }
+  if (!unwritten.empty() && std::ranges::count(lines, kAppended) == 0) {
+    text.append(kAppended).append("\n");
+  }
+  for (const auto& [name, line] : unwritten) {
+    text.append(line).append("\n");
+  }
+  return text;
+}
+
 }  // namespace
 
 std::string rewrite_config(const std::string& file, std::string_view text, const Config& config,
@@ -81,7 +128,7 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
   Config as_written;
   std::string error = apply_config_text(file, text, &as_written);
   if (!error.empty()) {
-    return error;
+    return error.substr(0, error.find('\n'));
   }
   std::map<std::string_view, std::string> changed;  // Maps directive names to their new lines.
   for (const Directive& directive : directives()) {
@@ -91,26 +138,16 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
       changed.emplace(directive.name, line_of(directive, config));
     }
   }
-  rewritten->clear();
-  bool has_marker = false;
-  std::vector<std::string_view> replaced;
-  for (const std::string_view line : lines_of(text)) {
-    has_marker |= line == kAppended;
-    const Directive* const directive = directive_in(line);
-    const auto found = directive != nullptr ? changed.find(directive->name) : changed.end();
-    if (found == changed.end()) {
-      rewritten->append(line).append("\n");
-    } else if (std::find(replaced.begin(), replaced.end(), found->first) == replaced.end()) {
-      rewritten->append(found->second).append("\n");
-      replaced.push_back(found->first);
-    }
+  const std::vector<std::string_view> old_lines = lines_of(text);
+  std::vector<std::string> lines(old_lines.begin(), old_lines.end());
+  const auto is_default_user = [](const auto& words) { return words[0] == access::kDefaultUser; };
+  if (changed.contains("requirepass") && std::ranges::any_of(as_written.users, is_default_user) &&
+      !set_default_password(config.requirepass.value, &lines)) {
+    return "'user default' in an included file would override the new requirepass; move that line "
+           "to " +
+           file;
   }
-  for (const auto& [name, line] : changed) {
-    if (std::find(replaced.begin(), replaced.end(), name) == replaced.end()) {
-      rewritten->append(has_marker ? "" : std::string(kAppended) + "\n").append(line).append("\n");
-      has_marker = true;
-    }
-  }
+  *rewritten = replace_lines(lines, changed);
   return "";
 }
 

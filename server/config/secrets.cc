@@ -51,7 +51,9 @@ bool is_secret_word(const std::string& directive, const std::string& previous,
   if (directive == "storage-engine-setting") {
     return directive_setters::without_secret(previous, word) != word;
   }
-  return secret_member(directive) != nullptr;
+  return secret_member(directive) != nullptr || directive == "masterauth" ||
+         directive == "primaryauth" || directive == "tls-client-key-file-pass" ||
+         directive == "rename-command";
 }
 
 std::string read_secret(std::string_view directive, bool may_be_empty, Secret* secret) {
@@ -116,7 +118,9 @@ void hide_secret_arguments(std::span<char*> arguments) {
   for (char* const argument : arguments) {
     std::string word = argument;
     if (word.starts_with("--") && word.size() > 2) {
-      directive = resp::lower_case(word.substr(2));
+      const size_t end = std::min(word.find_first_of(" \t"), word.size());
+      directive = resp::lower_case(word.substr(2, end - 2));
+      overwrite(argument + end);  // Values in the same argument as their flag may be secrets too.
     } else if (is_secret_word(directive, previous, word)) {
       overwrite(argument);
     }

@@ -5,7 +5,6 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/writer.h"
-#include "replication/keyspace/full_key.h"
 #include "server/admin/base64.h"
 #include "server/admin/reply_json.h"
 #include "server/session/command_traits.h"
@@ -17,7 +16,7 @@ namespace {
 /// Returns whether the command waits for other clients, changes the user or the protocol, or does
 /// not send exactly one reply.
 bool needs_connection(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
-  constexpr std::string_view kNames[] = {"client|reply", "client|tracking", "monitor", "wait"};
+  constexpr std::string_view kNames[] = {"client|reply", "client|tracking", "monitor"};
   return spec.has(commands::CommandFlag::kNoAuth) || spec.name.ends_with("subscribe") ||
          session::may_block(spec, args) || std::ranges::count(kNames, spec.name) != 0;
 }
@@ -53,7 +52,8 @@ std::optional<std::string> argument_of(const nlohmann::json& value) {
              : std::nullopt;
 }
 
-std::string write_command(const nlohmann::json& command, resp::ReplyWriter& out) {
+std::string write_command(const nlohmann::json& command, const commands::CommandRenames& renames,
+                          resp::ReplyWriter& out) {
   if (!command.is_array() || command.empty()) {
     return "Each command must be an array with at least one element.";
   }
@@ -67,7 +67,7 @@ std::string write_command(const nlohmann::json& command, resp::ReplyWriter& out)
     out.bulk(words.emplace_back(std::move(*word)));
   }
   const std::vector<std::string_view> args(words.begin(), words.end());
-  const commands::CommandSpec* spec = commands::find_requested(args);
+  const commands::CommandSpec* spec = renames.find_requested(args);
   if (spec != nullptr && spec->accepts_arg_count(args.size()) && needs_connection(*spec, args)) {
     return "The command '" + std::string(spec->name) +
            "' needs a connection of its own; use a Redis client. No command was run.";
@@ -77,7 +77,8 @@ std::string write_command(const nlohmann::json& command, resp::ReplyWriter& out)
 
 }  // namespace
 
-std::string parse_batch(std::string_view body, Batch* batch) {
+std::string parse_batch(std::string_view body, const commands::CommandRenames& renames,
+                        uint32_t databases, Batch* batch) {
   if (count_values(body) > Batch::kValuesMax) {
     return "The request has more than " + std::to_string(Batch::kValuesMax) + " values; split it.";
   }
@@ -89,8 +90,8 @@ std::string parse_batch(std::string_view body, Batch* batch) {
            std::to_string(Batch::kCommandsMax) + " commands.";
   }
   if (const auto database = json.find("db"); database != json.end()) {
-    if (!database->is_number_unsigned() || database->get<uint64_t>() >= kDatabases) {
-      return "The database must be a number from 0 to " + std::to_string(kDatabases - 1) + ".";
+    if (!database->is_number_unsigned() || database->get<uint64_t>() >= databases) {
+      return "The database must be a number from 0 to " + std::to_string(databases - 1) + ".";
     }
     batch->database = database->get<uint8_t>();
   }
@@ -102,7 +103,7 @@ std::string parse_batch(std::string_view body, Batch* batch) {
   }
   resp::ReplyWriter out(resp::RespVersion::kResp3);
   for (const nlohmann::json& command : *list) {
-    if (std::string error = write_command(command, out); !error.empty()) {
+    if (std::string error = write_command(command, renames, out); !error.empty()) {
       return error;
     }
   }

@@ -6,6 +6,8 @@
 
 #include "server/admin/http_response.h"
 
+#include "protocol/command/command_renames.h"
+
 namespace kindred::console {
 
 /// The commands of one request to /api/commands.
@@ -21,7 +23,9 @@ struct Batch {
 
 /// Parses a request body. Returns an error message if it is malformed or contains a command that
 /// needs a lasting connection, and otherwise an empty string.
-[[nodiscard]] std::string parse_batch(std::string_view body, Batch* batch);
+[[nodiscard]] std::string parse_batch(std::string_view body,
+                                      const commands::CommandRenames& renames, uint32_t databases,
+                                      Batch* batch);
 
 /// Converts the RESP3 output of a batch of `count` commands to its response. Thread-safe.
 [[nodiscard]] admin::HttpResponse batch_response(std::string_view output, size_t count);

@@ -148,6 +148,7 @@ void Console::describe_session(const HttpRequest& request, const Respond& respon
   nlohmann::json answer = {{"user", nullptr}, {"logged_in", is_logged_in}};
   if (const auto user = user_of(is_logged_in ? request.token : "")) {
     answer["user"] = user->name();
+    answer["databases"] = ports_.database_count();
   }
   respond(admin::json_response(answer.dump()));
 }
@@ -181,9 +182,14 @@ void Console::run_commands(const HttpRequest& request, const Respond& respond) {
   if (user == nullptr) {
     return respond(login_required());
   }
+  const commands::CommandRenames& renames = ports_.current_access().config.renames;
   Batch batch;
-  if (const std::string error = parse_batch(request.body, &batch); !error.empty()) {
+  if (const std::string error = parse_batch(request.body, renames, ports_.database_count(), &batch);
+      !error.empty()) {
     return respond(plain_response(400, error));
+  }
+  if (batch.database != 0 && renames.original("select") != "select") {
+    return respond(plain_response(403, "SELECT is renamed or disabled; use database 0."));
   }
   if (!may_select(*user, batch.database)) {
     return respond(

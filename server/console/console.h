@@ -20,6 +20,8 @@ class ConsolePorts {
 
   /// The result is valid until control returns to the event loop.
   virtual admin::AdminAccess current_access() = 0;
+  /// Returns the number of databases that clients can select.
+  virtual uint32_t database_count() = 0;
   /// Opens a RESP3 session that is logged in as `user` and has the addresses of `request`. Returns
   /// the client's end of its socket, or nullopt if the node cannot take the client.
   virtual std::optional<int> open_session(const admin::HttpRequest& request,

@@ -13,6 +13,7 @@
 #include "server/ctl/backups.h"
 #include "server/ctl/connection_options.h"
 #include "server/ctl/explain.h"
+#include "server/ctl/follow.h"
 #include "server/ctl/health.h"
 #include "server/ctl/membership.h"
 #include "server/ctl/repair.h"
@@ -36,6 +37,11 @@ constexpr char kAmbiguousDatabase[] =
 /// An empty name, as from an unset shell variable, would otherwise mean the connected node.
 std::string check_node_name(const std::string& name) {
   return name.empty() ? "the name is empty" : "";
+}
+
+std::string default_work_directory() {
+  const std::string temporary = environment_value("TMPDIR");
+  return temporary.empty() ? "/var/tmp" : temporary;
 }
 
 class CommandLine {
@@ -285,8 +291,7 @@ class CommandLine {
           return paths_.empty() ? refuse("name the directory of a backup")
                                 : run_restore(connection_.endpoint, out_, restore_, plugin_);
         });
-    const std::string temporary = environment_value("TMPDIR");
-    restore_.work_directory = temporary.empty() ? "/var/tmp" : temporary;
+    restore_.work_directory = default_work_directory();
     restore->add_option("DIR", paths_, "The backup, or each node's part of it.")->required();
     option(restore, "--existing", "keep|replace", existing_,
            "Allow a target that has keys, and keep or\nreplace those that are also in the backup.")
@@ -301,13 +306,17 @@ class CommandLine {
   }
 
   void add_import_and_export() {
-    CLI::App* importing = add_transfer("import", "Load a Redis RDB file or an export.", 1, [this] {
-      if (connection_.database) {
-        return refuse(kAmbiguousDatabase);
-      }
-      import_.keys = keys_;
-      return run_import(connection_.endpoint, out_, file(), import_);
-    });
+    CLI::App* importing =
+        add_transfer("import", "Load an RDB file or export, or follow a Redis.", 1, [this] {
+          if (connection_.database) {
+            return refuse(kAmbiguousDatabase);
+          }
+          if (!source_.server.empty()) {
+            return follow();
+          }
+          import_.keys = keys_;
+          return run_import(connection_.endpoint, out_, file(), import_);
+        });
     importing->add_option("FILE", paths_, "The file to read (default: standard input).");
     option(importing, "--prefix", "TEXT", import_.prefix,
            "Prepend this to the key names of an RDB file.");
@@ -315,11 +324,61 @@ class CommandLine {
                         "Continue an interrupted import of an RDB file.");
     importing->add_flag("--unchecked", import_.is_unchecked,
                         "Import the readable keys of a corrupt RDB file.");
+    add_follow_options(importing);
 
     CLI::App* exporting =
         add_transfer("export", "Write keys for import or redis-cli --pipe.", 1,
                      [this] { return run_export(connection_.endpoint, out_, file(), keys_); });
     exporting->add_option("FILE", paths_, "The file to write (default: standard output).");
+  }
+
+  void add_follow_options(CLI::App* command) {
+    command->option_defaults()->group("Following a running server");
+    CLI::Option* source =
+        option(command, "--follow", "SOURCE", source_.server,
+               "Replicate this Redis or Valkey: HOST:PORT or a\nURL. Run it again to resume.")
+            ->check(check_node_name)
+            ->excludes("--match", "--database", "--to-database", "--prefix", "--unchecked");
+    const auto flag = [&](const char* name, bool& value, const char* help) {
+      return command->add_flag(name, value, help)->needs(source)->option_text(" ");
+    };
+    option(command, "--from-user", "NAME", source_.endpoint.user,
+           "Log in to the source as this user.")
+        ->needs(source);
+    option(command, "--from-password-file", "FILE", source_.password_file,
+           "Its password (default: $KINDRED_FROM_AUTH).")
+        ->needs(source);
+    follow_.work_directory = default_work_directory();
+    option(command, "--work-dir", "DIR", follow_.work_directory,
+           "Buffer here (default: $TMPDIR or /var/tmp).")
+        ->needs(source);
+    flag("--overwrite", follow_.overwrites, "Empty the databases that the source uses.");
+    flag("--resync", follow_.resyncs, "Load a new snapshot instead of resuming.");
+    flag("--finish", follow_.finishes, "Compare and finish once the writes have stopped.");
+    flag("--no-compare", follow_.skips_comparison, "Do not compare both sides when finishing.");
+    flag("--detach", follow_.detaches, "End an unfinished import without its source.")
+        ->excludes("--finish", "--resync");
+    command->get_option("--unchecked")->option_text(" ");
+    command->footer(
+        "While following, type `compare` or send SIGUSR2 to compare both sides. To\n"
+        "switch, stop the writers, and type `finish` or send SIGUSR1. Until then, TTLs\n"
+        "in Kindred are extended, and only the source expires keys.\n\n" +
+        command->get_footer());
+  }
+
+  ExitCode follow() {
+    source_.endpoint.timeout = connection_.endpoint.timeout;
+    source_.endpoint.tls = connection_.endpoint.tls;
+    source_.endpoint.tls.is_enabled = false;
+    if (const std::string error = source_.resolve("KINDRED_FROM_AUTH"); !error.empty()) {
+      return refuse(error);
+    }
+    if (!paths_.empty() || source_.database.value_or(0) != 0) {
+      return refuse("--follow imports all databases of a server; name no file or database");
+    }
+    follow_.source = source_.endpoint;
+    follow_.target = connection_.endpoint;
+    return run_follow(follow_, out_);
   }
 
   void add_copy() {
@@ -359,6 +418,7 @@ class CommandLine {
   bool lists_partitions_ = false;
   double timeout_s_ = 0;
   ConnectionOptions connection_;
+  ConnectionOptions source_;
   ConnectionOptions target_;
   std::string name_;  // The key, node or backup that the subcommand concerns.
   std::optional<std::string> field_;
@@ -370,6 +430,7 @@ class CommandLine {
   ChangeOptions change_;
   transfer::Selection keys_;
   transfer::ImportOptions import_;
+  transfer::FollowOptions follow_;
   transfer::RestoreOptions restore_;
 };
 

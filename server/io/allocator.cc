@@ -35,6 +35,8 @@ void configure_allocator() {
   // jemalloc 5.3 ignores the oversize_threshold option for its first arena, whose threads would
   // therefore still release large blocks inside free().
   write_mallctl("arena.0.oversize_threshold", size_t{SIZE_MAX});
+  // The background thread does not survive the fork() of a daemon.
+  write_mallctl("background_thread", read_mallctl<bool>("opt.background_thread"));
 }
 
 std::string allocator_name() {

@@ -4,6 +4,7 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 
 #include "server/io/socket_address.h"
@@ -62,6 +63,21 @@ bool is_local(const std::string& numeric_host) {
   std::vector<std::string> own;
   append_interface_addresses(&own);
   return is_loopback(numeric_host) || std::ranges::count(own, numeric_host) != 0;
+}
+
+int bind_error(const std::string& numeric_host) {
+  sockaddr_storage address;
+  if (!to_sockaddr({numeric_host, 0}, &address)) {
+    return EINVAL;
+  }
+  const int probe = ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (probe < 0) {
+    return errno;
+  }
+  const int error =
+      ::bind(probe, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 ? 0 : errno;
+  ::close(probe);
+  return error;
 }
 
 std::string outward_address(const std::string& wildcard, std::vector<std::string> peers) {

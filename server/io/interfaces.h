@@ -12,6 +12,8 @@ bool is_ipv6(const std::string& numeric_host);
 bool is_wildcard(const std::string& numeric_host);
 /// Returns whether the address belongs to this machine.
 bool is_local(const std::string& numeric_host);
+/// Returns 0 if a socket can be bound to the address, and otherwise the errno value.
+int bind_error(const std::string& numeric_host);
 
 /// Returns the address at which other machines most probably reach a listener on `wildcard`. That
 /// is the source address of the route to the first of `peers` that has one, or else of the default

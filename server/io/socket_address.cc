@@ -1,6 +1,7 @@
 #include "server/io/socket_address.h"
 
 #include <netinet/in.h>
+#include <sys/un.h>
 #include <uv.h>
 
 #include <algorithm>
@@ -29,13 +30,16 @@ SocketAddress from_sockaddr(const sockaddr_storage& address) {
     const auto& in6 = reinterpret_cast<const sockaddr_in6&>(address);
     uv_ip6_name(&in6, text, sizeof text);
     out.port = ntohs(in6.sin6_port);
+  } else if (address.ss_family == AF_UNIX) {
+    const auto& path = reinterpret_cast<const sockaddr_un&>(address).sun_path;
+    return {std::string(path, ::strnlen(path, sizeof path)), 0};
   }
   out.host = text;
   return out;
 }
 
 std::string to_text(const SocketAddress& address) {
-  const bool is_v6 = address.host.find(':') != std::string::npos;
+  const bool is_v6 = !address.is_unix() && is_ipv6(address.host);
   return (is_v6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
 }
 
@@ -52,13 +56,22 @@ bool is_loopback(const std::string& numeric_host) {
          numeric_host.starts_with("::ffff:127.");
 }
 
+SocketAddress address_of(int socket) {
+  sockaddr_storage name{};
+  socklen_t size = sizeof name;
+  if (::getsockname(socket, reinterpret_cast<sockaddr*>(&name), &size) != 0) {
+    return {};
+  }
+  return from_sockaddr(name);
+}
+
 SocketAddress peer_of(int socket) {
   sockaddr_storage name{};
   socklen_t size = sizeof name;
   if (::getpeername(socket, reinterpret_cast<sockaddr*>(&name), &size) != 0) {
     return {};
   }
-  return from_sockaddr(name);
+  return name.ss_family == AF_UNIX ? address_of(socket) : from_sockaddr(name);
 }
 
 }  // namespace kindred::io

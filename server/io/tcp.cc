@@ -275,17 +275,11 @@ void TcpConnection::finish_sending() {
 }
 
 SocketAddress TcpConnection::local_address() const {
-  sockaddr_storage name{};
-  int size = sizeof name;
-  uv_tcp_getsockname(&handle_->raw, reinterpret_cast<sockaddr*>(&name), &size);
-  return from_sockaddr(name);
+  return address_of(handle_->descriptor());
 }
 
 SocketAddress TcpConnection::remote_address() const {
-  sockaddr_storage name{};
-  int size = sizeof name;
-  uv_tcp_getpeername(&handle_->raw, reinterpret_cast<sockaddr*>(&name), &size);
-  return from_sockaddr(name);
+  return peer_of(handle_->descriptor());
 }
 
 }  // namespace kindred::io

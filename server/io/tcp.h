@@ -12,10 +12,12 @@
 
 namespace kindred::io {
 
-/// A numeric IPv4 or IPv6 address and a port.
+/// A numeric IPv4 or IPv6 address and a port, or the absolute path of a Unix socket and port 0.
 struct SocketAddress {
   std::string host;
   uint16_t port = 0;
+
+  bool is_unix() const { return host.starts_with('/'); }
 };
 
 /// Formats an address as "127.0.0.1:7001" or "[::1]:7001".
@@ -72,7 +74,7 @@ class Connection {
   virtual SocketAddress remote_address() const = 0;
 };
 
-/// A TCP connection with Nagle's algorithm disabled.
+/// A TCP connection with Nagle's algorithm disabled, or an accepted Unix socket connection.
 class TcpConnection final : public Connection {
  public:
   /// The maximum number of bytes that send() buffers in addition to the kernel's socket buffer.
@@ -109,27 +111,38 @@ class TcpConnection final : public Connection {
   Handle* handle_;
 };
 
-/// Accepts TCP connections and passes their sockets to a callback.
+/// Accepts TCP or Unix socket connections and passes their sockets to a callback.
 class TcpListener {
  public:
   /// Starts listening, on any free port if the port is 0. Returns null and sets `error` on failure.
-  /// `on_socket` takes ownership of each socket.
+  /// `on_socket` takes ownership of each socket. Unless `ipv6_only` is set, the system may let "::"
+  /// accept IPv4 connections too.
   static std::unique_ptr<TcpListener> open(Loop& loop, const SocketAddress& address,
-                                           std::function<void(int)> on_socket, std::string* error);
+                                           std::function<void(int)> on_socket, std::string* error,
+                                           bool ipv6_only = false);
+  /// Like open(), for a Unix socket, which the destructor removes. An existing file is replaced
+  /// only if it is a socket on which nothing listens. If `mode` is 0, the umask sets the
+  /// permissions.
+  static std::unique_ptr<TcpListener> open_unix(Loop& loop, const std::string& path, uint32_t mode,
+                                                std::function<void(int)> on_socket,
+                                                std::string* error);
   ~TcpListener();
   TcpListener(const TcpListener&) = delete;
   TcpListener& operator=(const TcpListener&) = delete;
 
-  uint16_t port() const { return port_; }
+  uint16_t port() const { return address_.port; }
 
  private:
   struct Handle;
-  TcpListener(Handle* handle, uint16_t port) : handle_(handle), port_(port) {}
+  TcpListener(Loop& loop, int socket, std::function<void(int)> on_socket);
   Handle* handle_;
-  uint16_t port_;
+  SocketAddress address_;
 };
 
-/// Returns the remote address of a connected socket. The host is empty on failure.
+/// Returns the local address of a socket. The host is empty on failure.
+SocketAddress address_of(int socket);
+/// Returns the remote address of a connected socket, or the path of a Unix socket. The host is
+/// empty on failure.
 SocketAddress peer_of(int socket);
 
 /// Rejects a connection by sending `message` without blocking and closing the socket.

@@ -103,9 +103,6 @@ std::optional<Ranking> decode_ranking(std::string_view bytes) {
     row.name_length = in.varint();
     row.type = in.u8();
     row.elements = in.varint();
-    if (row.database >= kDatabases) {
-      in.fail();
-    }
   }
   if (!in.complete()) {
     return std::nullopt;

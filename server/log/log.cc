@@ -26,6 +26,7 @@ LevelStyle style_of(config::LogVerbosity level) {
     case config::LogVerbosity::kNotice:
       return {"notice", '*'};
     case config::LogVerbosity::kWarning:
+    case config::LogVerbosity::kNothing:
       break;
   }
   return {"warning", '#'};

@@ -17,13 +17,11 @@
 #include "server/metrics/metrics.h"
 #include "server/metrics/process_metrics.h"
 #include "server/session/diagnostics/cluster_text.h"
+#include "server/session/version.h"
 
 namespace kindred::metrics {
 
 namespace {
-
-/// The version of Redis whose commands and replies clients may expect.
-constexpr std::string_view kRedisVersion = "7.0.15";
 
 void line(std::string* out, std::string_view name, std::string_view value) {
   out->append(name).append(":").append(value).append("\r\n");
@@ -62,14 +60,21 @@ void overhead_lines(std::string* out, const std::string& name, uint64_t outer, u
   line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
 }
 
+const char* service_manager_name() {
+  if (::getenv("NOTIFY_SOCKET") != nullptr) {
+    return "systemd";
+  }
+  return ::getenv("UPSTART_JOB") != nullptr ? "upstart" : "no";
+}
+
 void server_section(const NodeMetrics& metrics, std::string* out) {
   utsname system{};
   ::uname(&system);
-  line(out, "redis_version", kRedisVersion);
+  line(out, "redis_version", session::kRedisVersion);
   line(out, "redis_git_sha1", "00000000");
   line(out, "redis_git_dirty", uint64_t{0});
   line(out, "kindred_version", metrics.version);
-  line(out, "redis_mode", "cluster");
+  line(out, "redis_mode", metrics.cluster_enabled ? "cluster" : "standalone");
   line(out, "os", std::string(system.sysname) + " " + system.release + " " + system.machine);
   line(out, "arch_bits", uint64_t{64});
   line(out, "monotonic_clock", "POSIX clock_gettime");
@@ -78,7 +83,7 @@ void server_section(const NodeMetrics& metrics, std::string* out) {
        std::to_string(__GNUC__) + "." + std::to_string(__GNUC_MINOR__) + "." +
            std::to_string(__GNUC_PATCHLEVEL__));
   line(out, "process_id", static_cast<uint64_t>(::getpid()));
-  line(out, "process_supervised", ::getenv("NOTIFY_SOCKET") != nullptr ? "systemd" : "no");
+  line(out, "process_supervised", service_manager_name());
   line(out, "run_id", session::hex(metrics.node_id) + session::hex(metrics.node_id) + "00000000");
   line(out, "tcp_port", metrics.port);
   line(out, "server_time_usec", metrics.unix_ms * 1000);
@@ -99,14 +104,19 @@ void clients_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "client_recent_max_output_buffer", metrics.sum.output_bytes_max);
   line(out, "blocked_clients", metrics.sum.waiting_clients);
   line(out, "tracking_clients", metrics.sum.tracking.clients);
+  line(out, "pubsub_clients", metrics.sum.pubsub_clients);
+  line(out, "watching_clients", metrics.sum.watching_clients);
   line(out, "clients_in_timeout_table", uint64_t{0});
 }
 
 void memory_section(const NodeMetrics& metrics, std::string* out) {
   const ProcessMetrics process = process_metrics();
   const uint64_t overhead_bytes = metrics.startup_bytes + metrics.client_bytes;
-  line(out, "used_memory", process.used_bytes);
-  line(out, "used_memory_human", human_bytes(process.used_bytes));
+  // Monitoring tools compare used_memory with maxmemory, so it must be what that limit applies to.
+  const uint64_t used_bytes =
+      metrics.cache.maxmemory != 0 ? metrics.sum.live_bytes : process.used_bytes;
+  line(out, "used_memory", used_bytes);
+  line(out, "used_memory_human", human_bytes(used_bytes));
   line(out, "used_memory_rss", process.resident_bytes);
   line(out, "used_memory_rss_human", human_bytes(process.resident_bytes));
   line(out, "used_memory_peak", process.resident_peak_bytes);
@@ -133,9 +143,10 @@ void memory_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "number_of_libraries", metrics.libraries);
   line(out, "total_system_memory", process.machine_bytes);
   line(out, "total_system_memory_human", human_bytes(process.machine_bytes));
-  line(out, "maxmemory", uint64_t{0});
-  line(out, "maxmemory_human", human_bytes(0));
-  line(out, "maxmemory_policy", "noeviction");
+  line(out, "live_data_bytes", metrics.sum.live_bytes);
+  line(out, "maxmemory", metrics.cache.maxmemory);
+  line(out, "maxmemory_human", human_bytes(metrics.cache.maxmemory));
+  line(out, "maxmemory_policy", policy_name(metrics.cache.policy));
   line(out, "maxmemory_clients", metrics.memory_plan.clients);
   line(out, "memory_budget", metrics.memory_plan.budget);
   line(out, "memory_budget_human", human_bytes(metrics.memory_plan.budget));
@@ -225,7 +236,7 @@ void stats_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "instantaneous_output_kbps", kilobytes(sessions.sent_bytes_per_s));
   line(out, "rejected_connections", metrics.rejected_connections);
   line(out, "expired_keys", metrics.sum.expired_keys);
-  line(out, "evicted_keys", uint64_t{0});
+  line(out, "evicted_keys", metrics.sum.shard.evicted_keys);
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "exec_not_isolated", sessions.exec_not_isolated);
   line(out, "whole_store_not_isolated", sessions.whole_store_not_isolated);
@@ -239,6 +250,10 @@ void stats_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "tracking_total_items", metrics.sum.tracking.items);
   line(out, "tracking_total_prefixes", metrics.sum.tracking.prefixes);
   line(out, "total_error_replies", sessions.error_replies);
+  line(out, "acl_access_denied_auth", sessions.denied_logins);
+  line(out, "acl_access_denied_cmd", sessions.denied_commands);
+  line(out, "acl_access_denied_key", sessions.denied_keys);
+  line(out, "acl_access_denied_channel", sessions.denied_channels);
   line(out, "total_reads_processed", sessions.reads);
   line(out, "total_writes_processed", sessions.writes);
   line(out, "peer_input_bytes", metrics.links.bytes_received);
@@ -344,8 +359,8 @@ void errorstats_section(const NodeMetrics& metrics, std::string* out) {
   }
 }
 
-void cluster_section(const NodeMetrics&, std::string* out) {
-  line(out, "cluster_enabled", uint64_t{1});
+void cluster_section(const NodeMetrics& metrics, std::string* out) {
+  line(out, "cluster_enabled", uint64_t{metrics.cluster_enabled});
 }
 
 void keyspace_section(const NodeMetrics& metrics, std::string* out) {

@@ -52,9 +52,11 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.verified_replicas += other.shard.verified_replicas;
   shard.corrected_replicas += other.shard.corrected_replicas;
   shard.future_rounds_ignored += other.shard.future_rounds_ignored;
+  shard.evicted_keys += other.shard.evicted_keys;
   shard.reap_waiting += other.shard.reap_waiting;
   shard.reap_held_up_by =
       shard.reap_held_up_by != 0 ? shard.reap_held_up_by : other.shard.reap_held_up_by;
+  live_bytes += other.live_bytes;
   tree_bytes += other.tree_bytes;
   shard.hints_refused += other.shard.hints_refused;
   shard.fallback_coordinated += other.shard.fallback_coordinated;
@@ -63,6 +65,8 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   core::add_backlogs(other.site_backlogs, &site_backlogs);
   clients += other.clients;
   waiting_clients += other.waiting_clients;
+  pubsub_clients += other.pubsub_clients;
+  watching_clients += other.watching_clients;
   operations_in_flight += other.operations_in_flight;
   for (size_t number = 0; number < databases.size(); ++number) {
     databases[number].add(other.databases[number]);

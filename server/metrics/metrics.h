@@ -8,6 +8,7 @@
 
 #include "plugins/api/engine.h"
 #include "protocol/command/command_table.h"
+#include "replication/keyspace/cache_settings.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/shard/shard.h"
 #include "server/config/resources.h"
@@ -61,9 +62,12 @@ struct WorkerMetrics {
   core::SiteBacklogs site_backlogs;
   uint64_t clients = 0;
   uint64_t waiting_clients = 0;  // Clients blocked on keys, for example in BLPOP.
+  uint64_t pubsub_clients = 0;
+  uint64_t watching_clients = 0;
   uint64_t operations_in_flight = 0;
   std::array<KeyMetrics, kDatabases> databases{};  // Indexed by database number.
   uint64_t expired_keys = 0;
+  uint64_t live_bytes = 0;
   uint64_t lua_bytes = 0;
   uint64_t input_bytes_max = 0;  // The largest current input buffer of any client.
   uint64_t output_bytes_max = 0;
@@ -122,6 +126,7 @@ struct BackupMetrics {
 
 /// A snapshot of the node's metrics, as reported by INFO.
 struct NodeMetrics {
+  bool cluster_enabled = true;
   WorkerMetrics sum;
   PeerLinkMetrics links;
   std::vector<report::SiteStatus> sites;  // The node's own data centre comes first.
@@ -129,6 +134,7 @@ struct NodeMetrics {
   membership::SwimMetrics swim;
   std::string version;
   std::string node_name;
+  CacheSettings cache;
   std::string reap_held_up_by;  // The name of a member that is blocking tombstone cleanup, if any.
   std::string engine;
   std::string durability;

@@ -41,11 +41,12 @@ std::string AdminPort::open() {
   std::string error;
   for (const std::string& host : config.bind) {
     if (error.empty() && config.admin_port != 0) {
-      error = server_.listen({host, config.admin_port});
+      error = server_.listen({host, config.admin_port}, nullptr, config.ipv6_only);
     }
     if (error.empty() && config.admin_tls_port != 0) {
-      error =
-          server_.listen({host, config.admin_tls_port}, [this] { return listeners_.client_tls(); });
+      error = server_.listen(
+          {host, config.admin_tls_port}, [this] { return listeners_.client_tls(); },
+          config.ipv6_only);
     }
   }
   return error;
@@ -72,6 +73,12 @@ admin::Route AdminPort::route(const admin::HttpRequest& request) {
 
 admin::AdminAccess AdminPort::current_access() {
   return {*context_.config, *users_.current(), passwords_, io::Loop::mono_us() / 1000};
+}
+
+uint32_t AdminPort::database_count() {
+  session::SessionHub& hub = context_.workers.main().hub();
+  hub.refresh();
+  return hub.gateway().database_count();
 }
 
 // maxclients does not apply, because an operator needs the console most when the node is full.

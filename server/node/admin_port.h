@@ -26,6 +26,7 @@ class AdminPort final : private console::ConsolePorts {
   void log_failed_login(const admin::HttpRequest& request, const std::string& user);
 
   admin::AdminAccess current_access() override;
+  uint32_t database_count() override;
   std::optional<int> open_session(const admin::HttpRequest& request,
                                   std::shared_ptr<const access::User> user,
                                   uint8_t database) override;

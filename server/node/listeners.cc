@@ -4,6 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "server/config/listening.h"
+
 namespace kindred::node {
 namespace {
 
@@ -37,19 +39,30 @@ std::string Listeners::listen() {
   std::string error = load_tls(*context_.config);
   const auto open = [&](const std::string& host, uint16_t port, std::function<void(int)> serve) {
     if (error.empty() && port != 0) {
-      listeners_.push_back(io::TcpListener::open(loop, {host, port}, std::move(serve), &error));
+      listeners_.push_back(io::TcpListener::open(loop, {host, port}, std::move(serve), &error,
+                                                 context_.config->ipv6_only));
     }
   };
   for (const std::string& host : context_.config->bind) {
     open(host, context_.config->port, [this](int socket) { accept(socket, false); });
     open(host, context_.config->tls_port, [this](int socket) { accept(socket, true); });
-    open(host, context_.config->effective_peer_port(),
-         [this](int socket) { channel_.links().serve(socket); });
+    open(host, context_.config->sentinel_port, [this](int socket) {
+      accept(socket, context_.config->announces_tls(), /*is_sentinel=*/true);
+    });
+    if (config::why_peer_port_is_closed(*context_.config).empty()) {
+      open(host, context_.config->effective_peer_port(),
+           [this](int socket) { channel_.links().serve(socket); });
+    }
+  }
+  if (error.empty() && !context_.config->unixsocket.empty()) {
+    listeners_.push_back(io::TcpListener::open_unix(
+        loop, context_.config->unixsocket, context_.config->unixsocket_mode,
+        [this](int socket) { accept(socket, false); }, &error));
   }
   return error;
 }
 
-std::string Listeners::load_tls(const config::Config& config) {
+std::string load_tls_contexts(const config::Config& config, TlsContexts* contexts) {
   if (!config.uses_tls()) {
     return "";
   }
@@ -66,21 +79,25 @@ std::string Listeners::load_tls(const config::Config& config) {
            "or admin-tls-port unless tls-auth-clients is 'no'";
   }
   std::string error;
-  std::shared_ptr<const tls::TlsContext> for_peers;
   if (config.tls_peers) {
     tls::TlsFiles peer_files = files;
     peer_files.accepted = accepted_peers(config);
-    for_peers = tls::TlsContext::load(peer_files, &error);
+    contexts->for_peers = tls::TlsContext::load(peer_files, &error);
   }
-  std::shared_ptr<const tls::TlsContext> for_clients;
   if (error.empty() && config.has_tls_clients()) {
     files.asks_for_certificate = config.tls_auth_clients != config::TlsClients::kNo;
     files.requires_certificate = config.tls_auth_clients == config::TlsClients::kYes;
-    for_clients = tls::TlsContext::load(files, &error);
+    contexts->for_clients = tls::TlsContext::load(files, &error);
   }
+  return error;
+}
+
+std::string Listeners::load_tls(const config::Config& config) {
+  TlsContexts contexts;
+  std::string error = load_tls_contexts(config, &contexts);
   if (error.empty()) {
-    client_tls_ = std::move(for_clients);
-    channel_.links().set_tls(std::move(for_peers));
+    client_tls_ = std::move(contexts.for_clients);
+    channel_.links().set_tls(std::move(contexts.for_peers));
   }
   return error;
 }
@@ -97,10 +114,10 @@ void Listeners::reload_tls() {
 
 bool Listeners::is_untrusted(const io::SocketAddress& client) const {
   return context_.config->protected_mode && users_.current()->default_user().needs_no_password() &&
-         !io::is_loopback(client.host);
+         !io::is_loopback(client.host) && !client.is_unix();
 }
 
-void Listeners::accept(int socket, bool with_tls) {
+void Listeners::accept(int socket, bool with_tls, bool is_sentinel) {
   if (context_.shared.client_count.load(std::memory_order_relaxed) >= context_.config->maxclients) {
     ++rejected_connections_;
     io::refuse_socket(socket, kTooManyClients);
@@ -113,7 +130,7 @@ void Listeners::accept(int socket, bool with_tls) {
   }
   context_.shared.client_count.fetch_add(1, std::memory_order_relaxed);
   worker::Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
-  worker::NewClient client{socket, with_tls ? client_tls_ : nullptr};
+  worker::NewClient client{socket, with_tls ? client_tls_ : nullptr, is_sentinel};
   if (worker.index() == 0) {
     worker.serve(client);
   } else {

@@ -10,6 +10,15 @@
 
 namespace kindred::node {
 
+/// Each context is null if those connections do not use TLS.
+struct TlsContexts {
+  std::shared_ptr<const tls::TlsContext> for_clients;
+  std::shared_ptr<const tls::TlsContext> for_peers;
+};
+
+/// Reads the TLS files. Returns an error message, or an empty string on success.
+std::string load_tls_contexts(const config::Config& config, TlsContexts* contexts);
+
 /// Accepts connections on the client, TLS and peer ports, and assigns clients to workers in turn.
 class Listeners {
  public:
@@ -31,7 +40,7 @@ class Listeners {
   uint64_t rejected_connections() const { return rejected_connections_; }
 
  private:
-  void accept(int socket, bool with_tls);
+  void accept(int socket, bool with_tls, bool is_sentinel = false);
 
   const NodeContext& context_;
   PeerChannel& channel_;

@@ -9,8 +9,11 @@
 #include <vector>
 
 #include "protocol/peer/membership/node_record_codec.h"
+#include "server/config/cluster_directives.h"
+#include "server/config/listening.h"
 #include "server/config/machine.h"
 #include "server/config/resources.h"
+#include "server/node/daemon.h"
 #include "server/node/disk/backup_files.h"
 #include "server/node/service_manager.h"
 #include "server/storage/saved_replicas.h"
@@ -35,6 +38,33 @@ uint8_t workers_wanted(const config::Config& config, const plugins::EngineFactor
              : config::worker_count(config, config::usable_cores(), !can.nonblocking);
 }
 
+bool has_other_members(const membership::NodeRecord& record) {
+  const auto& cluster = record.restored_config ? record.restored_config : record.cluster_config;
+  return cluster != nullptr && cluster->members.size() > 1;
+}
+
+std::string client_endpoints(const config::Config& config) {
+  if (config.client_port() == 0) {
+    return "at " + config.unixsocket;
+  }
+  return "on port " + std::to_string(config.client_port()) +
+         (config.unixsocket.empty() ? "" : " and at " + config.unixsocket);
+}
+
+/// Returns an error if the node would evict keys that its own `keyspace` directives exempt.
+std::string check_eviction_exemptions(const config::Config& config, const Keyspaces& committed) {
+  for (const Keyspace& keyspace : config.keyspaces) {
+    if (config::cache_settings(config).evicts() && !keyspace.evict.value_or(true) &&
+        is_evictable(committed, keyspace.pattern)) {
+      return "keys that match '" + keyspace.pattern +
+             "' would be evicted, because the keyspace directive applies only to a new cluster; "
+             "start without that directive and without maxmemory, run KEYSPACE SET " +
+             keyspace.pattern + " EVICT OFF, and then restore them";
+    }
+  }
+  return "";
+}
+
 }  // namespace
 
 Node::Node(Setup setup)
@@ -51,7 +81,7 @@ Node::Node(Setup setup)
       keyspaces_(context_, channel_, membership_, views_, notifications_, resolvers_),
       runtime_config_(context_, config_,
                       {channel_, storage_, monitor_, listeners_, membership_, users_, *access_log_,
-                       notifications_}) {}
+                       notifications_, keyspaces_, memory_notices_}) {}
 
 std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
@@ -127,7 +157,7 @@ void Node::make_components() {
   cluster_reporter_.emplace(context_, *queries_, membership_.state(), health_.state());
   dispatcher_.emplace(context_, channel_,
                       PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
-                                                notifications_, *catalog_});
+                                                notifications_, *catalog_, memory_notices_});
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
                                       *checkpoints_, *backups_, listeners_, *catalog_,
@@ -156,6 +186,10 @@ void Node::make_workers() {
 }
 
 std::string Node::listen() {
+  if (const std::string_view why = config::why_peer_port_is_closed(*config_);
+      !why.empty() && has_other_members(storage_.loaded_record())) {
+    return std::string(why);
+  }
   channel_.open(*dispatcher_);
   const std::string error = listeners_.listen();
   admin_.emplace(context_, listeners_, users_, *status_);
@@ -177,6 +211,9 @@ void Node::start() {
   notifications_.set_config(*config_, /*sets_events_for_all=*/false);
   status_->record_startup_memory();
   write_pidfile();
+  if (!config_->seeds.empty() || has_other_members(storage_.loaded_record())) {
+    detach_daemon();  // Readiness depends on other nodes, which the caller may start only next.
+  }
   workers_.start_threads();
   membership_.start(storage_.take_loaded_record());
   channel_.start();
@@ -238,8 +275,10 @@ void Node::announce_when_ready() {
                 std::to_string(membership_.state().members_up()) + " of " +
                 std::to_string(channel_.cluster_config()->members.size()) +
                 " members, itself included");
-    log_.notice("Ready to accept connections on port " + std::to_string(config_->client_port()));
+    log_.notice("Ready to accept connections " + client_endpoints(*config_));
     notify_manager("READY=1");
+    notify_upstart();
+    detach_daemon();
   }
 }
 
@@ -332,6 +371,15 @@ void Node::save_trees() {
 void Node::cluster_changed(const membership::ClusterConfig* before, bool replicas_bootstrapping) {
   const bool is_first = before == nullptr;
   keyspaces_.cluster_changed(before);
+  if (is_first || before->settings != channel_.cluster_config()->settings) {
+    runtime_config_.adopt_cluster_settings();
+  }
+  if (is_first) {
+    const std::string error = check_eviction_exemptions(*config_, cluster_config()->keyspaces);
+    if (!error.empty()) {
+      fatal(error);
+    }
+  }
   if (is_first || before->users != channel_.cluster_config()->users) {
     users_.refresh();
   }
@@ -351,6 +399,7 @@ void Node::alive_changed(NodeId member, bool is_up) {
       catalog_->resync(member);
     } else {
       channel_.links().drop_large(*address);
+      memory_notices_.member_down(member);
     }
   }
   workers_.run_on_all([member, is_up](worker::Worker& worker) { worker.set_alive(member, is_up); });
@@ -371,7 +420,8 @@ void Node::distance_changed(NodeId member, uint64_t distance_us) {
 void Node::membership_stepped() {
   if (scans_missing_ == 0) {
     membership_.set_bootstrapped(workers_.all_replicas_bootstrapped());
-    if (!state_.is_ready && !state_.is_stopping && membership_.state().knows_time()) {
+    if (!state_.is_ready && !state_.is_stopping && !state_.has_failed &&
+        membership_.state().knows_time()) {
       // Clients are served only once the clock is synchronized with the cluster, because a wrong
       // local clock would produce wrong expiry times.
       state_.is_ready = true;

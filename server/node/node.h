@@ -15,6 +15,7 @@
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/memory_notices.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/cluster/peer_dispatcher.h"
 #include "server/node/cluster/view_publisher.h"
@@ -142,6 +143,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   NotificationService notifications_{
       workers_, shared_, channel_,
       std::bind_front(&RuntimeConfig::adopt_event_classes, &runtime_config_)};
+  MemoryNotices memory_notices_{context_, channel_};
   KeyspaceChanges keyspaces_;
   RuntimeConfig runtime_config_;
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/resp/ascii.h"
+#include "server/config/cluster_directives.h"
 #include "server/node/report/site_statuses.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/worker/reports.h"
@@ -88,6 +89,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   metrics.swim = membership.gossip_metrics();
   metrics.version = sources_.version;
   metrics.node_name = membership.record().name;
+  metrics.cluster_enabled = config.cluster_enabled;
   metrics.engine = config.storage_engine;
   metrics.durability = repair::durability_word(
       worker::effective_durability(config.durability, sources_.storage.capabilities()));
@@ -117,6 +119,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   metrics.functions = libraries->functions.size();
   metrics.libraries = libraries->libraries.size();
   metrics.client_bytes = context_.shared.sessions.client_memory.bytes();
+  metrics.cache = config::cache_settings(config);
   metrics.memory_plan = config::memory_plan(config);
   metrics.storage_queue_bytes = context_.shared.sessions.storage_queue_bytes;
   metrics.shed_writes = context_.shared.shed_writes;

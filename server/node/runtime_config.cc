@@ -9,7 +9,9 @@
 
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/ascii.h"
+#include "server/config/cluster_directives.h"
 #include "server/config/directives.h"
+#include "server/config/redis_directives.h"
 #include "server/config/resources.h"
 #include "server/config/rewrite.h"
 #include "server/config/secrets.h"
@@ -65,6 +67,10 @@ bool has_setting(const RuntimeConfig::Settings& settings, std::string_view name)
       settings, [name](const auto& setting) { return resp::lower_case(setting.first) == name; });
 }
 
+bool is_cluster_setting(const RuntimeConfig::Settings::value_type& setting) {
+  return config::is_cluster_wide(setting.first);
+}
+
 std::string set_failure(const std::string& directive, const std::string& reason) {
   return "ERR CONFIG SET failed (possibly related to argument '" + directive + "') - " + reason;
 }
@@ -101,6 +107,9 @@ void RuntimeConfig::set(worker::Requester requester, Settings settings) {
       !has_setting(settings, "cluster-secret-alternate")) {
     error = set_failure("cluster-secret", kSecretIsolates);
   }
+  if (error.empty() && std::ranges::any_of(settings, is_cluster_setting)) {
+    return set_for_cluster(requester, settings, changed);
+  }
   if (error.empty() && weakens_durability) {
     return record_durability(requester, std::move(settings), durability);
   }
@@ -112,6 +121,58 @@ void RuntimeConfig::set(worker::Requester requester, Settings settings) {
   }
   config_ = std::make_shared<const config::Config>(std::move(changed));
   apply(requester, settings);
+}
+
+/// Commits the cluster-wide directives among the validated `settings`, and then sets the others.
+void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings& settings,
+                                    const config::Config& changed) {
+  Settings shared;
+  Settings local;
+  std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
+                              is_cluster_setting);
+  const auto cluster = parts_.channel.cluster_config();
+  if (cluster == nullptr || !cluster->supports(membership::kProtocolVersion8)) {
+    if (config::cache_settings(changed) == config::cache_settings(*config_)) {
+      return set(requester, local);
+    }
+    return context_.workers.reply_status(
+        requester,
+        set_failure(shared.front().first,
+                    cluster == nullptr ? "this node has not joined a cluster yet; retry when it has"
+                                       : "upgrade all nodes to Kindred 0.10 or later first"));
+  }
+  parts_.membership.edit_cluster_config(
+      [shared, changed](membership::ClusterConfig* next) {
+        for (const auto& setting : shared) {
+          config::commit_setting(changed, setting.first, &next->settings);
+        }
+        return std::string();
+      },
+      [this, requester, local](std::string_view error, uint64_t epoch) {
+        if (!error.empty()) {
+          return context_.workers.reply_status(requester, error);
+        }
+        parts_.keyspaces.once_known(epoch, [this, requester, local] { set(requester, local); });
+      });
+}
+
+void RuntimeConfig::adopt_cluster_settings() {
+  auto changed = std::make_shared<config::Config>(*config_);
+  for (const auto& [name, value] : parts_.channel.cluster_config()->settings) {
+    const std::string error = config::is_cluster_wide(name)
+                                  ? config::set_directive(*changed, name, {&value, 1})
+                                  : "it is not a cluster-wide directive";
+    if (!error.empty()) {
+      context_.log.warning("Ignoring the cluster's value of " + name + ": " + error);
+    } else if (const std::string before = config::find_directive(name)->value.print(*config_);
+               before != value) {
+      context_.log.notice("Using " + name + " " + value + " instead of " + before +
+                          ", because CONFIG SET has set it for the whole cluster");
+    }
+  }
+  config_ = std::move(changed);
+  publish();
+  parts_.memory.refresh();
 }
 
 void RuntimeConfig::rewrite(worker::Requester requester) {
@@ -214,6 +275,11 @@ std::string RuntimeConfig::update_tls(const Settings& settings, const config::Co
 
 void RuntimeConfig::apply(worker::Requester requester, const Settings& settings) {
   context_.log.set_level(config_->loglevel);
+  for (const auto& [name, value] : settings) {
+    if (config::find_redis_directive(name) != nullptr) {
+      context_.log.notice("CONFIG SET " + name + " has no effect in Kindred");
+    }
+  }
   parts_.access_log.set_entries_max(config_->acllog_max_len);
   parts_.membership.apply_config();
   publish();

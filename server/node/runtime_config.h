@@ -6,7 +6,9 @@
 #include <vector>
 
 #include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/memory_notices.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/disk/storage_monitor.h"
 #include "server/node/listeners.h"
@@ -31,6 +33,8 @@ class RuntimeConfig {
     UserDirectory& users;
     access::AccessLog& access_log;
     NotificationService& notifications;
+    KeyspaceChanges& keyspaces;
+    MemoryNotices& memory;
   };
 
   RuntimeConfig(const NodeContext& context, std::shared_ptr<const config::Config>& config,
@@ -44,10 +48,14 @@ class RuntimeConfig {
   void reload_files();
   /// Applies a notify-keyspace-events value that was set on another node.
   void adopt_event_classes(uint32_t classes);
+  /// Applies the directives that are stored in the cluster configuration.
+  void adopt_cluster_settings();
 
  private:
   /// Returns an error reply if the node's current state rules out otherwise valid settings.
   std::string find_conflict(const Settings& settings, bool weakens_durability) const;
+  void set_for_cluster(worker::Requester requester, const Settings& settings,
+                       const config::Config& changed);
   void record_durability(worker::Requester requester, Settings settings, Durability durability);
   /// Reloads the certificates if a tls-* directive is set. Returns an error reply on failure.
   std::string update_tls(const Settings& settings, const config::Config& changed);

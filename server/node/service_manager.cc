@@ -15,8 +15,26 @@ namespace kindred::node {
 namespace {
 
 std::atomic<bool> has_deferred_hangup = false;
+std::atomic<bool> is_upstart_waiting = false;
 
 }  // namespace
+
+bool select_service_manager(config::Supervisor supervised) {
+  const auto select = [supervised](config::Supervisor manager, const char* variable) {
+    if (supervised != manager && supervised != config::Supervisor::kAuto) {
+      ::unsetenv(variable);  // NOLINT(concurrency-mt-unsafe)
+    }
+    return std::getenv(variable) != nullptr;  // NOLINT(concurrency-mt-unsafe)
+  };
+  is_upstart_waiting = select(config::Supervisor::kUpstart, "UPSTART_JOB");
+  return select(config::Supervisor::kSystemd, "NOTIFY_SOCKET") || is_upstart_waiting;
+}
+
+void notify_upstart() {
+  if (is_upstart_waiting.exchange(false)) {
+    std::raise(SIGSTOP);
+  }
+}
 
 void defer_hangup() {
   std::signal(SIGHUP, [](int) { has_deferred_hangup = true; });

@@ -2,7 +2,16 @@
 
 #include <string_view>
 
+#include "server/config/config.h"
+
 namespace kindred::node {
+
+/// Removes the environment variables of the service managers that `supervised` excludes. Returns
+/// whether one remains. Call this before starting threads.
+bool select_service_manager(config::Supervisor supervised);
+/// Under Upstart, the first call reports readiness by stopping the process until Upstart resumes
+/// it.
+void notify_upstart();
 
 /// Sends a state such as "READY=1" to the service manager using the sd_notify(3) protocol. Does
 /// nothing if NOTIFY_SOCKET is unset. Returns false only if sending fails. This function never

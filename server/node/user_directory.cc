@@ -33,7 +33,7 @@ std::string UserDirectory::load() {
     }
   }
   if (!config_->aclfile.empty()) {
-    const std::string wrong = load_acl_file(users.get());
+    const std::string wrong = load_acl_file(config_->aclfile, users.get());
     if (!wrong.empty()) {
       return "directive 'aclfile': " + wrong;
     }
@@ -60,8 +60,7 @@ void UserDirectory::refresh(const std::function<void()>& done) {
   ports_.after_all_workers(done);
 }
 
-std::string UserDirectory::load_acl_file(access::Users* users) {
-  const std::string& path = config_->aclfile;
+std::string load_acl_file(const std::string& path, access::Users* users) {
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
   // Reject an empty file. If it was truncated by accident, loading it would disable authentication.
@@ -109,7 +108,7 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
 void UserDirectory::load_users_for_all(const Done& answer) {
   auto loaded = std::make_shared<access::Users>();
-  const std::string error = load_acl_file(loaded.get());
+  const std::string error = load_acl_file(config_->aclfile, loaded.get());
   if (!error.empty()) {
     return answer("ERR " + error, 0);
   }

@@ -13,6 +13,9 @@
 
 namespace kindred::node {
 
+/// Reads an ACL file into `users`. Returns an error message, or an empty string on success.
+std::string load_acl_file(const std::string& path, access::Users* users);
+
 /// The operations that UserDirectory needs from the cluster and the workers.
 class UserDirectoryPorts {
  public:
@@ -59,7 +62,6 @@ class UserDirectory {
  private:
   std::shared_ptr<const access::Users> effective_users(
       const membership::ClusterConfig* cluster_config) const;
-  std::string load_acl_file(access::Users* users);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
 

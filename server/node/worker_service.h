@@ -56,6 +56,9 @@ class WorkerService final : public session::NodeService {
   void await(ClientToken token, const Await& wait) override {
     worker_.requests().await(token, wait);
   }
+  void note_use(uint16_t partition, const KeyUse& use) override {
+    worker_.requests().note_use(partition, use);
+  }
   void count_keys(ClientToken token, DatabaseId database) override {
     on_main([=, this] { node_.queries.count_keys(requester(token), database); });
   }

@@ -51,6 +51,19 @@ bool is_low_on_memory(const NodeSummary& node) {
          node.report->memory_bytes * 10 > node.report->memory_limit_bytes * 9;
 }
 
+bool is_over_maxmemory(const NodeSummary& node) {
+  return node.report != nullptr && node.report->cache && node.report->cache->is_full;
+}
+
+bool accumulates_tombstones(const NodeSummary& node) {
+  if (node.report == nullptr || !node.report->cache) {
+    return false;
+  }
+  const CacheState& cache = *node.report->cache;
+  return cache.evicts && cache.live_bytes > cache.maxmemory / 10 * 8 &&
+         !node.report->condition.unreachable.empty();
+}
+
 bool is_near_maxclients(const NodeSummary& node) {
   return node.report != nullptr && node.report->clients * 10 > node.report->clients_max * 9;
 }
@@ -116,6 +129,24 @@ constexpr NodeRule kNodeRules[] = {
      .effect = "The operating system may kill the process, which disconnects its clients.",
      .remedy = "Lower `memory-budget`, or add memory or nodes. `INFO memory` on the node shows "
                "what uses it."},
+    {.code = "maxmemory-reached",
+     .severity = Severity::kCritical,
+     .applies = is_over_maxmemory,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "reached maxmemory with nothing to evict",
+     .effect = "Commands that add data fail with OOM on all nodes. Reads and deletions still work.",
+     .remedy = "Delete keys, raise `maxmemory`, or choose a `maxmemory-policy` that can evict more "
+               "keys."},
+    {.code = "tombstones-growing",
+     .severity = Severity::kWarning,
+     .applies = accumulates_tombstones,
+     .singular_verb = "keeps",
+     .plural_verb = "keep",
+     .condition = "the tombstones of evicted keys, because a member is unreachable",
+     .effect = "Storage grows with every eviction, beyond `maxmemory`. `INFO versions` counts the "
+               "tombstones.",
+     .remedy = "Start the missing node, or remove it with `RING REMOVE` if it will not return."},
     {.code = "clients-high",
      .severity = Severity::kWarning,
      .applies = is_near_maxclients,

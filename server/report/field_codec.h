@@ -2,6 +2,8 @@
 // with their length. A struct lists its fields once for both directions:
 //
 //   static void fields(auto& io, auto& self) { io(self.first, self.second); }
+//
+// Only the last field of a message may be a std::optional. It takes no bytes if it is empty.
 #pragma once
 
 #include <concepts>
@@ -31,6 +33,12 @@ class FieldWriter {
     writer_.varint(items.size());
     for (const T& item : items) {
       write(item);
+    }
+  }
+  template <typename T>
+  void write(const std::optional<T>& last) {
+    if (last) {
+      write(*last);
     }
   }
   template <typename T>
@@ -64,6 +72,12 @@ class FieldReader {
   void read(std::vector<T>& items) {
     for (size_t left = reader_.count(1, kItemsMax); left > 0 && reader_.ok(); --left) {
       read(items.emplace_back());
+    }
+  }
+  template <typename T>
+  void read(std::optional<T>& last) {
+    if (!complete()) {
+      read(last.emplace());
     }
   }
   template <typename T>

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -73,6 +74,18 @@ struct RecentLoad {
   static void fields(auto& io, auto& self) { io(self.traffic, self.cpu_us, self.duration_ms); }
 };
 
+/// The condition of a node that has a `maxmemory` limit.
+struct CacheState {
+  uint64_t live_bytes = 0;
+  uint64_t maxmemory = 0;
+  bool evicts = false;
+  bool is_full = false;
+
+  static void fields(auto& io, auto& self) {
+    io(self.live_bytes, self.maxmemory, self.evicts, self.is_full);
+  }
+};
+
 /// One node's contribution to RING REPORT.
 struct NodeReport {
   health::Report condition;
@@ -103,6 +116,7 @@ struct NodeReport {
   std::vector<WaitingNode> waiting;
   BackupState backup;
   std::vector<SiteStatus> sites;
+  std::optional<CacheState> cache;  // It needs protocol version 8.
 
   static void fields(auto& io, auto& self) {
     io(self.condition, self.is_joining, self.version, self.uptime_s, self.clock_offset_ms);
@@ -110,7 +124,7 @@ struct NodeReport {
        self.led_partitions);
     io(self.data_bytes, self.disk_free_bytes, self.disk_total_bytes, self.memory_bytes,
        self.memory_limit_bytes, self.clients, self.clients_max);
-    io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites);
+    io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites, self.cache);
   }
 };
 

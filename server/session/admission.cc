@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include "protocol/command/errors.h"
+#include "protocol/command/missing_commands.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/client_list.h"
 #include "server/session/hub.h"
@@ -20,13 +21,13 @@ bool is_allowed_while_subscribed(commands::CommandId id) {
          id == kPunsubscribe || id == kSunsubscribe || id == kPing || id == kQuit || id == kReset;
 }
 
-std::string denied_text(access::Denial denial, const commands::CommandSpec& spec) {
-  const std::string text = "NOPERM this user has no permissions to ";
-  if (denial == access::Denial::kCommand) {
-    return text + "run the '" + std::string(spec.name) + "' command";
-  }
-  return text + "access one of the " + (denial == access::Denial::kKey ? "keys" : "channels") +
-         " used as arguments";
+/// The Sentinel port needs no login, so none of these commands may reveal or change any data.
+bool is_allowed_on_sentinel_port(const commands::CommandSpec& spec) {
+  constexpr std::string_view kNames[] = {
+      "auth",           "client", "client|getname", "client|id", "client|setinfo",
+      "client|setname", "hello",  "info",           "ping",      "psubscribe",
+      "punsubscribe",   "quit",   "role",           "subscribe", "unsubscribe"};
+  return spec.group == "sentinel" || std::ranges::count(kNames, spec.name) != 0;
 }
 
 std::string_view denied_at_exec(access::Denial denial) {
@@ -53,22 +54,6 @@ bool may_reveal_key_names(const Session& session, const commands::CommandSpec& s
                                          "slowlog|get"};
   return std::ranges::count(kNames, spec.name) != 0 || is_script_call(spec) ||
          (session.transaction().queueing() && reads_whole_store(spec));
-}
-
-/// Returns an error reply if the user may not run the request, and otherwise an empty string.
-std::string check_permissions(Session& session, const commands::CommandSpec& spec,
-                              std::span<const std::string_view> args) {
-  if (const access::Refusal refusal = session.user().check(spec, args);
-      refusal.denial != access::Denial::kNone) {
-    log_denial(session, refusal, spec, args);
-    return denied_text(refusal.denial, spec);
-  }
-  if (session.info().is_console && !session.user().may_use_all_keys() &&
-      may_reveal_key_names(session, spec)) {
-    return "NOPERM the console runs '" + std::string(spec.name) +
-           "' only for users who may access all keys; use a Redis client";
-  }
-  return {};
 }
 
 /// Charges the request to the user's rate limits. Returns an error reply if one is exceeded, and
@@ -107,6 +92,11 @@ void add_to_acl_log(Session& session, std::string_view reason, std::string_view 
                     std::string_view user, bool is_from_script) {
   const bool is_in_multi = session.transaction().queueing() || session.transaction().running();
   const uint64_t now_ms = session.hub().gateway().now_ms();
+  SessionStats& stats = session.hub().stats();
+  ++(reason == "auth"      ? stats.denied_logins
+     : reason == "command" ? stats.denied_commands
+     : reason == "key"     ? stats.denied_keys
+                           : stats.denied_channels);
   access::AccessLog::Entry entry;
   entry.reason = reason;
   entry.context = is_from_script ? "lua" : is_in_multi ? "multi" : "toplevel";
@@ -118,24 +108,54 @@ void add_to_acl_log(Session& session, std::string_view reason, std::string_view 
 
 }  // namespace
 
+std::string denial_text(access::Denial denial, const commands::CommandSpec& spec,
+                        std::string_view user) {
+  if (denial == access::Denial::kCommand) {
+    return "User " + std::string(user) + " has no permissions to run the '" +
+           std::string(spec.name) + "' command";
+  }
+  return denial == access::Denial::kKey ? "No permissions to access a key"
+                                        : "No permissions to access a channel";
+}
+
+std::string check_permissions(Session& session, const commands::CommandSpec& spec,
+                              std::span<const std::string_view> args) {
+  if (const access::Refusal refusal = session.user().check(spec, args);
+      refusal.denial != access::Denial::kNone) {
+    log_denial(session, refusal, spec, args);
+    return "NOPERM " + denial_text(refusal.denial, spec, session.user().name());
+  }
+  if (session.info().is_console && !session.user().may_use_all_keys() &&
+      may_reveal_key_names(session, spec)) {
+    return "NOPERM the console runs '" + std::string(spec.name) +
+           "' only for users who may access all keys; use a Redis client";
+  }
+  return {};
+}
+
 std::string admit_request(Session& session, const commands::CommandSpec* spec,
                           std::span<const std::string_view> args) {
-  if (spec == nullptr) {
+  const bool is_sentinel = session.info().is_sentinel;
+  if (spec == nullptr || (is_sentinel && !is_allowed_on_sentinel_port(*spec))) {
     return commands::unknown_command_error(args);
   }
   if (spec->is_container() && args.size() > 1) {
+    if (spec->name == "cluster" && !session.hub().settings().cluster_enabled &&
+        commands::is_missing_cluster_subcommand(args[1])) {
+      return std::string(commands::error_text::kClusterDisabled);
+    }
     return commands::unknown_subcommand_error(*spec, args[1]);
   }
   if (!spec->accepts_arg_count(args.size())) {
     return commands::arity_error(*spec);
   }
-  if (session.login_needed() && !spec->has(commands::CommandFlag::kNoAuth)) {
+  if (session.login_needed() && !is_sentinel && !spec->has(commands::CommandFlag::kNoAuth)) {
     return std::string(commands::error_text::kNoAuth);
   }
   if (session.transaction().queueing() && spec->has(commands::CommandFlag::kNoMulti)) {
     return std::string(commands::error_text::kNotInMulti);
   }
-  if (!session.auth().may_do_everything()) {
+  if (!session.auth().may_do_everything() && !is_sentinel) {
     if (std::string error = check_permissions(session, *spec, args); !error.empty()) {
       return error;
     }
@@ -155,6 +175,9 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
   if (!session.hub().gateway().ready() && spec->needs_cluster) {
     return "LOADING Kindred is forming or joining a cluster";
   }
+  if (spec->needs_protocol8 && !session.hub().gateway().supports(membership::kProtocolVersion8)) {
+    return std::string(commands::error_text::kUpgradeUnfinished);
+  }
   if (session.hub().is_stopping() &&
       (spec->needs_cluster || spec->id == commands::CommandId::kExec)) {
     return std::string(commands::error_text::kStopping);
@@ -170,6 +193,12 @@ std::string revoked_permission_error(access::Denial denial) {
 
 void log_denial(Session& session, const access::Refusal& refusal, const commands::CommandSpec& spec,
                 std::span<const std::string_view> args, bool is_from_script) {
+  // The entry's description of the client names the command that the client sent.
+  if (!is_from_script) {
+    session.info().last_command = &spec;
+  } else if (!session.replies().slots().empty()) {
+    session.info().last_command = session.replies().first().spec;
+  }
   const bool is_command = refusal.denial == access::Denial::kCommand;
   const std::string_view reason = is_command                               ? "command"
                                   : refusal.denial == access::Denial::kKey ? "key"
@@ -209,7 +238,8 @@ void update_user(Session& session, const access::Users& users, bool end_changed)
   for (const SubscriptionKind kind :
        {SubscriptionKind::kChannel, SubscriptionKind::kPattern, SubscriptionKind::kShardChannel}) {
     for (const std::string& name : session.subscriber().subscriptions().of(kind)) {
-      if (!now->may_subscribe(name, kind == SubscriptionKind::kPattern)) {
+      if (!session.info().is_sentinel &&
+          !now->may_subscribe(name, kind == SubscriptionKind::kPattern)) {
         end_for_user(session, "its ACL user lost access to a subscribed channel");
         return;
       }

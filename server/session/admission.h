@@ -15,6 +15,12 @@ namespace kindred::session {
 /// denials and charges rate limits. `spec` is null for an unknown command.
 [[nodiscard]] std::string admit_request(Session& session, const commands::CommandSpec* spec,
                                         std::span<const std::string_view> args);
+/// Returns an error reply if the user may not run the request, and otherwise an empty string.
+[[nodiscard]] std::string check_permissions(Session& session, const commands::CommandSpec& spec,
+                                            std::span<const std::string_view> args);
+/// Explains a denial without naming the key or channel. The text has no error prefix.
+[[nodiscard]] std::string denial_text(access::Denial denial, const commands::CommandSpec& spec,
+                                      std::string_view user);
 /// Returns the error reply for a command whose permission was revoked between MULTI and EXEC.
 [[nodiscard]] std::string revoked_permission_error(access::Denial denial);
 

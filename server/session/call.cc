@@ -1,10 +1,31 @@
 #include "server/session/call.h"
 
+#include "protocol/command/errors.h"
 #include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
 #include "server/session/transactions/key_access.h"
 
 namespace kindred::session {
+
+namespace {
+
+/// As in Redis, commands that only inspect a key, such as EXISTS and TTL, do not count as accesses.
+/// The commands inside a procedure are counted where they run.
+bool is_access(const commands::CommandSpec& spec, const Operation& operation, bool no_touch) {
+  if (operation.modification == Modification::kProcedure ||
+      operation.modification == Modification::kDelete) {
+    return false;
+  }
+  if (spec.id == commands::CommandId::kTouch) {
+    return true;
+  }
+  const bool reads_value = operation.kind == OpKind::kRead &&
+                           !operation.has_flag(op_flag::kWithoutValues) &&
+                           !spec.name.starts_with("object|") && !spec.name.starts_with("memory|");
+  return !no_touch && (reads_value || is_write(operation.kind));
+}
+
+}  // namespace
 
 Call::~Call() {
   if (open_) {
@@ -60,6 +81,14 @@ bool Call::failed(const Outcome& outcome) {
   return true;
 }
 
+bool Call::lacks_protocol(membership::ProtocolVersion version) {
+  if (hub().gateway().supports(version)) {
+    return false;
+  }
+  error(commands::error_text::kUpgradeUnfinished);
+  return true;
+}
+
 void Call::note_lookup(const Outcome& outcome) {
   if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec())) {
     SessionStats& stats = hub().stats();
@@ -105,6 +134,11 @@ bool Call::stall_until_first() {
 }
 
 void Call::ask(const Operation& operation, uint32_t part, bool is_recorded) {
+  if (hub().settings().cache.tracks_accesses() &&
+      is_access(spec(), operation, session_.info().no_touch)) {
+    hub().gateway().note_use(operation.key,
+                             is_write(operation.kind) ? KeyUse::Kind::kWrite : KeyUse::Kind::kRead);
+  }
   if (session_.internal().is_in_procedure) {
     return session_.internal_.owner->execute(operation, part);
   }

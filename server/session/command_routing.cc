@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/command/comparison.h"
 #include "protocol/command/introspection.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
@@ -54,7 +55,8 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
 bool may_cross_wan(Session& session, const commands::CommandSpec& spec,
                    std::span<const std::string_view> args) {
   if (spec.id != commands::CommandId::kExec) {
-    return spec.name == "wait" || is_script_call(spec) ||
+    return spec.id == commands::CommandId::kWait || spec.id == commands::CommandId::kWaitaof ||
+           is_script_call(spec) ||
            (is_on_keys(spec) && !stays_in_site(session, session.database(), spec, args));
   }
   bool crosses = !session.watches().empty();
@@ -111,7 +113,7 @@ commands::CommandHandler route_command(Session& session, const commands::Command
     return session.order().has_chain(used.first);
   });
   const bool has_stages =
-      footprint.keys > 1 || computes_keys(spec) ||
+      footprint.keys > 1 || computes_keys(spec) || commands::is_compare_and_set(spec, args) ||
       (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);
   const bool stays_parallel =
       is_per_key(spec) &&

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "protocol/command/comparison.h"
 #include "protocol/command/introspection.h"
 #include "protocol/resp/ascii.h"
+#include "protocol/resp/number.h"
 
 namespace kindred::session {
 
@@ -26,6 +28,20 @@ bool adds_unconditionally(std::span<const std::string_view> args) {
     ++first;
   }
   return !has_any_option(args.subspan(first, 1), {"nx", "xx", "gt", "lt", "incr"});
+}
+
+/// Returns whether an HSETEX has no option that makes the write depend on the current contents.
+/// Options can precede or follow the FIELDS clause.
+bool sets_fields_unconditionally(std::span<const std::string_view> args) {
+  for (size_t i = 2; i < args.size(); ++i) {
+    if (resp::equals_ignoring_case(args[i], "fields") && i + 1 < args.size()) {
+      const auto pairs = static_cast<size_t>(resp::parse_int64(args[++i]).value_or(0));
+      i += 2 * std::min(pairs, args.size());
+    } else if (has_any_option(args.subspan(i, 1), {"nx", "xx", "fnx", "fxx", "keepttl"})) {
+      return false;
+    }
+  }
+  return true;
 }
 
 }  // namespace
@@ -69,10 +85,13 @@ bool may_block(const commands::CommandSpec& spec, std::span<const std::string_vi
 bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   switch (spec.id) {
     case commands::CommandId::kSet:
-      return !has_any_option(args.subspan(3), {"nx", "xx", "get", "keepttl"});
+      return !has_any_option(args.subspan(3), {"nx", "xx", "get", "keepttl"}) &&
+             !commands::is_compare_and_set(spec, args);
     case commands::CommandId::kZadd:
     case commands::CommandId::kGeoadd:
       return adds_unconditionally(args);
+    case commands::CommandId::kHsetex:
+      return sets_fields_unconditionally(args);
     case commands::CommandId::kSetex:
     case commands::CommandId::kPsetex:
     case commands::CommandId::kMset:
@@ -87,6 +106,12 @@ bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::
     case commands::CommandId::kHset:
     case commands::CommandId::kHmset:
     case commands::CommandId::kHdel:
+    case commands::CommandId::kHexpire:
+    case commands::CommandId::kHexpireat:
+    case commands::CommandId::kHgetex:
+    case commands::CommandId::kHpersist:
+    case commands::CommandId::kHpexpire:
+    case commands::CommandId::kHpexpireat:
     case commands::CommandId::kSadd:
     case commands::CommandId::kSrem:
     case commands::CommandId::kLpush:

@@ -18,6 +18,8 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
       pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)),
+      sentinel_(settings.sentinel_names, pubsub_,
+                std::bind_front(&SessionHub::push_to, this)),
       hot_keys_(prng_seed) {
   share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});
 }
@@ -38,14 +40,15 @@ void SessionHub::set_users(std::shared_ptr<const access::Users> users, bool end_
   sessions_.for_each([&](Session& session) { update_user(session, *users_, end_changed); });
 }
 
-Session* SessionHub::open(std::string peer_address, std::string local_address,
-                          int file_descriptor) {
+Session* SessionHub::open(std::string peer_address, std::string local_address, int file_descriptor,
+                          bool is_sentinel) {
   refresh();
   ClientInfo info;
   info.id = counters_.clients.fetch_add(1, std::memory_order_relaxed) + 1;
   info.peer_address = std::move(peer_address);
   info.local_address = std::move(local_address);
   info.file_descriptor = file_descriptor;
+  info.is_sentinel = is_sentinel;
   info.created_ms = gateway_.now_ms();
   info.last_active_ms = gateway_.now_ms();
   Session* const session = sessions_.add(*this, std::move(info));
@@ -213,6 +216,9 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kListeners:
     case notifications::PollQuery::Kind::kPatterns:
       return pubsub_.answer(query);
+    case notifications::PollQuery::Kind::kSentinelName:
+      sentinel_.learn(words[0], service_->mono_ms());
+      break;
     case notifications::PollQuery::Kind::kState:
       tally[notifications::worker_state::kBehind] =
           gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;

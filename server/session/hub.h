@@ -20,6 +20,7 @@
 #include "server/session/diagnostics/slow_log.h"
 #include "server/session/diagnostics/stats.h"
 #include "server/session/pubsub/pubsub.h"
+#include "server/session/pubsub/sentinel.h"
 #include "server/session/pubsub/tracking.h"
 #include "server/session/scripting/worker_scripts.h"
 #include "server/session/service/node_service.h"
@@ -62,7 +63,7 @@ class SessionHub final : public ServiceClient {
   /// Opens a session for a new connection, which is valid until close(). Returns null if
   /// kSessionsMax sessions exist already.
   [[nodiscard]] Session* open(std::string peer_address, std::string local_address,
-                              int file_descriptor);
+                              int file_descriptor, bool is_sentinel = false);
   /// Closes the session of a disconnected client. A transaction, script or multi-step write that
   /// has started still runs to completion. Responses to other commands are dropped when they
   /// arrive.
@@ -144,6 +145,7 @@ class SessionHub final : public ServiceClient {
   SlowLog& slow_log() { return slow_log_; }
   load::HotKeys& hot_keys() { return hot_keys_; }
   PubSub& pubsub() { return pubsub_; }
+  Sentinel& sentinel() { return sentinel_; }
   /// Returns scratch space for the keys to prefetch. All sessions share it, so that it stays in the
   /// CPU cache.
   std::vector<KeyRef>& prefetch_buffer() { return prefetched_; }
@@ -181,6 +183,7 @@ class SessionHub final : public ServiceClient {
   StoreGateway gateway_;
   std::vector<KeyRef> prefetched_;
   PubSub pubsub_;
+  Sentinel sentinel_;
   Tracking tracking_{*this, counters_};
 
   CommandMetrics metrics_;

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <utility>
 
+#include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "replication/base/assert.h"
 #include "server/session/admission.h"
@@ -51,7 +52,7 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
       id_(id),
       info_(std::move(info)),
       reader_(hub.settings().request_limits),
-      subscriber_(hub.pubsub(), id),
+      subscriber_(info_.is_sentinel ? hub.sentinel().pubsub() : hub.pubsub(), id),
       limiter_(hub.settings(), reader_, replies_, subscriber_) {
   replies_.writer().set_large_sender(this);
   set_user(hub.users().find(access::kDefaultUser), !hub.users().login_needed());
@@ -67,6 +68,8 @@ void Session::reset() {
   select(0);
   replies_.writer().set_version(resp::RespVersion::kResp2);
   info_.name.clear();
+  info_.evictable = true;
+  info_.no_touch = false;
   replies_.set_enabled(true);
   replies_.set_skips_next(false);
   write_history_.clear();
@@ -78,12 +81,19 @@ void Session::select(uint8_t database) {
   reader_.remap_keys(hub_.gateway().layout(), database_);
 }
 
+uint32_t Session::database_count() const {
+  return internal_.databases != 0 ? internal_.databases : hub_.gateway().database_count();
+}
+
 KeyRef Session::key(std::string_view name) const {
   return hub_.gateway().layout().client_key(database_, name);
 }
 
 void Session::set_user(std::shared_ptr<const access::User> user, bool authenticated) {
   auth_.set_user(std::move(user), authenticated);
+  if (info_.is_sentinel) {
+    auth_.set_limited(false);  // Anonymous clients must not use up the default user's rate limits.
+  }
   info_.user = auth_.user()->name();
   reader_.set_authenticated(!login_needed());
 }
@@ -112,7 +122,8 @@ void Session::parse_ahead(std::vector<KeyRef>* keys) {
   if (is_idle && !lifecycle_.is_closing() && !auth_.is_login_delayed() && reader_.has_budget() &&
       config_changes_ == hub_.gateway().config_changes()) {
     // Ignore parse errors here. process() will get the same error from the parser and report it.
-    static_cast<void>(reader_.parse(hub_.gateway().layout(), database_, login_needed()));
+    static_cast<void>(
+        reader_.parse(hub_.gateway().layout(), database_, login_needed(), hub_.settings().renames));
     reader_.list_keys(keys);
   }
 }
@@ -125,8 +136,8 @@ void Session::end_input() {
 
 /// Parses the next batch of requests. Returns false if no complete request is available.
 bool Session::parse_batch() {
-  if (const resp::ParseStatus status =
-          reader_.parse(hub_.gateway().layout(), database_, login_needed());
+  if (const resp::ParseStatus status = reader_.parse(hub_.gateway().layout(), database_,
+                                                     login_needed(), hub_.settings().renames);
       reader_.batch().empty() && status != resp::ParseStatus::kNeedMore) {
     refuse_protocol(status);
   }
@@ -265,8 +276,16 @@ bool Session::execute_next() {
   if (verdict == FlowControl::Write::kWaits) {
     return false;
   }
+  const health::MemoryPressure pressure = hub_.counters().cluster_pressure(hub_.settings().cache);
+  if (pressure != health::MemoryPressure::kNone && spec != nullptr &&
+      waits_for_memory(*this, *spec, pressure)) [[unlikely]] {
+    hub_.flow().hold_write(*this);
+    return false;
+  }
   if (const std::string error = admit_request(*this, spec, args); !error.empty()) {
     reject(spec, error);
+  } else if (pressure == health::MemoryPressure::kFull && is_denied_when_full(*this, *spec, args)) {
+    reject(spec, kOutOfMemory);
   } else if (verdict == FlowControl::Write::kFails) {
     reject(spec,
            "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or "
@@ -277,6 +296,7 @@ bool Session::execute_next() {
     return false;
   }
   window_share_.next_bytes = 0;
+  flow_share_.memory.since_ms = 0;
   hub_.flow().revoke(flow_share_);
   reader_.advance();
   return true;
@@ -340,8 +360,8 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
       (hub_.settings().strict_pipeline_order && !slots().empty())) {
     return false;
   }
-  if (handler == spec.run &&
-      (spec.waits_for_all || spec.keys.first != spec.keys.last || !order_.empty())) {
+  if (handler == spec.run && (spec.waits_for_all || spec.keys.first != spec.keys.last ||
+                              !order_.empty() || commands::is_compare_and_set(spec, args))) {
     handler = route_command(*this, spec, args);
     if (handler == nullptr) {
       return false;

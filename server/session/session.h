@@ -55,6 +55,7 @@ struct InternalMode {
   bool is_in_procedure = false;
   /// Whether the current command was called by Lua rather than sent or queued by a client.
   bool is_lua_call = false;
+  uint32_t databases = 0;      // The number of databases at the client's node, or 0 if unknown.
   uint64_t frozen_now_ms = 0;  // The time that all commands of an atomic run see, or 0.
   /// The uncommitted writes of an atomic run, which SCAN and DBSIZE must include, or null.
   const StoreOverlay* store_overlay = nullptr;
@@ -128,6 +129,7 @@ class Session final : private resp::LargeBulkSender {
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
   Watches& watches() { return watches_; }
+  const Watches& watches() const { return watches_; }
   WriteHistory& write_history() { return write_history_; }
   PipelineOrder& order() { return order_; }
   const RequestReader& reader() const { return reader_; }
@@ -151,6 +153,8 @@ class Session final : private resp::LargeBulkSender {
   /// Returns the number of the selected database.
   uint8_t database() const { return database_; }
   void select(uint8_t database);
+  /// Returns the number of databases that the session may use.
+  uint32_t database_count() const;
   /// Returns the key `name` of the selected database, with its hash and partition.
   KeyRef key(std::string_view name) const;
   const access::User& user() const { return *auth_.user(); }

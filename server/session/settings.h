@@ -2,9 +2,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "protocol/resp/parser.h"
 
+#include "protocol/command/command_renames.h"
+#include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred::session {
@@ -21,6 +25,7 @@ struct OutputLimit {
 /// worker's thread.
 struct SessionSettings {
   resp::RequestLimits request_limits;
+  commands::CommandRenames renames;
   /// The effective request-memory-limit. See RequestMemory.
   size_t request_memory_bytes_max = size_t{256} << 20;
   /// The delay that each consecutive wrong password adds, up to ten times this value. 0 disables
@@ -34,6 +39,7 @@ struct SessionSettings {
   /// Commands wait while the unsent output exceeds this size. OutputLimiter::output_is_full() has
   /// the exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
+  CacheSettings cache;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
   /// The limit on this worker's large requests and replies in progress. See RequestWindow.
@@ -47,13 +53,17 @@ struct SessionSettings {
   /// of the recent size that fit in `output_backlog_bytes`, up to `long_replies_max`.
   uint32_t long_replies_first = 8;
   uint32_t long_replies_max = 128;
-  uint32_t notify_events = 0;  // The event_class bits of the keyspace events to publish.
+  std::vector<std::string> sentinel_names;
+  uint32_t databases = 16;
+  bool cluster_enabled = true;  // If false, the node presents itself as a standalone Redis.
+  uint32_t notify_events = 0;   // The event_class bits of the keyspace events to publish.
   /// The most keys that CLIENT TRACKING remembers on the whole node, or 0 for no limit.
   uint64_t tracked_keys_max = 1'000'000;
   uint8_t workers = 1;  // The number of workers that share `tracked_keys_max`.
   uint8_t read_quorum = 2;
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;
+  bool syncs_writes = false;  // Whether a replica syncs every write before it acknowledges it.
   QuorumScope quorum_scope = QuorumScope::kGlobal;
   bool sloppy_quorum = true;
   bool strict_pipeline_order = false;

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <string_view>
+#include "replication/health/memory_pressure.h"
 #include "server/session/clients/client_memory.h"
 #include "server/session/transactions/together_advisor.h"
 
@@ -26,12 +27,27 @@ struct SharedCounters {
   alignas(64) std::atomic<size_t> storage_queue_bytes{0};
   /// The monotonic time at which the storage engine was last seen to make progress with them.
   std::atomic<uint64_t> storage_progress_ms{0};
+  /// The node's live data in bytes. It is maintained only while a limit or a policy is set.
+  alignas(64) std::atomic<uint64_t> live_bytes{0};
+  /// The number of workers that have keys to evict, or are still looking for some.
+  std::atomic<uint32_t> evicting_workers{0};
+  /// The worst condition that another member has reported. See MemoryNotices.
+  std::atomic<health::MemoryPressure> peer_pressure{health::MemoryPressure::kNone};
   alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;
   /// Logs a destructive command, if set. Any worker may call it.
   std::function<void(std::string_view user, std::string_view address, uint8_t database,
                      std::string_view command)>
       audit;
+
+  health::MemoryPressure own_pressure(const CacheSettings& cache) const {
+    return cache.maxmemory == 0 ? health::MemoryPressure::kNone
+                                : health::memory_pressure(cache, live_bytes, evicting_workers != 0);
+  }
+  /// Returns the worst condition of any reachable member, including this node.
+  health::MemoryPressure cluster_pressure(const CacheSettings& cache) const {
+    return std::max(own_pressure(cache), peer_pressure.load(std::memory_order_relaxed));
+  }
 };
 
 }  // namespace kindred::session

@@ -26,9 +26,7 @@ std::string without_values(const KeyRef& key, std::string_view record, KeySize* 
     return std::string(record);
   }
   *full_size = key_size(state);
-  for (Sibling& sibling : state.siblings) {
-    sibling.value = Value();
-  }
+  strip_values(state);
   std::string bare;
   record::encode_record(key, state, &bare);
   return bare;

@@ -20,16 +20,6 @@ constexpr int kAttemptsMax = 12;
 constexpr std::chrono::milliseconds kFirstPause(100);
 constexpr std::chrono::milliseconds kLongestPause(10'000);
 
-/// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
-uint64_t max_bulk_length(client::Connection& target) {
-  constexpr uint64_t kRedisDefault = 512ULL << 20;
-  const client::Reply reply = target.call({"CONFIG", "GET", "proto-max-bulk-len"});
-  const bool is_known =
-      reply != nullptr && reply->type == resp::ReplyType::kArray && reply->elements.size() == 2;
-  const uint64_t limit = is_known ? std::strtoull(reply->elements[1].text.c_str(), nullptr, 10) : 0;
-  return limit != 0 ? limit : kRedisDefault;
-}
-
 /// Returns true if the RESTORE command creates a key of type string, according to the type byte of
 /// its payload.
 bool makes_string(const std::vector<std::string>& words) {
@@ -39,8 +29,18 @@ bool makes_string(const std::vector<std::string>& words) {
 
 }  // namespace
 
+uint64_t max_bulk_length(const resp::Reply* reply) {
+  constexpr uint64_t kRedisDefault = 512ULL << 20;
+  const bool is_known =
+      reply != nullptr && reply->type == resp::ReplyType::kArray && reply->elements.size() == 2;
+  const uint64_t limit = is_known ? std::strtoull(reply->elements[1].text.c_str(), nullptr, 10) : 0;
+  return limit != 0 ? limit : kRedisDefault;
+}
+
 bool is_transient_error(std::string_view error) {
-  constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
+  constexpr std::string_view kErrors[] = {"TRYAGAIN ",   "NOREPLICAS ",  "NOQUORUM ",
+                                          "LOADING ",    "BUSY ",        "CLUSTERDOWN ",
+                                          "MASTERDOWN ", "NOMASTERLINK "};
   return std::ranges::any_of(kErrors,
                              [error](std::string_view known) { return error.starts_with(known); });
 }
@@ -50,7 +50,7 @@ CommandSender::CommandSender(client::Connection& target, Progress& progress, Ret
     : target_(target),
       progress_(progress),
       retries_(retries),
-      word_bytes_max_(max_bulk_length(target)),
+      word_bytes_max_(max_bulk_length(target.call({"CONFIG", "GET", "proto-max-bulk-len"}).get())),
       next_position_(resume_point.position),
       left_over_(std::move(resume_point.left_over)) {}
 

@@ -18,6 +18,10 @@ namespace kindred::transfer {
 /// Returns true for error replies that are caused by overload or unavailable nodes.
 bool is_transient_error(std::string_view error);
 
+/// Returns the limit in a reply to CONFIG GET proto-max-bulk-len, or the default if the reply is
+/// null or an error. Sending a longer argument would close the connection.
+uint64_t max_bulk_length(const resp::Reply* reply);
+
 /// Pipelines commands to the target server, with limits on the commands and bytes in flight. Each
 /// success or failure is reported to Progress. Commands that restore strings and collections are
 /// batched separately, because alternating between the two can stall a Kindred node's pipeline.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <utility>
+#include "replication/keyspace/full_key.h"
 
 namespace kindred::transfer {
 
@@ -84,6 +85,18 @@ bool read_database(client::Connection& source, const std::string& pattern, Progr
   return true;
 }
 
+/// Returns the first database from `first` on that INFO shows to have keys. A Kindred node also
+/// stores the databases that its `databases` directive hides from its clients.
+std::optional<uint64_t> first_used_database(client::Connection& source, uint64_t first) {
+  const client::Reply info = source.call({"INFO", "keyspace"});
+  for (uint64_t database = first; info != nullptr && database < kDatabases; ++database) {
+    if (info->text.find("\ndb" + std::to_string(database) + ":") != std::string::npos) {
+      return database;
+    }
+  }
+  return std::nullopt;
+}
+
 /// Selects `database` on the source. Returns an error message, or an empty string on success.
 std::string select_database(client::Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
@@ -125,6 +138,8 @@ SourceDatabases list_source_databases(client::Connection& source, const Selectio
       // reports the failure.
       if (!error.starts_with("ERR")) {
         contents.databases.push_back(database);
+      } else if (const auto hidden = first_used_database(source, database)) {
+        contents.databases.push_back(*hidden);
       }
       break;
     }

@@ -60,7 +60,14 @@ bool RestoreTarget::has_datacenter(const std::string& name) {
 bool RestoreTarget::has_keys() {
   bool found = false;
   for (unsigned database = 0; database < kDatabases && !found; ++database) {
-    call({"SELECT", std::to_string(database)});
+    // ERR means that the target has no more databases.
+    const client::Reply selected = connection_.call({"SELECT", std::to_string(database)});
+    if (selected != nullptr && selected->is_error() && selected->text.starts_with("ERR")) {
+      break;
+    }
+    if (selected == nullptr || selected->is_error()) {
+      call({"SELECT", std::to_string(database)});  // This retries, or records the error.
+    }
     std::string cursor = "0";
     do {
       const client::Reply page = call({"SCAN", cursor, "COUNT", "1000"});

@@ -6,6 +6,7 @@
 
 #include "protocol/rdb/payload.h"
 #include "protocol/resp/number.h"
+#include "replication/causal/field_ttl.h"
 #include "replication/types/data_type.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
@@ -64,9 +65,13 @@ std::vector<Command> take_field_siblings(const types::DataType& type, State* sta
     return steps;
   }
   const ExpiryTimes expiry(*state);
+  const ResolvedFields ttls(*state);
   std::unordered_set<std::string_view> seen;
   Siblings oldest;
   for (const Sibling& sibling : state->siblings) {
+    if (is_ttl_record(sibling) && ttls.expire_at_ms(field_name_of(sibling)) != 0) {
+      oldest.push_back(sibling);
+    }
     if (sibling.type != type.tag() || !expiry.is_alive(sibling, now_ms)) {
       continue;
     }
@@ -79,6 +84,10 @@ std::vector<Command> take_field_siblings(const types::DataType& type, State* sta
                            ? resp::format_double(types::score_of(element.value))
                            : std::string(element.value),
                        "FIELD", std::string(element.name)});
+      if (const uint64_t at_ms = expiry.field_expiry_ms(sibling); at_ms != 0) {
+        steps.push_back(
+            {"HPEXPIREAT", std::to_string(at_ms), "FIELDS", "1", std::string(element.name)});
+      }
     }
   }
   state->siblings = std::move(oldest);
@@ -89,7 +98,7 @@ Command collection_command(std::string_view name, const Sibling& shown, State st
                            const RecreateOptions& options) {
   const types::DataType& type = types::data_type(shown.type);
   std::vector<Command> steps = take_field_siblings(type, &state, options.now_ms);
-  const types::ElementRequest all{.what = types::ElementRequest::What::kAll, .type = shown.type};
+  const types::ElementRequest all = types::contents_request(shown.type);
   // A HyperLogLog appears as a string.
   const Value contents =
       shown.type == kTypeString ? shown.value : type.read(all, state, options.now_ms, {}).value;

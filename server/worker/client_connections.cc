@@ -134,7 +134,7 @@ ClientConnections::ClientConnections(io::Loop& loop, session::SessionHub& hub,
 ClientConnections::~ClientConnections() = default;
 
 session::Session* ClientConnections::serve(int socket, const tls::TlsContext* tls,
-                                           uint32_t keepalive_s) {
+                                           uint32_t keepalive_s, bool is_sentinel) {
   auto client = std::make_unique<Client>(*this);
   if (tls != nullptr) {
     client->connection = tls::TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
@@ -145,12 +145,14 @@ session::Session* ClientConnections::serve(int socket, const tls::TlsContext* tl
     closed_("the connection failed during setup");
     return nullptr;
   }
-  client->session = hub_.open(io::to_text(client->connection->remote_address()),
-                              io::to_text(client->connection->local_address()), socket);
+  const io::SocketAddress local = client->connection->local_address();
+  client->session = hub_.open(io::to_text(client->connection->remote_address()), io::to_text(local),
+                              socket, is_sentinel);
   if (client->session == nullptr) {
     closed_("too many connections for one worker");
     return nullptr;
   }
+  client->session->info().uses_unix_socket = local.is_unix();
   const uint32_t index = client->session->id().index;
   if (clients_.size() <= index) {
     clients_.resize(index + 1);

@@ -30,7 +30,8 @@ class ClientConnections {
   /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
   /// start after `keepalive_s` idle seconds, or never if that is 0. Returns the new session, which
   /// has not read any input yet, or null on failure.
-  session::Session* serve(int socket, const tls::TlsContext* tls, uint32_t keepalive_s);
+  session::Session* serve(int socket, const tls::TlsContext* tls, uint32_t keepalive_s,
+                          bool is_sentinel = false);
   /// Executes the short requests that were read from different clients during this event loop
   /// iteration. Their keys are prefetched together, like those of a pipeline. Call this at the end
   /// of an iteration, before any other end-of-iteration work.

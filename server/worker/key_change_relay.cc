@@ -14,9 +14,15 @@ void KeyChangeRelay::refresh() {
     return;
   }
   const uint32_t wanted = state_.shared.sessions.wanted_changes.load(std::memory_order_relaxed);
-  is_subscribed_ = (wanted & (event_class::kExpired | notifications::kWantChangedKeys)) != 0;
-  state_.driver->shard().want_notifications(
-      is_subscribed_, (wanted & notifications::kWantChangedKeys) != 0, state_.refresh_now());
+  const auto wants = [wanted](uint32_t events) {
+    return (wanted & (events | notifications::kWantChangedKeys)) != 0;
+  };
+  constexpr uint32_t kFieldExpiryEvents = event_class::kHash | event_class::kGeneric;
+  is_subscribed_ = wants(event_class::kExpired | event_class::kEvicted | kFieldExpiryEvents);
+  shard::Shard& shard = state_.driver->shard();
+  shard.want_notifications(wants(event_class::kExpired), wants(0), state_.refresh_now());
+  shard.notifications().wants_evicted = wants(event_class::kEvicted);
+  shard.notifications().wants_expired_fields = wants(kFieldExpiryEvents);
   // Keep the timer running during a key migration too. The migration advances only at the end of an
   // event loop iteration, so an idle loop has to be woken regularly.
   if (!is_subscribed_ && !hub_.gateway().router().is_migrating()) {
@@ -63,6 +69,31 @@ void KeyChangeRelay::collect_from_shard() {
     changes.votes.push_back({state_.view->cluster_config->database(database_of(expired.key)).number,
                              std::string(key_name(expired.key)), expired.at_ms,
                              expired.replicas_needed});
+  }
+  const uint32_t wanted = hub_.gateway().wanted_changes();
+  const auto add_event = [&](std::string_view key, const char* name, uint32_t events) {
+    if ((wanted & events) != 0) {
+      changes.events.push_back({state_.view->cluster_config->database(database_of(key)).number,
+                                std::string(key_name(key)), name, events});
+    }
+  };
+  const auto invalidate = [&](std::string_view key, bool is_settled) {
+    if ((wanted & notifications::kWantChangedKeys) != 0) {
+      changes.keys.push_back({.key = std::string(key_name(key)), .is_settled = is_settled});
+    }
+  };
+  for (const auto& [key, is_certain] : std::exchange(notifications.evicted, {})) {
+    if (is_certain) {
+      add_event(key, "evicted", event_class::kEvicted);
+    }
+    invalidate(key, /*is_settled=*/false);
+  }
+  for (const auto& [key, is_emptied] : std::exchange(notifications.expired_fields, {})) {
+    add_event(key, "hexpired", event_class::kHash);
+    if (is_emptied) {
+      add_event(key, "del", event_class::kGeneric);
+    }
+    invalidate(key, /*is_settled=*/true);
   }
   for (const std::string& key : std::exchange(notifications.late, {})) {
     changes.keys.push_back({std::string(key_name(key))});

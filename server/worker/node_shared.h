@@ -5,6 +5,7 @@
 #include <mutex>
 #include <vector>
 
+#include "replication/eviction/memory_status.h"
 #include "server/peers/large_value_throttle.h"
 #include "server/peers/transfer_progress.h"
 #include "server/session/service/node_service.h"
@@ -51,9 +52,35 @@ struct NodeShared {
     statuses_.swap(statuses);
   }
 
+  /// Returns the sum of what the other workers have passed to publish_memory().
+  eviction::MemoryStatus memory_without(uint8_t worker) const {
+    const std::lock_guard lock(mutex_);
+    eviction::MemoryStatus sum;
+    for (size_t other = 0; other < memory_.size(); ++other) {
+      sum.add(other != worker ? memory_[other] : eviction::MemoryStatus());
+    }
+    return sum;
+  }
+  /// Records a worker's status, updates `sessions`, and returns the status of the whole node.
+  eviction::MemoryStatus publish_memory(uint8_t worker, const eviction::MemoryStatus& status) {
+    const std::lock_guard lock(mutex_);
+    memory_.resize(std::max<size_t>(memory_.size(), worker + 1));
+    memory_[worker] = status;
+    eviction::MemoryStatus sum;
+    uint32_t evicting = 0;
+    for (const eviction::MemoryStatus& one : memory_) {
+      sum.add(one);
+      evicting += one.can_evict ? 1 : 0;
+    }
+    sessions.evicting_workers = evicting;
+    sessions.live_bytes = sum.live_bytes;
+    return sum;
+  }
+
  private:
   mutable std::mutex mutex_;
   std::vector<session::MemberStatus> statuses_;
+  std::vector<eviction::MemoryStatus> memory_;  // Indexed by worker.
 };
 
 /// Identifies the worker and client request to which a node-level reply must be sent.

@@ -57,6 +57,8 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   metrics.tracking = worker.hub().tracking().metrics_snapshot();
   metrics.lua_bytes = worker.hub().scripts().engine().memory_bytes();
   worker.hub().sessions().for_each([&metrics](const session::Session& session) {
+    metrics.pubsub_clients += session.subscriber().subscriptions().empty() ? 0 : 1;
+    metrics.watching_clients += session.watches().empty() ? 0 : 1;
     metrics.input_bytes_max = std::max(metrics.input_bytes_max, session.reader().buffered_bytes());
     metrics.output_bytes_max =
         std::max(metrics.output_bytes_max, session.replies().pending_bytes());
@@ -72,6 +74,7 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   }
   shard::Shard& shard = worker.driver()->shard();
   metrics.shard = shard.metrics();
+  metrics.live_bytes = shard.live_bytes(worker.state().now);
   metrics.background = shard.background();
   metrics.hint_counts = shard.hints().counts();
   metrics.hints_pending = shard.hints().pending_count();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/config/cluster_directives.h"
 #include "server/config/resources.h"
 
 namespace kindred::worker {
@@ -27,26 +28,34 @@ bool syncs_all(const config::Config& config, const plugins::Capabilities& engine
   return effective_durability(config.durability, engine) == Durability::kSynced;
 }
 
-session::SessionSettings session_settings(const config::Config& config, uint8_t worker_count) {
+session::SessionSettings session_settings(const config::Config& config,
+                                          const plugins::Capabilities& engine,
+                                          uint8_t worker_count) {
   session::SessionSettings settings;
   settings.request_limits.proto_max_bulk_len =
       static_cast<int64_t>(config.proto_max_bulk_len_bytes);
   settings.request_limits.query_buffer_limit = config.client_query_buffer_limit_bytes;
   settings.login_delay_ms = kLoginDelayMs;
+  settings.renames = config.renames;
   const auto& [normal, replica, pubsub] = config.output_limits;
   settings.output_limit = {normal.hard_bytes, normal.soft_bytes, normal.soft_s};
   settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
   const config::MemoryPlan memory = config::memory_plan(config);
+  settings.cache = config::cache_settings(config);
   settings.client_bytes_max = memory.clients;
   settings.request_bytes_max = memory.requests / worker_count;
   settings.running_bytes_max =
       std::min(settings.request_bytes_max,
                std::max(kRunningBytesPerNode / worker_count, kRunningBytesPerWorkerMin));
   settings.storage_queue_bytes_max = memory.storage_queue;
+  settings.sentinel_names = config.sentinel_names;
+  settings.databases = config.databases;
+  settings.cluster_enabled = config.cluster_enabled;
   settings.notify_events = config.notify_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.workers = worker_count;
   settings.read_quorum = static_cast<uint8_t>(config.read_quorum);
+  settings.syncs_writes = syncs_all(config, engine);
   settings.durable_quorum = static_cast<uint8_t>(config.durable_quorum);
   settings.write_quorum = static_cast<uint8_t>(config.write_quorum);
   settings.quorum_scope = config.quorum_scope;
@@ -75,6 +84,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.shard_index = index;
   shard.shard_count = worker_count;
   shard.quorum = quorum_defaults(config);
+  shard.cache = config::cache_settings(config);
   shard.tombstone_grace_ms = config.tombstone_grace_ms;
   shard.hint_ttl_ms = config.hint_ttl_ms;
   shard.hint_bytes_max = config.hint_store_bytes_max;

@@ -16,7 +16,9 @@ Durability effective_durability(config::DurabilityDirective configured,
 /// Returns true if every write is synced to disk before it is acknowledged.
 bool syncs_all(const config::Config& config, const plugins::Capabilities& engine);
 
-session::SessionSettings session_settings(const config::Config& config, uint8_t worker_count);
+session::SessionSettings session_settings(const config::Config& config,
+                                          const plugins::Capabilities& engine,
+                                          uint8_t worker_count);
 core::QuorumDefaults quorum_defaults(const config::Config& config);
 core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
                                uint8_t index, uint8_t worker_count);

@@ -39,7 +39,7 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop
       store_(make_store(
           engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
           std::bind_front(&ShardHost::run_in_background, &shard_host_))),
-      settings_(session_settings(*setup.config, worker_count)),
+      settings_(session_settings(*setup.config, engine_.capabilities(), worker_count)),
       hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(
           loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
@@ -74,7 +74,7 @@ void Worker::set_view(std::shared_ptr<const ClusterView> view) {
 
 void Worker::set_config(std::shared_ptr<const config::Config> config) {
   state_.config = std::move(config);
-  settings_ = session_settings(*state_.config, state_.worker_count);
+  settings_ = session_settings(*state_.config, engine_.capabilities(), state_.worker_count);
   update_throttle();
   watch_idle_clients();
   shard_host_.apply_config();
@@ -100,7 +100,8 @@ storage::Inventory Worker::take_inventory(const std::optional<record::ShutdownMa
 }
 
 session::Session* Worker::serve(const NewClient& client) {
-  return clients_.serve(client.socket, client.tls.get(), state_.config->tcp_keepalive_s);
+  return clients_.serve(client.socket, client.tls.get(), state_.config->tcp_keepalive_s,
+                        client.is_sentinel);
 }
 
 void Worker::prefetch(std::span<const KeyRef> keys) {
@@ -144,6 +145,7 @@ void Worker::end_iteration() {
   if (waits) {
     iteration_hook_.nap();
   }
+  shard_host_.eviction().poll();
   bool again = true;
   while (again) {
     again = state_.driver != nullptr && state_.driver->deliver_storage();

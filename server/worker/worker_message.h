@@ -69,6 +69,10 @@ struct ForwardedWait {
     return wait;
   }
 };
+struct ForwardedUse {
+  uint16_t partition = 0;
+  KeyUse use;
+};
 /// Tells a blocked client's worker to retry the client's command.
 struct WokenClient {
   ClientToken token = 0;
@@ -95,6 +99,7 @@ struct OutboundLargeFrame {
 struct NewClient {
   int socket = -1;
   std::shared_ptr<const tls::TlsContext> tls;  // Null for a connection without TLS.
+  bool is_sentinel = false;
 };
 /// An arbitrary task to run on the worker's thread, used for infrequent operations.
 struct Job {
@@ -103,7 +108,7 @@ struct Job {
 
 using WorkerMessage =
     std::variant<ForwardedOperation, ForwardedScan, ForwardedOutcome, ForwardedPage, ForwardedWait,
-                 WokenClient, InboundFrame, InboundLargeFrame, OutboundFrame, OutboundLargeFrame,
-                 StepMail, NewClient, Job>;
+                 ForwardedUse, WokenClient, InboundFrame, InboundLargeFrame, OutboundFrame,
+                 OutboundLargeFrame, StepMail, NewClient, Job>;
 
 }  // namespace kindred::worker

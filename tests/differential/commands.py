@@ -1,11 +1,16 @@
 """Generates random commands of all data types on a few keys, sometimes with invalid arguments."""
 
 import random
+import re
 
 from differential.geo import LENIENT, GeoCommands
+from differential.hash_ttls import WITH_FIELD_TTL, HashTtlCommands
 from differential.hyperloglogs import LOG_KEYS, HyperLogLogCommands
 from differential.lists import ListCommands
-from differential.replies import in_order, in_order_by_pairs, some_error
+from differential.newer import NewerCommands
+from differential.order import ORDERED_KEYS, OrderCommands
+from differential.reference import Reference, needs
+from differential.replies import floats_by_value, in_order, in_order_by_pairs, some_error
 from differential.sorted_sets import EQUAL_SCORE_KEYS, SortedSetCommands
 from differential.streams import StreamCommands
 
@@ -55,30 +60,51 @@ def without_early_expiry(words):
     return words
 
 
-def without_lowest_rank(words):
-    """Avoids the lowest RANK of LPOS, which overflows in Redis 7.0 and returns too many matches."""
-    lowest = b"-9223372036854775808"
-    if words[0] != b"LPOS":
+def without_lowest_integer(words):
+    """Avoids the lowest integer where it overflows: in LPOS and LREM of Redis 7.0, and in LSET of later servers."""
+    if words[0] not in (b"LPOS", b"LREM", b"LSET"):
         return words
-    return [b"-9223372036854775807" if (before, word) == (b"RANK", lowest) else word
-            for before, word in zip([b"", *words], words)]
+    return [b"-2000000000" if word == b"-9223372036854775808" else word for word in words]
 
 
-class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, HyperLogLogCommands):
+def may_be_corrupted(words):
+    if b"IFDEQ" in words or b"IFDNE" in words:
+        return False  # Redis 8.8 sends two replies to SET with GET and an invalid digest.
+    # A corrupted lexicographic command could run on members with different scores, and a long value would make
+    # Redis give up a small collection's order.
+    has_special_key = any(word in EQUAL_SCORE_KEYS or word in ORDERED_KEYS for word in words[1:4])
+    return words[0] not in ANY_ELEMENT + LENIENT + WITH_FIELD_TTL and not has_special_key
+
+
+class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, HyperLogLogCommands, HashTtlCommands,
+               OrderCommands, NewerCommands):
     """Generates pairs of command arguments and a function that normalizes the reply."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, reference=Reference()):
         self._random = random.Random(seed)
-        self._makers = [getattr(self, name) for name in dir(self) if name.startswith("make_")]
+        self._reference = reference
+        self._queued = []
+        makers = [getattr(self, name) for name in dir(self) if name.startswith("make_")]
+        self._makers = [maker for maker in makers if not hasattr(maker, "suits") or maker.suits(reference)]
+
+    def restrict(self, pattern):
+        self._makers = [maker for maker in self._makers if re.search(pattern, maker.__name__)]
 
     def next(self):
+        if not self._queued:
+            words, compared = self._generate()
+            has_floats = words[0].upper().startswith((b"Z", b"BZ"))
+            has_floats |= words[0].startswith(b"GEO") and self._reference.is_at_least(redis=(8, 0))
+            self._queued = [*self._consumer_creations(words),
+                            (words, (lambda reply: compared(floats_by_value(reply))) if has_floats else compared)]
+        return self._queued.pop(0)
+
+    def _generate(self):
         words, compared = self._random.choice(self._makers)()
-        # A corrupted lexicographic command could run on members with different scores.
-        is_by_name = any(word in EQUAL_SCORE_KEYS for word in words[1:3])
-        if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and not is_by_name:
-            return (without_lowest_rank(without_early_expiry(self._corrupt(words))),
+        if self._random.random() < 0.02 and may_be_corrupted(words) and not self._is_unchecked_xsetid(words):
+            return (without_lowest_integer(without_early_expiry(self._corrupt(words))),
                     lambda reply: some_error(compared(reply)))
-        return without_lowest_rank(words), compared
+        return without_lowest_integer(words), compared
 
     def _corrupt(self, words):
         """Corrupts a command by adding, removing or replacing an argument."""
@@ -150,6 +176,11 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
         options = self._random.choice([[], [b"MATCH", b"f*"], [b"COUNT", b"0"], [b"MATCH"]])
         return [b"HSCAN", self._key(), b"0", b"COUNT", b"1000", *options], pairs_page
 
+    @needs(redis=(7, 4), valkey=(8, 0))
+    def make_scan_without_values(self):
+        name = self._random.choice([b"HSCAN", b"HSCAN", b"SSCAN", b"ZSCAN"])
+        return [name, self._hash(), b"0", b"NOVALUES", b"COUNT", b"1000"], page
+
     def make_hrandfield(self):
         return [b"HRANDFIELD", self._key(), b"1000",
                 *self._random.choice([[], [b"WITHVALUES"], [b"else"]])], self._by_pairs_or_not
@@ -201,8 +232,13 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
         limit = self._random.choice([[], [b"LIMIT", b"1"], [b"LIMIT", b"-1"], [b"LIMIT"]])
         return [b"SINTERCARD", b"%d" % len(keys), *keys, *limit], exactly
 
+    def _numeric(self):
+        """Returns SORT's options for a numeric sort, unless the reference parses numbers unlike Redis 7.4."""
+        return [] if self._reference.version < (8, 0) else [b"ALPHA"]
+
     def make_sort(self):
-        options = self._random.choice([[b"ALPHA"], [b"ALPHA", b"DESC"], [], [b"LIMIT", b"0", b"2"],
+        options = self._random.choice([[b"ALPHA"], [b"ALPHA", b"DESC"], self._numeric(),
+                                       [*self._numeric(), b"LIMIT", b"0", b"2"],
                                        [b"ALPHA", b"GET", b"#", b"GET", b"k*"],
                                        [b"ALPHA", b"BY", b"k*->f1", b"GET", b"k*->f2"]])
         compared = in_order if b"BY" in options else sorted_texts  # Elements of equal weight have no defined order.

@@ -15,8 +15,8 @@ FLAGS = [b"", b"'no-writes'", b"'allow-stale', 'no-writes'", b"'allow-oom'", b"'
 class FunctionCommands(Commands):
     """A replacement for Commands that loads and calls functions."""
 
-    def __init__(self, seed):
-        super().__init__(seed)
+    def __init__(self, *args):
+        super().__init__(*args)
         self._makers = [self.make_function_load, self.make_function_delete, self.make_function_list,
                         self.make_function_stats, self.make_hset, self.make_hdel] + 4 * [self.make_fcall]
 

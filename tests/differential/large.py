@@ -13,8 +13,8 @@ def exactly(reply):
 
 
 class LargeCommands(Commands):
-    def __init__(self, seed):
-        super().__init__(seed)
+    def __init__(self, *args):
+        super().__init__(*args)
         self._makers += [self.make_grown] * (len(self._makers) // 4) + [self.make_events] * 3
         self._events = 0
 
@@ -34,6 +34,7 @@ class LargeCommands(Commands):
         key = self._random.choice(EQUAL_SCORE_KEYS) if kind == b"ZADD" and self._random.random() < 0.3 else self._key()
         score = b"1" if key in EQUAL_SCORE_KEYS else None
         if kind == b"HSET":
+            key = self._hash() if "hexpire" in self._reference.commands else key
             words = [word for name in names for word in (name, self._value())]
         elif kind == b"ZADD":
             words = [word for name in names

@@ -70,5 +70,5 @@ class ListCommands:
             [b"BRPOPLPUSH", self._key(), self._key(), timeout]]), exactly
 
     def make_sort_store(self):
-        options = self._of([[b"ALPHA"], [b"BY", b"nosort"], [], [b"ALPHA", b"GET", b"#", b"GET", b"k*"]])
+        options = self._of([[b"ALPHA"], [b"BY", b"nosort"], self._numeric(), [b"ALPHA", b"GET", b"#", b"GET", b"k*"]])
         return [b"SORT", self._key(), *options, b"STORE", self._key()], exactly

@@ -1,5 +1,9 @@
 """Replies of RESP2 and RESP3 as nested tuples that keep each type, so that two servers' can be compared."""
 
+import re
+
+FLOAT = re.compile(rb"-?\d+(\.\d+)?(e[-+]\d+)?")
+
 
 class Reader:
     """Reads replies off a socket."""
@@ -51,3 +55,13 @@ def in_order_by_pairs(reply):
 def some_error(reply):
     """Treats errors as equal, because a command with two mistakes may report either one."""
     return (b"-", b"") if reply[0] == b"-" else reply
+
+
+def floats_by_value(reply):
+    """Gives each double one spelling. Redis 7.0 prints 17 digits, and later versions not always the fewest."""
+    kind, content = reply
+    if kind == b"*" and content:
+        return (kind, [floats_by_value(item) for item in content])
+    if kind in b"$," and content and FLOAT.fullmatch(content) and (len(content) > 16 or not content.isdigit()):
+        return (kind, b"%r" % float(content))
+    return reply

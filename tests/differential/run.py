@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""Sends the same random commands to a node and to Debian's redis-server, and compares the replies.
+"""Sends the same random commands to a node and to a Redis or Valkey server, and compares the replies.
 
     tests/differential/run.py [--commands 1000000] [--seed 1] [--resp 2] [--scripted] [--functions] [--large]
-                              [--databases] [--events] [--watched]
+                              [--databases] [--events] [--watched] [--reference PROGRAM] [--only REGEX]
 
+The reference is Debian's redis-server unless --reference names another program. Commands that it lacks are not sent.
+--only selects generators by the names of their make_ methods.
 With --scripted each command is called by a script; with --functions many load functions and call them; with
 --large many collections have hundreds of elements; with --databases keys are in several databases. --events compares
 the keyspace events in place of the replies. --watched sends the commands in transactions, after WATCH.
@@ -24,6 +26,7 @@ from differential.databases import DatabaseCommands  # noqa: E402
 from differential.events import Events  # noqa: E402
 from differential.functions import FunctionCommands  # noqa: E402
 from differential.large import LargeCommands  # noqa: E402
+from differential.reference import Reference  # noqa: E402
 from differential.replies import Reader, command  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.process import Process, free_port  # noqa: E402
@@ -80,10 +83,10 @@ class Watched:
         return replies if kind == b"*" else [(b"!", replies)] * len(queue)
 
 
-def start_redis(folder):
+def start_redis(folder, program="redis-server"):
     port = free_port()
     # With its default `hz`, Redis ends a blocking command up to 100 ms late.
-    process = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "", "--hz", 500],
+    process = Process("redis", [program, "--port", port, "--bind", "127.0.0.1", "--save", "", "--hz", 500],
                       pathlib.Path(folder))
     process.start()
     process.wait_for_log("Ready to accept connections", 30)
@@ -102,11 +105,12 @@ def first_difference(ours, theirs, batch, is_scripted):
     return None
 
 
-def compare(ours, theirs, seed, count, progress=None, is_scripted=False, kind=Commands):
+def compare(ours, theirs, seed, count, progress=None, is_scripted=False, kind=Commands, reference=Reference(), only=""):
     """Sends `count` commands to both servers and returns the first mismatch of each command. Both
     servers are reset after a mismatch, since their data may differ.
     """
-    commands = kind(seed)
+    commands = kind(seed, reference)
+    commands.restrict(only)
     differences = {}
     for done in range(0, count, BATCH):
         batch = [commands.next() for _ in range(min(BATCH, count - done))]
@@ -133,6 +137,8 @@ def main():
     parser.add_argument("--databases", action="store_true")
     parser.add_argument("--events", action="store_true")
     parser.add_argument("--watched", action="store_true")
+    parser.add_argument("--reference", default="redis-server", metavar="PROGRAM")
+    parser.add_argument("--only", default="", metavar="REGEX")
     parser.add_argument("--engine", default="memory")
     parser.add_argument("--nodes", type=int, default=1)
     options = parser.parse_args()
@@ -145,10 +151,11 @@ def main():
                   file=sys.stderr)
 
     with tempfile.TemporaryDirectory() as folder, Cluster(
-            options.nodes, {"storage-engine": options.engine}) as cluster:
-        redis, port = start_redis(folder)
+            options.nodes, {"storage-engine": options.engine, "request-timeout-ms": 10000}) as cluster:
+        redis, port = start_redis(folder, options.reference)
         try:
             ours, theirs = Server(cluster.ports[0], options.resp), Server(port, options.resp)
+            reference = Reference.of(theirs)
             if options.watched:
                 ours, theirs = Watched(ours), Watched(theirs)
             if options.events:
@@ -156,7 +163,7 @@ def main():
             differences = compare(ours, theirs, options.seed, options.commands, progress, options.scripted,
                                   FunctionCommands if options.functions
                                   else DatabaseCommands if options.databases
-                                  else LargeCommands if options.large else Commands)
+                                  else LargeCommands if options.large else Commands, reference, options.only)
         finally:
             redis.kill()
     if differences:

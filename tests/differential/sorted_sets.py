@@ -111,7 +111,7 @@ class SortedSetCommands:
     def make_waiting_pop(self):
         """Makes a blocking sorted set pop with a short timeout."""
         keys = self._some(self._key, 3)
-        timeout = self._random.choice([b"0.01", b"0.001", b"1e-2", b"-1", b"x", b"inf"])
+        timeout = self._random.choice([b"0.01", b"0.001", b"1e-2", b"-1", b"x", b"-inf"])
         return self._random.choice([
             [self._random.choice([b"BZPOPMIN", b"BZPOPMAX"]), *keys, timeout],
             [b"BZMPOP", timeout, b"%d" % len(keys), *keys, self._random.choice([b"MIN", b"MAX"]),

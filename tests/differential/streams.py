@@ -8,22 +8,28 @@ NEVER_MS, LONG_MS, LONGER_MS = b"100000000", b"1000000", b"5000000"
 UNIX_MS_MIN = 10 ** 12
 # These fields depend on timing or on Redis's memory layout.
 UNSTABLE_FIELDS = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
+ACTIVITY_FIELDS = (b"inactive", b"active-time")  # Redis 7.2 added these.
+PROGRESS_FIELDS = (b"entries-read", b"lag")  # Redis 8 corrected these for streams that have lost entries.
+# These describe IDMP and XNACK, which Kindred lacks.
+UNSUPPORTED_FIELDS = (b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added",
+                      b"iids-duplicates", b"nacked-count")
 
 
 def exactly(reply):
     return reply
 
 
-def without_times(reply):
-    """Removes time-dependent values from an XINFO reply."""
+def without_times(reply, omitted, name=None):
+    """Removes the `omitted` fields and time-dependent values from an XINFO reply, or from its field `name`."""
     kind, content = reply
+    if name in UNSTABLE_FIELDS:
+        return None
     if kind == b"%":
-        return (kind, [(name, None if name[1] in UNSTABLE_FIELDS else without_times(value)) for name, value in content])
+        return (kind, [(key, without_times(value, omitted, key[1])) for key, value in content if key[1] not in omitted])
     if kind == b"*" and content is not None:
-        names = [None, *content[:-1]]
-        return (kind, [None if name is not None and name[1] in UNSTABLE_FIELDS else without_times(item)
-                       for name, item in zip(names, content)])
-    return (kind, b"time") if kind == b":" and int(content) >= UNIX_MS_MIN else reply
+        return (kind, [without_times(item, omitted, key[1]) for key, item in zip([(None, None), *content], content)
+                       if key[1] not in omitted and item[1] not in omitted])
+    return (kind, b"time") if kind == b":" and int(content) >= (0 if name == b"inactive" else UNIX_MS_MIN) else reply
 
 
 def without_idle(reply):
@@ -106,7 +112,8 @@ class StreamCommands:
 
     def make_xsetid(self):
         self._stream_ms += 1
-        return [b"XSETID", self._stream(), self._random.choice([b"%d-0" % self._stream_ms, self._id()]),
+        older = [] if self._is_unchecked_xsetid([b"XSETID"]) else [self._id()]
+        return [b"XSETID", self._stream(), self._random.choice([b"%d-0" % self._stream_ms, *older]),
                 *self._random.choice([[], [], [b"ENTRIESADDED", b"100"], [b"ENTRIESADDED", b"2"],
                                       [b"MAXDELETEDID", self._id()], [b"ENTRIESADDED"]])], exactly
 
@@ -177,4 +184,27 @@ class StreamCommands:
         return [b"XINFO", *self._random.choice([
             [b"STREAM", self._stream()], [b"STREAM", self._stream(), b"FULL"],
             [b"STREAM", self._stream(), b"FULL", b"COUNT", self._random.choice([b"2", b"0", b"-1"])],
-            [b"GROUPS", self._stream()], [b"CONSUMERS", self._stream(), *self._group()]])], without_times
+            [b"GROUPS", self._stream()], [b"CONSUMERS", self._stream(), *self._group()]])], self._stable_info
+
+    # differences between versions
+
+    def _is_redis_7_0(self):
+        return self._reference.version < (7, 2)
+
+    def _stable_info(self, reply):
+        return without_times(reply, UNSUPPORTED_FIELDS + (ACTIVITY_FIELDS if self._is_redis_7_0() else ()) +
+                             (() if self._reference.is_at_least(redis=(8, 2)) else PROGRESS_FIELDS))
+
+    def _is_unchecked_xsetid(self, words):
+        """Redis 7.0 accepts a last id below that of a deleted entry."""
+        return self._is_redis_7_0() and words[0] == b"XSETID"
+
+    def _consumer_creations(self, words):
+        """Returns the commands to send first, because Redis 7.0 creates only consumers that receive entries."""
+        streams = []
+        if self._is_redis_7_0() and words[0] in (b"XCLAIM", b"XAUTOCLAIM"):
+            streams = words[1:2]
+        elif self._is_redis_7_0() and words[0] == b"XREADGROUP" and b"STREAMS" in words:
+            rest = words[words.index(b"STREAMS") + 1:]
+            streams = rest[:len(rest) // 2]
+        return [([b"XGROUP", b"CREATECONSUMER", stream, *words[2:4]], exactly) for stream in streams]

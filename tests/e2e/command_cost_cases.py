@@ -66,6 +66,10 @@ HGET @hash #30; HMGET @hash #30 none; HEXISTS @hash #30; HSTRLEN @hash #30; HLEN
 HSET @hash #30 {i}; HMSET @hash new{i} 1; HSETNX @hash other{i} 1; HDEL @hash #{i}
 HINCRBY @hash #31 1; HINCRBYFLOAT @hash #32 0.5; HSCAN @hash 0
 HRANDFIELD @hash; HRANDFIELD @hash 3 WITHVALUES; HRANDFIELD @hash -3
+HEXPIRE @hash 9000 FIELDS 1 #34; HPEXPIRE @hash 9000000 FIELDS 1 #34; HTTL @hash FIELDS 1 #34; HPTTL @hash FIELDS 1 #34
+HEXPIREAT @hash 900000000{i} FIELDS 1 #35; HPEXPIREAT @hash 900000000000{i} FIELDS 1 #35
+HEXPIRETIME @hash FIELDS 1 #35; HPEXPIRETIME @hash FIELDS 1 #35; HGETEX @hash EX 9000 FIELDS 1 #36
+HSETEX @hash EX 9000 FIELDS 1 timed{i} 1; HPERSIST @hash FIELDS 1 timed{i}; HGETDEL @hash FIELDS 1 timed{i}
 DGET @hash FIELD #30; DPUT @hash '' 1 FIELD #4{i}; DDEL @hash CONTEXT FIELD #33
 
 SADD @set new{i}; SREM @set #{i}; SCARD @set; SISMEMBER @set #30; SMISMEMBER @set #30 none
@@ -108,6 +112,7 @@ XAUTOCLAIM @stream group idle 99999999 0 COUNT 1; XGROUP DELCONSUMER @stream gro
 XGROUP CREATE @stream new{i} $; XGROUP SETID @stream group 5; XGROUP DESTROY @stream new{i}
 XSETID @stream 9999999{i}; XADD @stream * a b; XADD @stream MINID 1{i} * a b; XDEL @stream 3{i}
 XTRIM @stream MINID 2{i}; XTRIM @stream MAXLEN ~ 0 LIMIT 10
+XDELEX @stream DELREF IDS 1 4{i}; XACKDEL @stream group ACKED IDS 1 45; XTRIM @stream MINID 26 DELREF
 XINFO STREAM @groups; XINFO CONSUMERS @groups 5; XADD @groups * a b; XGROUP DESTROY @groups 1{i}
 XINFO GROUPS @consumers; XPENDING @consumers group; XGROUP CREATECONSUMER @consumers group new{i}
 
@@ -132,6 +137,7 @@ RENAMENX @word @key; COPY @word @key
 # These are bounded too, but they destroy their keys.
 BOUNDED_DESTRUCTIVE = cases("""
 DEL @list; UNLINK @string; SET @list x; SET @string x; SETEX @string 999 x; PSETEX @string 999999 x
+DELEX @list; MSETEX 1 @string x XX EX 999
 MSET @string x; EXPIRE @list 0; RESTORE @list 0 PAYLOAD REPLACE; RENAME @word @list
 """)
 
@@ -145,6 +151,7 @@ ZUNION 2 @zset @few; ZINTER 2 @zset @lex; ZINTERCARD 2 @zset @lex; ZDIFF 2 @zset
 ZUNIONSTORE @out 2 @zset @few; ZINTERSTORE @out 2 @zset @lex; ZDIFFSTORE @out 2 @zset @few
 SORT @list ALPHA STORE @out; SORT_RO @list ALPHA; DUMP @hash; COPY @list @out
 GET @string; MGET @string; GETEX @string EX 99999; BITCOUNT @string; BITOP NOT @out @string; LCS @string @word LEN
+DIGEST @string; DELEX @string IFEQ x; DELIFEQ @string x
 DGET @string; DMGET @string; DINSPECT @hash; DEXPLAIN @hash
 """)
 

@@ -108,7 +108,8 @@ class LoginTest(ApiTestCase):
 
     def test_a_password_requires_a_login(self):
         stranger = ConsoleApi(self.port)
-        self.assertEqual(json.loads(stranger.post("session").text), {"user": "default", "logged_in": False})
+        self.assertEqual(json.loads(stranger.post("session").text),
+                         {"user": "default", "logged_in": False, "databases": 16})
         self.client.config_set("requirepass", "right")
         for stranger.token in ("", "0" * 64):
             self.assertEqual(json.loads(stranger.post("session").text), {"user": None, "logged_in": False})

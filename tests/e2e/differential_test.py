@@ -1,11 +1,13 @@
 """Random commands have the same replies as from Debian's redis-server (tests/differential)."""
 
+import os
 import unittest
 
 from differential.databases import DatabaseCommands
 from differential.events import Events
 from differential.functions import FunctionCommands
 from differential.large import LargeCommands
+from differential.reference import Reference
 from differential.run import Server, Watched, compare, start_redis
 from harness.cluster import Cluster
 
@@ -34,6 +36,17 @@ class DifferentialTest(unittest.TestCase):
             self.assertEqual(compare(first, theirs, seed, self.COMMANDS // 10, kind=FunctionCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 3, kind=LargeCommands), [])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
+
+    @unittest.skipUnless("KINDRED_REDIS8" in os.environ, "needs Redis 8")
+    def test_random_commands_have_the_replies_of_redis_8(self):
+        redis, port = start_redis(self.cluster.nodes[0].folder / "redis8", os.environ["KINDRED_REDIS8"])
+        self.addCleanup(redis.kill)
+        ours, theirs = Server(self.cluster.ports[0], 3), Server(port, 3)
+        for server in (ours, theirs):
+            self.addCleanup(server.close)
+        reference = Reference.of(theirs)
+        self.assertEqual(compare(ours, theirs, 5, self.COMMANDS, reference=reference), [])
+        self.assertEqual(compare(ours, theirs, 5, self.COMMANDS // 3, kind=LargeCommands, reference=reference), [])
 
     def test_sums_of_scores_are_redis_sums(self):
         """Only about one random command in a million hits these cases."""

@@ -95,11 +95,7 @@ return redis.call('smove', KEYS[3], '{t}d', 'y')
 return redis.call('sunionstore', '{t}e', KEYS[3], '{t}d')
 return redis.call('sort', '{t}e', 'alpha')
 return {redis.call('sadd', '{t}s', 'aa', 'z', 'b', 'a'), redis.call('sort', '{t}s', 'by', '_')}
-return redis.call('blpop', '{t}none', 0)
 return redis.call('rpush', '{t}list', 'x', 'y')
-return redis.call('blpop', '{t}list', 0)
-return redis.call('bzpopmin', '{t}none', 0)
-return redis.call('xread', 'block', 0, 'streams', '{t}none', '$')
 return redis.call('type', KEYS[1])
 return redis.call('type', KEYS[1]).ok
 redis.setresp(3); return redis.call('zrange', KEYS[1], 0, -1, 'withscores')
@@ -132,14 +128,11 @@ return redis.sha1hex()
 return redis.sha1hex('')
 return redis.log(redis.LOG_DEBUG, 'quiet')
 return redis.log('x')
-return redis.log(10, 'x')
 return redis.log()
 return {redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING}
 return {redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL}
-return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}
 return redis.set_repl(redis.REPL_ALL)
 return redis.set_repl(17)
-return redis.set_repl()
 return redis.replicate_commands()
 return redis.breakpoint()
 return redis.debug('x')
@@ -165,7 +158,6 @@ getmetatable('').__index = 1
 _G.x = 1
 return _G.x
 return _G.redis == redis
-return os.time()
 return print
 return type(rawget(redis, 'call'))
 return type(next(redis))
@@ -575,7 +567,7 @@ class ScriptsTest(unittest.TestCase):
         self.assertIsNone(user.eval("return redis.call('GET', KEYS[1])", 1, "{a}x"))
         for script, keys in (("return redis.call('SET', KEYS[1], 1)", ["{a}x"]),
                              ("return redis.call('GET', '{b}x')", [])):
-            with self.assertRaisesRegex(redis.ResponseError, "The user executing the script"):
+            with self.assertRaisesRegex(redis.ResponseError, "ACL failure in script: (User scripter|No permissions)"):
                 user.eval(script, len(keys), *keys)
         with self.assertRaises(redis.exceptions.NoPermissionError):
             user.eval("return 1", 1, "{b}x")

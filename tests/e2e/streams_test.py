@@ -58,7 +58,8 @@ class StreamsTest(unittest.TestCase):
 
     def test_a_consumer_stops_waiting_for_what_is_gone(self):
         client = redis.Redis(port=self.start(1).ports[0], socket_timeout=20)
-        for command, error in (("DEL jobs", "no longer exists"), ("XGROUP DESTROY jobs mail", "NOGROUP")):
+        for command, error in (("DEL jobs", "NOGROUP"), ("XGROUP DESTROY jobs mail", "NOGROUP"),
+                               ("SET jobs 1", "WRONGTYPE")):
             client.xgroup_create("jobs", "mail", mkstream=True)
             consumer = client.connection_pool.get_connection("XREADGROUP")
             consumer.send_command("XREADGROUP", "GROUP", "mail", "one", "BLOCK", 0, "STREAMS", "jobs", ">")

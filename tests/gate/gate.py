@@ -30,6 +30,7 @@ SIMULATOR_RUNS = (
     (40, ["--clients", "counters,fields,carts,queues,boards,visitors"]),
     (40, ["--clients", "transactions,scripts,moves"]),
     (20, ["--clients", "locks,resets"]),
+    (20, ["--clients", "tokens"]),
 )
 E2E_JOBS = 3  # The tests wait for about half of their time, and each has its own ports and directories.
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]

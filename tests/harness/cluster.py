@@ -166,7 +166,7 @@ class Cluster:
         except TimeoutError as error:
             logs = "".join(f"\n{one.name} {one.condition()}:\n{one.log()[-1500:]}"
                            for one in self.nodes)
-            raise TimeoutError(f"{error}\n{redis_cli(node.port, 'CLUSTER', 'NODES')}{logs}") from None
+            raise TimeoutError(f"{error}\n{redis_cli(node.port, 'RING', 'MEMBERS')}{logs}") from None
 
     def _all_see_all(self):
         seen = f"members_up:{len(self.nodes)}"

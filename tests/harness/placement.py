@@ -1,5 +1,7 @@
 """Finds keys by the nodes that store them."""
 
+from redis.crc import key_slot
+
 from harness.clients import connect
 
 CANDIDATES_MAX = 10_000
@@ -17,7 +19,7 @@ class Placement:
                           for row in self._client.execute_command("RING", "OWNERS")]
 
     def partition(self, key):
-        return self._client.execute_command("CLUSTER", "KEYSLOT", key) * len(self._replicas) // 16384
+        return key_slot(self._client.get_encoder().encode(key)) * len(self._replicas) // 16384
 
     def replicas(self, key):
         """The first replica leads the partition while it is healthy."""

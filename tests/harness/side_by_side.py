@@ -10,7 +10,7 @@ from .process import Process, free_port
 
 
 def needs_redis_7_0(test):
-    """Skips a comparison of replies that have changed since the version that Kindred follows."""
+    """Skips a comparison of replies that was written for Debian's version of Redis."""
     version = subprocess.check_output(["redis-server", "--version"], text=True)
     return unittest.skipUnless(" v=7.0." in version, "this comparison needs redis-server 7.0")(test)
 

@@ -41,6 +41,7 @@
   X(leaderless_pop, "both sides of a network partition pop from a list")                           \
   X(list_ordered_by_node, "list elements are ordered by the writing node instead of by time")      \
   X(newest_hyperloglog_counts, "concurrent HyperLogLog versions are not merged")                   \
+  X(flush_wraps_at_sixteen, "FLUSHDB also empties every sixteenth database")                       \
   X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                          \
   X(old_location_visible, "a migrated key stays visible at its old location")                      \
   X(deleted_key_expires_too, "a key deleted just before its expiry is reported as expired")        \
@@ -138,6 +139,11 @@
   X(one_replica_expires_elements, "a replica that missed a PERSIST expires elements everywhere")   \
   X(expiry_removes_later_elements, "an expiry removes elements that were written after it")        \
   X(expiry_below_timestamp, "elements written with a fast clock survive their key's expiry")       \
+  X(field_ttl_outlives_value, "a field TTL applies to a value that was written later")             \
+  X(field_persist_unrecorded, "HPERSIST loses to an earlier HEXPIRE that it did not see")          \
+  X(increment_resets_field_ttl, "HINCRBY undoes a concurrent change of the TTL")                   \
+  X(retired_field_restamped, "retiring an expired field overrides unseen writes")                  \
+  X(field_removed_unconfirmed, "expired fields are removed while a replica is down")               \
   X(higher_type_shows, "a key written concurrently with two types shows the wrong one")            \
   X(leaderless_elements_refused, "HSET, SADD, HDEL and SREM are refused without a leader")         \
   X(early_delta_merged, "a replica merges a delta before the writes on which it depends")          \
@@ -146,6 +152,12 @@
   X(woken_clients_race, "clients woken together are served by speed, not in blocking order")       \
   X(stale_replica_kept, "a replica that missed a reap round is not emptied")                       \
   X(failed_tombstone_ignored, "a failed tombstone write leaves reap progress intact")              \
+  X(changed_key_evicted, "an eviction deletes a key that has changed since")                       \
+  X(eviction_spares_older, "an eviction leaves older values that it has not seen")                 \
+  X(eviction_hides_newer, "an eviction discards a newer SET that it has not seen")                 \
+  X(leader_ignores_opt_out, "a leader evicts a key whose keyspace forbids that")                   \
+  X(opted_out_key_chosen, "a key whose keyspace forbids eviction becomes a victim")                \
+  X(minority_evicts_collection, "a collection is evicted without a leader")                        \
   X(older_term_accepted, "a replica accepts entries of a term before the one it promised")         \
   X(promise_not_stored, "a replica votes without storing its promise")                             \
   X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \

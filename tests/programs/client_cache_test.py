@@ -2,6 +2,8 @@
 between the nodes are cut and healed. A value's age counts from when the next one was acknowledged."""
 
 import os
+import pathlib
+import subprocess
 import time
 
 from chaos.firewall import Firewall
@@ -47,6 +49,12 @@ class ClientCacheTest(ProgramCase):
         self.start_cache(self.start_nodes())
         self.wait_for_more("written", 20)
         self.assert_ages("no cut", AGE_MAX_S)
+
+    def test_current_redis_py_caches(self):
+        if self.on_redis or "KINDRED_REDIS_PY" not in os.environ:
+            self.skipTest("needs Kindred, and in KINDRED_REDIS_PY a Python with redis-py 5.1 or later")
+        app = pathlib.Path(__file__).parent / "apps" / "redis_py_cache.py"
+        subprocess.run([os.environ["KINDRED_REDIS_PY"], app, *self.start_nodes()], check=True, timeout=TIMEOUT_S)
 
     def test_client_cache_during_network_partitions(self):
         self.need_npm()

@@ -16,6 +16,7 @@ import redis
 from harness.cluster import READY, ROOT, Cluster, redis_cli
 from harness.packages import missing_node_packages, succeeds
 from harness.process import Process, free_port
+from harness.sentinel import agreed_entry_node
 from harness.wait import wait_until
 
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
@@ -137,6 +138,15 @@ class ProgramCase(unittest.TestCase):
         self.put_leader_first(key)
         proxy = self._start_haproxy([node.port for node in self.nodes])
         self.environment["REDIS_URL"] = f"redis://127.0.0.1:{proxy.port}"
+
+    def start_as_sentinels(self):
+        """Three nodes, which programs find by SENTINEL_PORTS. The first of self.nodes is the master."""
+        if self.on_redis:
+            self.skipTest("a single Redis has no Sentinels")
+        self.start_nodes()
+        entry = agreed_entry_node(self.nodes)
+        self.nodes.sort(key=lambda node: node is not entry)
+        self.environment["SENTINEL_PORTS"] = ",".join(str(node.port) for node in self.nodes)
 
     def kill_node_midway(self, program):
         """Kills the node of a running program that uses apps/rounds.*."""

@@ -52,6 +52,14 @@ class QueuesTest(ProgramCase):
     def test_sidekiq(self):
         self.need_ruby("sidekiq")
         self.start_behind_proxy("queue:default")
+        self.run_sidekiq()
+
+    def test_sidekiq_with_sentinel(self):
+        self.need_ruby("sidekiq")
+        self.start_as_sentinels()
+        self.run_sidekiq()
+
+    def run_sidekiq(self):
         worker = self.start("sidekiq", "-r", APPS / "sidekiq_jobs.rb", "-c", 1)
         worker.wait_for_log("working", TIMEOUT_S)
         # The interrupted BRPOP may lose a job, and a retry by redis-rb may duplicate one.

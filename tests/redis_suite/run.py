@@ -1,10 +1,13 @@
 #!/usr/bin/python3
-"""Redis's own tests against one node: tests/redis_suite/run.py CHECKOUT [UNIT ...]
+"""Redis's own tests against one node: tests/redis_suite/run.py [--redis] CHECKOUT [UNIT ...]
 
-CHECKOUT is a source tree of Redis 7.0.15, which is not kept here; it need not be built. Prints for each
-unit how many tests passed, how many pass on Redis itself in the same way, and which did not; exit code
-0 says that each of those is explained below."""
+CHECKOUT is a source tree of Redis 7.4.1, which is not kept here; it need not be built. KINDRED_REDIS74 names a
+redis-server 7.4, whose folder also has redis-cli and redis-benchmark. Prints for each unit how many tests passed,
+how many pass on Redis itself in the same way, and which did not; exit code 0 says that each of those is explained
+below. With --redis, the units run against that redis-server instead, to measure its counts."""
 
+import argparse
+import contextlib
 import os
 import pathlib
 import re
@@ -17,6 +20,7 @@ import tempfile
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
 
+from differential.run import start_redis  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 
 TAGS = ("-needs:debug -needs:repl -needs:save -needs:config-maxmemory -needs:config-resetstat "
@@ -24,8 +28,8 @@ TAGS = ("-needs:debug -needs:repl -needs:save -needs:config-maxmemory -needs:con
 BASE_PORT = 25000
 UNIT_TIMEOUT_S = 120
 # The tests often configure Redis's encodings of small values, which do not apply to Kindred.
-ENCODING_SETTING = re.compile(r"\b(?:r config set|config_set) "
-                              r"(?:(?:hash|set|list|zset|stream-node)-max-\S+|list-compress-depth) \S+"
+ENCODING_SETTING = re.compile(r"\b(?:r config set|config_set|config_get_set) "
+                              r"(?:(?:hash|set|list|zset|stream-node)-max-\S+|list-compress-depth) [^\s\]]+"
                               r"|\"(?:hash|set|list|zset|stream-node)-max-\S+\" \S+")
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
@@ -39,11 +43,22 @@ OWN_SERVER = "the rest of the unit wants a server that it configures itself"
 SERVED_LATER = "a blocked client is served shortly after the reply to the push"
 HUNDREDS = "~ trims in multiples of 100"
 BUFFERS = "connection buffers are managed and reported differently"
+LAZY_EXPIRY = "fails on Redis too: it needs DEBUG to keep expired fields"
 EXPLAINED = {
     "unit/bitops": {"SETBIT/BITFIELD only increase dirty": NO_DATASET_COUNTER},
     "unit/keyspace": {"Regression for pattern matching very long nested loops":
                           "Redis gives up on the pattern, here it finds what it should"},
     "unit/type/hash": {"Hash ziplist of various": "fails on Redis too: it sets how hashes are laid out"},
+    "unit/type/hash-field-expire": {
+        "HPEXPIRE - wrong number": "the error text is that of Redis 8",
+        "Lazy Expire - fields are lazy": LAZY_EXPIRY,
+        "Lazy Expire - HLEN": LAZY_EXPIRY,
+        "Lazy Expire - verify various": LAZY_EXPIRY,
+        "Test HSCAN with mostly expired": LAZY_EXPIRY,
+        "Test RENAME hash": LAZY_EXPIRY,
+        "Test HRANDFIELD deletes": "INFO has no expired_subkeys",
+        "Test SWAPDB": "SWAPDB can take longer than the field's TTL of 50 ms",
+    },
     "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER,
                        "PUSH resulting from BRPOPLPUSH affect WATCH": SERVED_LATER},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
@@ -82,9 +97,9 @@ EXPLAINED = {
         "CONFIG": "directives are Kindred's own",
     },
 }
-# The tests of each unit, and how many of them pass on redis-server 7.0.15 run in this way.
+# The tests of each unit, and how many of them pass on redis-server 7.4.7 run in this way.
 UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/type/incr": 23,
-         "unit/type/hash": 70, "unit/type/list": 220, "unit/type/set": 95, "unit/type/zset": 308,
+         "unit/type/hash": 70, "unit/type/hash-field-expire": 82, "unit/bitfield": 0, "unit/pubsubshard": 0, "unit/type/list": 220, "unit/type/set": 95, "unit/type/zset": 308,
          "unit/type/stream": 61, "unit/type/stream-cgroups": 48, "unit/sort": 52, "unit/bitops": 45,
          "unit/expire": 58, "unit/keyspace": 52, "unit/scan": 17, "unit/protocol": 19,
          "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 29, "unit/introspection": 27,
@@ -95,9 +110,26 @@ UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/ty
 SKIPPED = "/" + "|".join((
     "^Timedout (read-only|script does not)",  # NO_BUSY
     "^FUNCTION - test (function|script) kill($| not working)",  # NO_BUSY
+    "^Blocking XREADGROUP for stream key that has clients blocked on list",  # INFO has no total_blocking_keys.
 ))
 # Redis excludes these units for external servers, although most of their tests work.
-INTERNAL_UNITS = ("unit/acl", "unit/auth", "integration/redis-benchmark")
+INTERNAL_UNITS = ("unit/pubsubshard", "unit/acl", "unit/auth", "integration/redis-benchmark")
+
+
+def redis_program():
+    return pathlib.Path(os.environ["KINDRED_REDIS74"]).resolve()
+
+
+@contextlib.contextmanager
+def fresh_server(on_redis):
+    """Starts a server and yields its port."""
+    with contextlib.ExitStack() as stack:
+        if on_redis:
+            process, port = start_redis(stack.enter_context(tempfile.TemporaryDirectory()), redis_program())
+            stack.callback(process.kill)
+        else:
+            port = stack.enter_context(Cluster(1, {"storage-engine": "memory", "cluster-enabled": "no"})).ports[0]
+        yield port
 
 
 def prepared(checkout, folder):
@@ -106,10 +138,14 @@ def prepared(checkout, folder):
     shutil.copytree(checkout / "tests", folder / "tests")
     (folder / "src").mkdir()
     for program in ("redis-cli", "redis-benchmark", "redis-server"):
-        (folder / "src" / program).symlink_to(shutil.which(program))
+        (folder / "src" / program).symlink_to(redis_program().with_name(program))
     for unit in INTERNAL_UNITS:
         path = folder / "tests" / f"{unit}.tcl"
         path.write_text(path.read_text().replace("external:skip", ""))
+    # The first group of tests for field TTLs needs DEBUG only to switch active expiry off.
+    path = folder / "tests" / "unit" / "type" / "hash-field-expire.tcl"
+    text = path.read_text().replace("external:skip needs:debug", "hash", 1)
+    path.write_text(re.sub(r"r debug set-active-expire \d", "", text))
     for path in (folder / "tests").rglob("*.tcl"):
         text = path.read_text(errors="surrogateescape")
         path.write_text(ENCODING_SETTING.sub("", text), errors="surrogateescape")
@@ -150,11 +186,11 @@ def explanation(unit, name):
     return None
 
 
-def run_and_explain(checkout, unit):
+def run_and_explain(checkout, unit, on_redis):
     """Runs one unit against a fresh node and returns the number of unexplained failures."""
     unexplained = 0
-    with Cluster(1, {"storage-engine": "memory"}) as cluster:
-        output = run_unit(checkout, cluster.ports[0], unit)
+    with fresh_server(on_redis) as port:
+        output = run_unit(checkout, port, unit)
     passed = len(re.findall("^.ok.: ", output, re.MULTILINE))
     print(f"{unit}: {passed} passed of {UNITS.get(unit, '?')}", flush=True)
     misses = list(failures_of(output))
@@ -168,15 +204,19 @@ def run_and_explain(checkout, unit):
     return unexplained
 
 
-def main(checkout, units):
+def main(checkout, units, on_redis):
     with tempfile.TemporaryDirectory(prefix="kindred-redis-suite-") as folder:
         tests = prepared(pathlib.Path(checkout), pathlib.Path(folder))
-        unexplained = sum(run_and_explain(tests, unit) for unit in units or UNITS)
+        unexplained = sum(run_and_explain(tests, unit, on_redis) for unit in units or UNITS)
     print(f"{unexplained} unexplained")
     return 0 if unexplained == 0 else 1
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 2:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--redis", action="store_true", dest="on_redis")
+    parser.add_argument("checkout")
+    parser.add_argument("units", nargs="*")
+    if "KINDRED_REDIS74" not in os.environ:
         sys.exit(__doc__)
-    sys.exit(main(sys.argv[1], sys.argv[2:]))
+    sys.exit(main(**vars(parser.parse_args())))

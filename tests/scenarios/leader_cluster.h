@@ -100,7 +100,7 @@ class LeaderCluster : public ShardCluster {
     world_.now.mono_us += shard::Shard::kTickMs * 1000;
     world_.now.cluster_ms += shard::Shard::kTickMs;
     for (NodeId node = 1; node <= kNodes; ++node) {
-      if (shard(node).needs_tick()) {
+      if (shard(node).needs_tick() || shard(node).needs_slow_tick()) {
         shard(node).tick(world_.now);
       }
     }

@@ -119,6 +119,8 @@ constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
     {"serial", Workload::Kind::kSerial},
     {"bank", Workload::Kind::kBank},
     {"sessions", Workload::Kind::kSessions},
+    {"tokens", Workload::Kind::kTokens},
+    {"caches", Workload::Kind::kCaches},
 };
 
 /// Selects the workloads in a comma-separated list. Returns false if a name is unknown.
@@ -129,7 +131,7 @@ bool select_workloads(const std::string& list) {
   for (std::string word; std::getline(words, word, ',');) {
     const size_t before = workload_kinds.size();
     for (const auto& [name, kind] : kWorkloads) {
-      if (word == name || (word == "all" && kind != Workload::Kind::kSessions)) {
+      if (word == name || (word == "all" && kind < Workload::Kind::kSessions)) {
         workload_kinds.push_back(kind);
       }
     }
@@ -145,7 +147,9 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   Plan plan = make_plan(seed, seconds);
   Prng prng(seed * 2 + 0x5e1ec7);
   const bool has_sites = with_sites.value_or(prng.one_in(6) && !with_busy_disks);
-  if (has_sites && (workload_list.empty() || workload_list == "all") && prng.one_in(3)) {
+  if (std::ranges::count(workload_kinds, Workload::Kind::kCaches) != 0) {
+    add_caches(plan);
+  } else if (has_sites && (workload_list.empty() || workload_list == "all") && prng.one_in(3)) {
     add_workloads(plan, {Workload::Kind::kSessions});
   } else if (!workload_kinds.empty()) {
     plan.busy_disks = with_busy_disks;

@@ -17,6 +17,10 @@ def _run_round(client, number):
     yield client.incr("counter"), number
     yield client.hset("hash", number, number), 1
     yield client.sadd("set", number), 1
+    yield client.hincrby("overwritten", "field"), number
+    yield client.hgetall("overwritten"), {b"field": text}
+    yield client.sadd("repeated", "member"), int(number == 1)
+    yield client.smembers("repeated"), {b"member"}
     yield client.zadd("sorted", {number: number}), 1
     yield client.rpush("list", number), 1
     yield client.blpop("list", 10), (b"list", text)

@@ -26,6 +26,9 @@ DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "sloppy-quorum
               "anti-entropy-interval-ms": 500, "request-timeout-ms": 5000}
 REQUESTS_PER_SECOND = 60  # The rate of each writer.
 ROUNDS_PER_STAGE = 3
+# The baseline could not execute or store these.
+NEW_COMMANDS = ["HEXPIRE hash 3600 FIELDS 1 field:1", "SET lock b IFEQ a", "DELIFEQ lock b",
+                "CONFIG SET maxmemory 1gb"]
 
 
 def as_map(fields):
@@ -118,9 +121,14 @@ class UpgradeTest(unittest.TestCase):
         self.let_them_write()
         nodes = cluster.nodes
         self.roll(nodes[:-1], server_program(), "this version")
+        for command in NEW_COMMANDS:
+            with self.assertRaisesRegex(redis.ResponseError, "upgrade", msg=command):
+                redis.Redis(port=nodes[0].port).execute_command(*command.split())
         self.roll(nodes[:1], BASELINE, "the baseline again")
         self.roll([nodes[-1], nodes[0]], server_program(), "this version")
         wait_until(lambda: all(map(uses_newest_protocol, nodes)), 60, "the protocol version is raised")
+        for command in NEW_COMMANDS:
+            redis.Redis(port=nodes[0].port).execute_command(*command.split())
         self.let_them_write()
         self.stop_writers()
         self.assert_no_failures("at the end")
@@ -128,6 +136,13 @@ class UpgradeTest(unittest.TestCase):
         self.assertEqual(self.cluster.stop(), [0] * NODES)
         self.cluster.start()
         self.assert_all_there()
+
+    def test_both_releases_form_a_cluster(self):
+        cluster = Cluster(NODES, DIRECTIVES)
+        self.addCleanup(cluster.destroy)
+        cluster.nodes[0].use_program(BASELINE)
+        cluster.start()
+        self.assertFalse(any(map(uses_newest_protocol, cluster.nodes[1:])))
 
     def test_one_site(self):
         self.upgrade(Cluster(NODES, DIRECTIVES))

@@ -81,24 +81,15 @@ std::string read_word(record::ByteReader& reader) {
   return std::string(reader.sized());
 }
 
-uint8_t read_database(record::ByteReader& reader) {
-  const uint8_t database = reader.u8();
-  if (database >= kDatabases) {
-    reader.fail();
-  }
-  return database;
-}
-
 notifications::ChangeReport read_change_report(record::ByteReader& reader) {
   notifications::ChangeReport report{
       reader.u64(), reader.varint(), read_subscription(reader), read_subscription(reader), {}};
   notifications::Changes& changes = report.changes;
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    changes.votes.push_back({read_database(reader), read_word(reader), reader.u64(), reader.u8()});
+    changes.votes.push_back({reader.u8(), read_word(reader), reader.u64(), reader.u8()});
   }
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    changes.events.push_back(
-        {read_database(reader), read_word(reader), read_word(reader), reader.u32()});
+    changes.events.push_back({reader.u8(), read_word(reader), read_word(reader), reader.u32()});
   }
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     changes.keys.push_back({read_word(reader)});
@@ -118,6 +109,7 @@ bool has_valid_arguments(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kChannels:
     case notifications::PollQuery::Kind::kScriptRuns:
     case notifications::PollQuery::Kind::kScriptVerdict:
+    case notifications::PollQuery::Kind::kSentinelName:
       return query.words.size() == 1;
     default:
       return query.kind <= notifications::PollQuery::Kind::kScriptVerdict;

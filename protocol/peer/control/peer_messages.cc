@@ -22,6 +22,7 @@ enum class ControlKind : uint8_t {
   kBackup = 6,
   kProgressNotice = 8,
   kCatalog = 17,
+  kMemoryNotice = 18,
 };
 
 void write_health(record::ByteWriter& writer, const health::HealthMessage& message) {
@@ -116,6 +117,9 @@ std::string encode_control(const ControlMessage& message) {
   } else if (const auto* work = std::get_if<ProgressNotice>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kProgressNotice));
     writer.u64(work->id);
+  } else if (const auto* memory = std::get_if<MemoryNotice>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kMemoryNotice));
+    writer.u8(static_cast<uint8_t>(memory->pressure));
   } else if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kHealth));
     write_health(writer, *condition);
@@ -143,9 +147,9 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       for (uint16_t& partition : count.partitions) {
         partition = reader.u16();
       }
-      const DatabaseId database = count.database = reader.u8();
+      count.database = reader.u8();
       *message = std::move(count);
-      return reader.complete() && database < kDatabases;
+      return reader.complete();
     }
     case ControlKind::kCountKeysReply:
       *message = CountKeysReply{reader.u64(), reader.u64(), reader.boolean()};
@@ -164,6 +168,11 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     case ControlKind::kProgressNotice:
       *message = ProgressNotice{reader.u64()};
       return reader.complete();
+    case ControlKind::kMemoryNotice: {
+      const auto pressure = static_cast<health::MemoryPressure>(reader.u8());
+      *message = MemoryNotice{pressure};
+      return reader.complete() && pressure <= health::MemoryPressure::kFull;
+    }
     case ControlKind::kCatalog:
       *message = scripts::read_catalog_message(reader);
       return reader.complete();

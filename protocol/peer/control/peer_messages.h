@@ -10,6 +10,7 @@
 #include "protocol/peer/survey_topic.h"
 #include "replication/catalog/messages.h"
 #include "replication/causal/dot.h"
+#include "replication/health/memory_pressure.h"
 #include "replication/health/report.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
@@ -61,10 +62,16 @@ struct ProgressNotice {
   friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
+/// Reports whether the sender is over `maxmemory`. It needs protocol version 8.
+struct MemoryNotice {
+  health::MemoryPressure pressure = health::MemoryPressure::kNone;
+  friend bool operator==(const MemoryNotice&, const MemoryNotice&) = default;
+};
+
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
     std::variant<CountKeys, CountKeysReply, SurveyRequest, SurveyReply, health::HealthMessage,
-                 snapshot::BackupMessage, ProgressNotice, catalog::CatalogMessage>;
+                 snapshot::BackupMessage, ProgressNotice, catalog::CatalogMessage, MemoryNotice>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders
 /// return false for malformed input.

@@ -47,6 +47,7 @@ class RemoteKeys {
   /// partition and was not copied here. The caller must then access it through the next three
   /// methods, which correspond to those of ProcedureKeys.
   [[nodiscard]] bool use(const KeyRef& key);
+  bool contains(const KeyRef& key) const { return keys_.contains(key.key); }
   [[nodiscard]] bool precompute(const Operation& operation);
   Outcome take_result(const KeyRef& key);
   uint64_t fingerprint(const KeyRef& key) const { return keys_.at(key.key).fingerprint; }

@@ -67,6 +67,9 @@ std::optional<Outcome> try_operation(TermState& term, const Operation& operation
   if (is_large_operation(term.core, operation, *key) || !term.core.page_work.try_now(work)) {
     return std::nullopt;
   }
+  if (operation.kind == OpKind::kRead && operation.has_flag(op_flag::kWantUsage)) {
+    term.core.store.add_usage(operation.key, staging.time.now_ms, &*outcome);
+  }
   return outcome;
 }
 

@@ -404,6 +404,10 @@ bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
 bool Executor::run_write(Request& request, const Operation& operation, WorkingKey& key, Stamp above,
                          Now now) {
   KINDRED_ASSERT(!key.is_open, "Only the holder of its lock writes an open key.");
+  if (operation.modification == Modification::kEvict &&
+      !is_evictable(term_.core.topology.cluster().keyspaces, operation.key.key)) {
+    return complete(request, Outcome{});  // The requester did not know of the opt-out yet.
+  }
   types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
   // A key that is already in the batch is changed in place, unless the write may have to be undone.

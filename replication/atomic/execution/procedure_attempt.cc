@@ -51,8 +51,11 @@ bool ProcedureAttempt::open(const KeyRef& key) {
 }
 
 bool ProcedureAttempt::precompute(const Operation& operation) {
-  return is_at_participant(operation.key) ? remote_->precompute(operation)
-                                          : staged_.precompute(operation);
+  if (is_at_participant(operation.key)) {
+    return remote_->precompute(operation);
+  }
+  return (!wants_remote_usage(operation) || remote_->precompute(operation)) &&
+         staged_.precompute(operation);
 }
 
 void ProcedureAttempt::raise_write_quorum(const KeyRef& key) {
@@ -71,8 +74,14 @@ Outcome ProcedureAttempt::run(const Operation& operation) {
       !term_.core.topology.cluster().keyspaces.empty()) {
     raise_write_quorum(operation.key);
   }
-  return is_at_participant(operation.key) ? remote_->take_result(operation.key)
-                                          : staged_.run(operation);
+  if (is_at_participant(operation.key)) {
+    return remote_->take_result(operation.key);
+  }
+  Outcome outcome = staged_.run(operation);
+  if (wants_remote_usage(operation)) {
+    outcome.integer = remote_->take_result(operation.key).integer;
+  }
+  return outcome;
 }
 
 uint64_t ProcedureAttempt::fingerprint(const KeyRef& key) {

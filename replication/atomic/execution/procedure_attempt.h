@@ -53,6 +53,11 @@ class ProcedureAttempt final : private ProcedureKeys {
   bool is_contended() const override;
 
   bool is_at_participant(const KeyRef& key) { return remote_ != nullptr && remote_->use(key); }
+  /// A participant's copy of a key lacks its usage, so the participant has to be asked for that.
+  bool wants_remote_usage(const Operation& operation) const {
+    return operation.has_flag(op_flag::kWantUsage) && remote_ != nullptr &&
+           remote_->contains(operation.key);
+  }
   // These return nullopt if advance() should continue, and otherwise the result for it to return.
   std::optional<Progress> await_keys(Now now);
   std::optional<Progress> step(Decisions& decisions, Now now);

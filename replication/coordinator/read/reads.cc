@@ -498,6 +498,9 @@ void Reads::answer(Op& op, Now now) {
     outcome.state.siblings = std::move(read.merged.siblings);
     outcome.state.floor = read.merged.floor;
   }
+  if ((op.flags & op_flag::kWantUsage) != 0) [[unlikely]] {
+    core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
+  }
   if (!try_build_reply(op, &outcome, now)) {
     answer_in_background(op, std::move(outcome), now);
     return waits ? void() : end(op, now);
@@ -648,6 +651,9 @@ void Reads::answer_from_paged(Op& op, Now now) {
 }
 
 void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {
+  if ((op.flags & op_flag::kWantUsage) != 0) [[unlikely]] {
+    core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
+  }
   outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
   parts_.requests.end(op, std::move(outcome), now);
 }

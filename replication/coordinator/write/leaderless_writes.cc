@@ -69,6 +69,7 @@ bool LeaderlessWrites::may_run_leaderless(const Operation& operation) {
     case Modification::kExpire:
     case Modification::kPersist:
       return true;
+    case Modification::kEvict:
     case Modification::kProcedure:
       return operation.has_flag(op_flag::kMergeable);
     case Modification::kElements:

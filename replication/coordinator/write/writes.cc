@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/core/tombstone_grace.h"
 #include "replication/types/string/chunks.h"
 
 namespace kindred::coordinator {
@@ -742,8 +743,18 @@ void Writes::resend_for_wait(Op& op, const Operation& operation, const core::Loc
 /// Returns true if `state` includes or has replaced each write that a WAIT names. A write that was
 /// flushed, or that is old enough for tombstone cleanup, may have left no trace.
 bool Writes::holds_awaited(const Operation& operation, const State& state, Now now) const {
+  // Under a volatile policy, nothing shows whether a missing key had a TTL.
+  const bool may_be_evicted =
+      core_.metrics.evicted_keys != 0 && !core_.config.cache.is_volatile() &&
+      core::is_cached(core_.config, core_.topology.cluster().keyspaces, operation.key.key);
+  const uint64_t reaped_ms =
+      may_be_evicted ? stamp_unix_ms(core_.round_marks.rounds(operation.key.partition).committed)
+                     : 0;
   return std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
+    // Reaping the write would also have removed an older state.
+    const bool is_older = !state.never_written() && state.highest_stamp() < dot.stamp;
     return state.context.covers(dot) || dot.stamp <= core_.topology.dead().up_to(operation.key) ||
+           (!is_older && stamp_unix_ms(dot.stamp) + core::kEvictedGraceMs <= reaped_ms) ||
            stamp_unix_ms(dot.stamp) + core_.config.tombstone_grace_ms < now.cluster_ms;
   });
 }

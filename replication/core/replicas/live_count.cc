@@ -3,6 +3,8 @@
 #include <bit>
 #include <tuple>
 
+#include "replication/causal/field_ttl.h"
+#include "replication/causal/write.h"
 #include "replication/core/replicas/replica_tree.h"
 
 namespace kindred::core {
@@ -25,11 +27,10 @@ size_t versions_of(const State& state) {
 }
 
 /// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
-uint64_t latest_expiry_ms(const State& state) {
-  const ExpiryTimes expiry_times(state);
+uint64_t latest_expiry_ms(const State& state, const ExpiryTimes& expiry_times) {
   uint64_t last_ms = 0;
   for (const Sibling& sibling : state.siblings) {
-    const uint64_t expiry_time_ms = expiry_times.expiry_time_ms(sibling);
+    const uint64_t expiry_time_ms = expiry_times.removal_time_ms(sibling);
     if (expiry_time_ms == 0) {
       return 0;
     }
@@ -55,7 +56,12 @@ KeyStats key_stats_of_written(const State& state) {
   } else if (!state.siblings.empty()) {
     stats.siblings = versions_of(state);
     stats.size = key_size(state);
-    stats.expiry_time_ms = latest_expiry_ms(state);
+    const ExpiryTimes expiry(state);
+    stats.expiry_time_ms = latest_expiry_ms(state, expiry);
+    stats.field_expiry_ms =
+        expiry.has_retired_fields() ? kRetiredFieldMs : expiry.next_field_expiry_ms();
+  } else {
+    stats.is_evicted = is_evicted(state);
   }
   stats.written = true;
   stats.clock = state.context.vector().size() + state.context.dots().size();
@@ -65,9 +71,11 @@ KeyStats key_stats_of_written(const State& state) {
   return stats;
 }
 
-void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t now_ms) {
+void LiveCount::change(std::string_view key, const KeyStats& before, const KeyStats& after,
+                       uint64_t now_ms) {
   if (before.written == after.written && before.siblings == after.siblings &&
-      before.clock == after.clock && before.expiry_time_ms == after.expiry_time_ms) {
+      before.clock == after.clock && before.expiry_time_ms == after.expiry_time_ms &&
+      before.size == after.size) {
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
@@ -81,28 +89,32 @@ void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t n
     ++by_siblings_[histogram_bucket(after.siblings)];
     ++by_clock_[histogram_bucket(after.clock)];
   }
-  auto add = [this](const KeyStats& stats, int64_t by) {
+  auto add = [this, key](const KeyStats& stats, int64_t by) {
+    const int64_t bytes = by * static_cast<int64_t>(live_bytes_of(key, stats));
     if (stats.live && stats.expiry_time_ms == 0) {
       live_ += by;
+      live_bytes_ += bytes;
     } else if (stats.live) {
-      add_expiring(stats.expiry_time_ms, by);
+      add_expiring(stats.expiry_time_ms, {by, bytes});
     }
   };
   add(before, -1);
   add(after, +1);
 }
 
-void LiveCount::add_expiring(uint64_t expiry_time_ms, int64_t by) {
+void LiveCount::add_expiring(uint64_t expiry_time_ms, Amount by) {
   const uint64_t tick = tick_of(expiry_time_ms);
   if (tick <= passed_tick_) {
     return;  // The key has already expired, so it is not in the count.
   }
-  live_ += by;
-  expiring_ += by;
-  expiry_sum_ += tick * static_cast<uint64_t>(by);
-  auto found = expiries_.try_emplace(tick, 0).first;
-  found->second += by;
-  if (found->second == 0) {
+  live_ += by.keys;
+  live_bytes_ += by.bytes;
+  expiring_ += by.keys;
+  expiry_sum_ += tick * static_cast<uint64_t>(by.keys);
+  auto found = expiries_.try_emplace(tick).first;
+  found->second.keys += by.keys;
+  found->second.bytes += by.bytes;
+  if (found->second.keys == 0) {
     expiries_.erase(found);
   }
 }
@@ -110,6 +122,11 @@ void LiveCount::add_expiring(uint64_t expiry_time_ms, int64_t by) {
 uint64_t LiveCount::live(uint64_t now_ms) {
   expire(now_ms);
   return static_cast<uint64_t>(std::max<int64_t>(live_, 0));
+}
+
+uint64_t LiveCount::live_bytes(uint64_t now_ms) {
+  expire(now_ms);
+  return static_cast<uint64_t>(std::max<int64_t>(live_bytes_, 0));
 }
 
 uint64_t LiveCount::dead(uint64_t now_ms) {
@@ -143,12 +160,14 @@ entropy::SavedKeyCounts LiveCount::saved_counts() const {
   counts.by_siblings = by_siblings_;
   counts.by_clock = by_clock_;
   counts.live = static_cast<uint64_t>(live_);
+  counts.live_bytes = static_cast<uint64_t>(live_bytes_);
   counts.written = static_cast<uint64_t>(written_);
   counts.crowded = static_cast<uint64_t>(crowded_);
   counts.expiring = static_cast<uint64_t>(expiring_);
   counts.passed_tick = passed_tick_;
-  for (const auto& [tick, keys] : expiries_) {
-    counts.dying.emplace_back(tick, static_cast<uint64_t>(keys));
+  for (const auto& [tick, amount] : expiries_) {
+    counts.dying.push_back(
+        {tick, static_cast<uint64_t>(amount.keys), static_cast<uint64_t>(amount.bytes)});
   }
   return counts;
 }
@@ -157,14 +176,16 @@ void LiveCount::restore(const entropy::SavedKeyCounts& counts) {
   by_siblings_ = counts.by_siblings;
   by_clock_ = counts.by_clock;
   live_ = static_cast<int64_t>(counts.live);
+  live_bytes_ = static_cast<int64_t>(counts.live_bytes);
   written_ = static_cast<int64_t>(counts.written);
   crowded_ = static_cast<int64_t>(counts.crowded);
   expiring_ = static_cast<int64_t>(counts.expiring);
   passed_tick_ = counts.passed_tick;
   expiries_.clear();
   expiry_sum_ = 0;
-  for (const auto& [tick, keys] : counts.dying) {
-    expiries_.emplace_hint(expiries_.end(), tick, static_cast<int64_t>(keys));
+  for (const auto& [tick, keys, bytes] : counts.dying) {
+    expiries_.emplace_hint(expiries_.end(), tick,
+                           Amount{static_cast<int64_t>(keys), static_cast<int64_t>(bytes)});
     expiry_sum_ += tick * keys;
   }
 }
@@ -173,7 +194,9 @@ void LiveCount::expire(uint64_t now_ms) {
   // If the clock jumps back, keys stay counted as expired, so that none is subtracted twice.
   passed_tick_ = std::max(passed_tick_, now_ms / kTickMs);
   while (!expiries_.empty() && expiries_.begin()->first <= passed_tick_) {
-    const auto [tick, keys] = *expiries_.begin();
+    const uint64_t tick = expiries_.begin()->first;
+    const auto [keys, bytes] = expiries_.begin()->second;
+    live_bytes_ -= bytes;
     live_ -= keys;
     expiring_ -= keys;
     expired_ += static_cast<uint64_t>(std::max<int64_t>(keys, 0));

@@ -21,7 +21,8 @@ struct KeyStats {
   bool live = false;
   /// The time at which the last sibling expires, or 0 if the key never expires.
   uint64_t expiry_time_ms = 0;
-  bool written = false;  // True for both live keys and tombstones.
+  bool written = false;     // True for both live keys and tombstones.
+  bool is_evicted = false;  // True for the tombstone of an eviction.
   /// The number of stored versions, including expired ones. A collection counts as one.
   size_t siblings = 0;
   /// True if the key's version vector has enough obsolete entries to be worth pruning.
@@ -31,6 +32,8 @@ struct KeyStats {
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
   KeySize size = {};
   pages::FileId file = 0;  // The pages that the stored record refers to, or 0.
+  /// The earliest expiry time of a hash field, which may be kRetiredFieldMs, or 0 for none.
+  uint64_t field_expiry_ms = 0;
 };
 [[nodiscard]] KeyStats key_stats_of_written(const State& state);
 [[nodiscard]] inline KeyStats key_stats(const State& state) {
@@ -44,6 +47,16 @@ constexpr bool needs_pruning(size_t clock, size_t siblings) {
   return clock > std::min(siblings, KeyStats::kActorsMax) + kUsualEntries;
 }
 
+/// Returns what a key counts towards `maxmemory` until it expires: its name and data, and roughly
+/// the overhead that it would have in Redis.
+inline uint64_t live_bytes_of(std::string_view key, const KeyStats& stats) {
+  constexpr uint64_t kBytesPerKey = 64;
+  constexpr uint64_t kBytesPerElement = 16;
+  const bool is_string = stats.size.type == kTypeString || stats.size.type == kTypeChunk;
+  const uint64_t overhead = kBytesPerKey + (is_string ? 0 : kBytesPerElement * stats.size.elements);
+  return stats.live ? key.size() + stats.size.bytes + overhead : 0;
+}
+
 /// Counts the live keys of one database in one replica. Expiry times are grouped into ticks of
 /// kTickMs, rounded up, so expired keys are subtracted without being read.
 class LiveCount {
@@ -53,7 +66,9 @@ class LiveCount {
   /// or more.
   using SiblingHistogram = std::array<uint64_t, 7>;
 
-  void change(const KeyStats& before, const KeyStats& after, uint64_t now_ms);
+  void change(std::string_view key, const KeyStats& before, const KeyStats& after, uint64_t now_ms);
+  /// Returns the sum of live_bytes_of() over the live keys.
+  uint64_t live_bytes(uint64_t now_ms);
   uint64_t live(uint64_t now_ms);
   /// Returns the number of live keys that have a TTL.
   uint64_t expiring(uint64_t now_ms);
@@ -75,26 +90,34 @@ class LiveCount {
   void restore(const entropy::SavedKeyCounts& counts);
 
  private:
-  void add_expiring(uint64_t expiry_time_ms, int64_t by);
+  struct Amount {
+    int64_t keys = 0;
+    int64_t bytes = 0;
+  };
+
+  void add_expiring(uint64_t expiry_time_ms, Amount by);
   void expire(uint64_t now_ms);
   static uint64_t tick_of(uint64_t ms) { return ms / kTickMs + 1; }
 
   SiblingHistogram by_siblings_{};
   SiblingHistogram by_clock_{};
   int64_t live_ = 0;
+  int64_t live_bytes_ = 0;
   int64_t written_ = 0;
   int64_t crowded_ = 0;
   int64_t expiring_ = 0;
   uint64_t expired_ = 0;
   uint64_t expiry_sum_ = 0;  // The sum of the expiry ticks of all keys in `expiries_`, modulo 2^64.
   uint64_t passed_tick_ = 0;  // Keys that expire up to this tick have already been subtracted.
-  std::map<uint64_t, int64_t> expiries_;  // The number of keys that expire in each future tick.
+  std::map<uint64_t, Amount> expiries_;  // What expires in each future tick.
 };
 
 /// Holds a replica's LiveCount for each database. The accessors return sums over all databases.
 class ReplicaKeyCounts {
  public:
   LiveCount& of(DatabaseId database) { return database == 0 ? first_ : others_[database]; }
+  /// Returns whether the database has a count. If not, it has no keys, and of() would create one.
+  bool has(DatabaseId database) const { return database == 0 || others_.contains(database); }
   /// Calls visit(DatabaseId, LiveCount&) for database 0 and for each other database that has been
   /// used.
   template <typename Visit>

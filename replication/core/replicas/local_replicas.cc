@@ -57,10 +57,10 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
   const DatabaseId database = database_of(key.key);
   const bool is_uncounted = is_first && has_database(replica.sweep->recounted_databases, database);
   if (replica.is_counted) {
-    replica.count.of(database).change(is_uncounted ? KeyStats() : before, after, now_ms);
+    replica.count.of(database).change(key.key, is_uncounted ? KeyStats() : before, after, now_ms);
   } else if (replica.first_count) {
     const bool is_unread = replica.first_count->note_written(key);
-    replica.count.of(database).change(is_unread ? KeyStats() : before, after, now_ms);
+    replica.count.of(database).change(key.key, is_unread ? KeyStats() : before, after, now_ms);
   }
   size_ranking_.note(key, after, now_ms);
   if (before.digest != after.digest) {
@@ -71,6 +71,19 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
 
 uint32_t LocalReplicas::count(ReplicaState state) const {
   return static_cast<uint32_t>(std::ranges::count(replicas_, state, &LocalReplica::state));
+}
+
+LiveData LocalReplicas::live_data(uint64_t now_ms) {
+  LiveData sum;
+  for (LocalReplica& replica : replicas_) {
+    if (replica.is_assigned()) {
+      replica.count.for_each([&](DatabaseId, LiveCount& count) {
+        sum.keys += count.live(now_ms);
+        sum.bytes += count.live_bytes(now_ms);
+      });
+    }
+  }
+  return sum;
 }
 
 uint32_t LocalReplicas::uncounted() const {

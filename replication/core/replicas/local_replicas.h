@@ -43,8 +43,8 @@ enum class ReplicaState : uint8_t {
 /// that is written before the sweep reaches it has already been counted, so it is recorded here and
 /// skipped. Keys are identified by hash, so a collision may skip an unchanged key.
 struct SweepProgress {
-  DatabaseSet recounted_databases =
-      0;  // The databases whose key counts were reset when the sweep started.
+  /// The databases whose key counts were reset when the sweep started.
+  DatabaseSet recounted_databases = {};
   bool has_begun = false;
   uint16_t slot = 0;  // `slot`, `hash` and `key` identify the last record that was swept.
   uint64_t hash = 0;
@@ -141,6 +141,12 @@ inline bool has_kept_writes_of(const LocalReplica& replica, ActorId actor) {
   return replica.actor == actor || replica.actor == successor_of(actor);
 }
 
+/// The keys that are neither deleted nor expired, and their size according to live_bytes_of().
+struct LiveData {
+  uint64_t keys = 0;
+  uint64_t bytes = 0;
+};
+
 /// The replicas of one shard, indexed by partition. The partitions of other shards have the state
 /// kNone.
 class LocalReplicas {
@@ -156,6 +162,8 @@ class LocalReplicas {
   uint32_t count(ReplicaState state) const;
   /// Returns the number of replicas whose keys have not been counted since the startup.
   uint32_t uncounted() const;
+  /// Sums up the replicas that are assigned to this node.
+  LiveData live_data(uint64_t now_ms);
   SizeRanking& size_ranking() { return size_ranking_; }
   /// Prefetches the memory that note_change() will access.
   void expect_change(const KeyRef& key) const {

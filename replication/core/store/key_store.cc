@@ -80,10 +80,26 @@ PreparedWrite::Context KeyStore::write_context() {
   return {parts_.config.paging, &parts_.ports.page_cache(), parts_.ports.random()};
 }
 
-void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
-                           StoreToken token, Now now) {
+void KeyStore::add_usage(const KeyRef& key, uint64_t now_ms, Outcome* read) const {
+  if (observer_ != nullptr) {
+    const uint64_t written_ms = stamp_unix_ms(read->state.highest_stamp());
+    read->integer = observer_->usage_of(key, written_ms, now_ms).packed();
+  }
+}
+
+void KeyStore::update_derived(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                              Now now) {
   parts_.replicas.note_change(key, before, after, now.cluster_ms);
   parts_.expiries.note_change(key, before, after, now.cluster_ms);
+  parts_.field_expiries.note_change(key, before, after, now.cluster_ms);
+  if (observer_ != nullptr) {
+    observer_->on_key_changed(key, before, after, now.cluster_ms);
+  }
+}
+
+void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                           StoreToken token, Now now) {
+  update_derived(key, before, after, now);
   if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
     parts_.logs->on_key_changed(key);
   }

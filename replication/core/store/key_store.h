@@ -5,10 +5,12 @@
 
 #include <algorithm>
 #include "replication/core/expiry/expiry_index.h"
+#include "replication/core/expiry/field_expiry_queue.h"
 #include "replication/core/hints/hint_tracker.h"
 #include "replication/core/partition_logs.h"
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
+#include "replication/core/store/key_observer.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/core/store/prepared_write.h"
 #include "replication/core/store/storage_health.h"
@@ -35,11 +37,19 @@ class KeyStore {
     KeyChanges& key_changes;
     AwaitedKeys& awaited;
     ExpiryIndex& expiries;
+    FieldExpiryQueue& field_expiries;
     HintTracker& hints;
     PartitionLogs* const& logs;
   };
 
   explicit KeyStore(const Parts& parts) : parts_(parts) {}
+
+  /// Sets or clears the observer, which must stay valid while keys are stored.
+  void set_observer(KeyObserver* observer) { observer_ = observer; }
+  /// Completes the outcome of a read with op_flag::kWantUsage.
+  void add_usage(const KeyRef& key, uint64_t now_ms, Outcome* read) const;
+  /// Updates what is derived from a key. The commit functions do this themselves.
+  void update_derived(const KeyRef& key, const KeyStats& before, const KeyStats& after, Now now);
 
   /// Encodes the state into a Value that owns its bytes.
   [[nodiscard]] Value encode_owned(const KeyRef& key, const State& state) {
@@ -132,6 +142,7 @@ class KeyStore {
                    StoreToken token, Now now);
 
   const Parts parts_;
+  KeyObserver* observer_ = nullptr;
   std::map<uint64_t, KeyHolder> to_rewrite_;  // Keyed by key hash.
 };
 

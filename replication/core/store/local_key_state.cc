@@ -22,6 +22,31 @@ LocalKeyState merge_into_state(const LocalKeyState& held, const State& other) {
   return {needs_elements ? merge(held.large->full_state(), other) : merge(held.state, other)};
 }
 
+/// Returns when the last hash field of a stripped state expires, or UINT64_MAX for never.
+uint64_t last_field_expiry_ms(const State& stripped) {
+  uint64_t last_ms = 0;
+  for (const Sibling& sibling : stripped.siblings) {
+    if (sibling.type == kTypeHash) {
+      last_ms = std::max(last_ms, sibling.expire_at_ms == 0 ? UINT64_MAX : sibling.expire_at_ms);
+    }
+  }
+  return last_ms;
+}
+
+/// Field TTLs cannot be merged without the names. Unless one replica has seen all writes of the
+/// other, the hash therefore counts as alive for as long as it does on either.
+void merge_scanned_field_ttls(const State& a, const State& b, State* merged) {
+  const uint64_t last_ms = includes_context(a.context, b.context) ? last_field_expiry_ms(a)
+                           : includes_context(b.context, a.context)
+                               ? last_field_expiry_ms(b)
+                               : std::max(last_field_expiry_ms(a), last_field_expiry_ms(b));
+  for (Sibling& sibling : merged->siblings) {
+    if (sibling.type == kTypeHash) {
+      sibling.expire_at_ms = std::max(last_ms, kRetiredFieldMs);
+    }
+  }
+}
+
 }  // namespace
 
 LocalKeyState LocalKeyState::of(types::Collection collection) {
@@ -79,11 +104,12 @@ LocalKeyState LocalKeyState::without_flushed(Stamp dead_up_to) const {
 /// result is exact, because all elements count as one version and newer elements never expire
 /// before older ones.
 KeyStats key_stats(const types::Collection& collection) {
-  const bool never_expires = collection.type() != kTypeChunk &&
+  const bool never_expires = collection.type() != kTypeChunk && !collection.has_field_ttls() &&
                              collection.expiry_markers().empty() && collection.size() > 0;
   KeyStats stats = never_expires ? key_stats(collection.head()) : key_stats(collection.summary());
   if (never_expires) {
     stats.live = true;
+    stats.is_evicted = false;
     stats.siblings = 1;
   }
   stats.needs_pruning = needs_pruning(stats.clock, collection.size());
@@ -108,9 +134,7 @@ KeyStats key_stats(const RangeEntry& entry, const State& state) {
 
 void strip_for_scan(const RangeEntry& entry, State* state) {
   state->round = entry.full_digest != 0 ? kRoundOfSummaries : state->round;
-  for (Sibling& sibling : state->siblings) {
-    sibling.value = Value{};
-  }
+  strip_values(*state);
 }
 
 /// Merges two states that may be collection summaries. A summary has all expiry markers but omits
@@ -127,6 +151,9 @@ State merge_scanned(const State& a, const State& b) {
       std::sort(merged.siblings.begin(), merged.siblings.end(),
                 [](const Sibling& x, const Sibling& y) { return x.dot < y.dot; });
     }
+  }
+  if (ExpiryTimes(a).has_field_ttls() || ExpiryTimes(b).has_field_ttls()) {
+    merge_scanned_field_ttls(a, b, &merged);
   }
   merged.round = std::ranges::any_of(merged.siblings, is_element) ? a.round | b.round : 0;
   return merged;

@@ -15,16 +15,19 @@ constexpr std::string_view kPhaseTaken =
 
 /// Gives every database an explicit entry in `next->databases`, so that it can be edited.
 void list_databases(ClusterConfig* next) {
-  for (auto id = static_cast<DatabaseId>(next->databases.size()); id < kDatabases; ++id) {
-    next->databases.push_back({id, next->flush_stamp});
+  std::vector<Database> listed(
+      std::max<size_t>(next->supported_databases(), next->databases.size()));
+  for (size_t id = 0; id < listed.size(); ++id) {
+    listed[id] = next->database(static_cast<DatabaseId>(id));
   }
+  next->databases = std::move(listed);
 }
 
 /// Clears `next->databases` if every database has its default index and flush timestamp, so that
 /// equivalent configurations are encoded identically.
 void drop_needless_list(ClusterConfig* next) {
-  for (DatabaseId id = 0; id < kDatabases; ++id) {
-    if (next->database(id) != Database{id, next->flush_stamp}) {
+  for (size_t id = 0; id < next->databases.size(); ++id) {
+    if (next->databases[id] != Database{static_cast<uint8_t>(id), next->flush_stamp}) {
       return;
     }
   }
@@ -46,8 +49,8 @@ bool is_at(const KeyMigration& key_migration, KeyMigration::Phase phase, uint64_
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
   list_databases(next);
   bool has_new_flush = false;
-  for (DatabaseId id = 0; id < kDatabases; ++id) {
-    if (has_database(flushed, id) && next->databases[id].flush_stamp < stamp) {
+  for (size_t id = 0; id < next->databases.size(); ++id) {
+    if (flushed[id] && next->databases[id].flush_stamp < stamp) {
       next->databases[id].flush_stamp = stamp;
       has_new_flush = true;
     }
@@ -61,6 +64,9 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
 
 std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
                            ClusterConfig* next) {
+  if (std::max(one, other) >= next->supported_databases()) {
+    return "ERR DB index is out of range";
+  }
   const DatabaseId first = seen.database_numbered(one);
   const DatabaseId second = seen.database_numbered(other);
   const std::pair numbers(next->database(first).number, next->database(second).number);

@@ -212,7 +212,8 @@ void Discovery::decide_formation(LocalTime now) {
     joiner_.forget_cluster();
     store_promise(promise->promise);
   } else if (auto* ready = std::get_if<FormationReady>(&decision)) {
-    form_cluster(std::move(ready->members));
+    form_cluster(std::move(ready->members),
+                 std::min(ready->newest_protocol, settings_.protocols.newest));
   } else {
     ports_.log(LogLevel::kNotice,
                "The node chosen to form the cluster is gone; restarting cluster formation with a "
@@ -243,20 +244,27 @@ void Discovery::note_waiting(const std::string& reason, LocalTime now) {
   ports_.log(LogLevel::kNotice, "Waiting for a cluster: " + reason);
 }
 
-void Discovery::form_cluster(std::vector<Member> members) {
+void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protocol) {
   KINDRED_ASSERT(synced_promise_.is_none(),
                  "A node that has promised to join another node never forms a cluster.");
   std::ranges::sort(members, {}, &Member::id);
   auto config = std::make_shared<ClusterConfig>();
   config->cluster_id = ports_.random();
   config->epoch = 1;
-  config->protocol_version = settings_.protocols.oldest;
+  config->protocol_version = protocol;
   config->replicas = settings_.replicas;
   config->ring = BalancedClaim().place(nullptr, claims_of(members),
                                        {settings_.partition_count, settings_.replicas});
   config->members = std::move(members);
   config->tag_keys.push_back(random_tag_key(ports_));
   config->keyspaces = settings_.keyspaces;
+  if (!config->supports(kProtocolVersion8) &&
+      std::ranges::any_of(config->keyspaces,
+                          [](const Keyspace& one) { return one.evict.has_value(); })) {
+    return store_.fail(
+        "cannot form a cluster with the keyspace option 'evict'; upgrade all nodes to Kindred 0.10 "
+        "or later, or remove the option");
+  }
   if (const std::string error = add_layers(config.get()); !error.empty()) {
     return store_.fail("cannot form a cluster with the configured keyspaces: " + error);
   }

@@ -303,6 +303,7 @@ FormationDecision Formation::decide_unbound(const Closure& closure) const {
       return FormationWait{"no agreement to form the cluster yet from " + node_text(hello->member)};
     }
     ready.members.push_back(hello->member);
+    ready.newest_protocol = std::min(ready.newest_protocol, hello->newest_protocol);
   }
   return ready;
 }

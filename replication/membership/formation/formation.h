@@ -25,6 +25,7 @@ struct FormationPromise {
 /// The decision to form a cluster of these members, which include this node.
 struct FormationReady {
   std::vector<Member> members;
+  ProtocolVersion newest_protocol = UINT16_MAX;  // The newest that all the others support.
 };
 /// The decision to restart cluster formation with new node and directory ids, which releases this
 /// node from its promise. This breaks the deadlock in which every node has promised to join a node

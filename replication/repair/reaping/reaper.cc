@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
+#include "replication/causal/write.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/store/local_key_state.h"
+#include "replication/core/tombstone_grace.h"
 
 namespace kindred::repair {
 
@@ -17,10 +19,17 @@ constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kPageBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
 constexpr uint64_t kResendCommitUs = 200'000;
-// The upper limit on the grace period before an expired key is removed. It is short because the
-// key's value still uses space. The same period separates two full scans of a replica.
-constexpr uint64_t kExpiredGraceMsMax = 60'000;
 constexpr uint64_t kIdleMsMax = 24ULL * 3600 * 1000;
+
+// A cache can create a tombstone for every write. Its rounds are therefore larger and more
+// frequent, and are paced by the number of tombstones instead of the background budget.
+constexpr uint32_t kCacheItemsMax = 512;
+constexpr size_t kCacheRoundsAtOnce = 8;
+constexpr uint64_t kCacheCycleUs = 3'000'000;
+// A cache's scan may read this many records for each one that it can expect to remove, and one more
+// for each interval that has passed since the partition's last scan.
+constexpr uint64_t kScannedPerReaped = 5;
+constexpr uint64_t kUsPerScannedRecord = 10'000;
 
 }  // namespace
 
@@ -45,16 +54,26 @@ bool Reaper::active() const {
 }
 
 void Reaper::start_cycle(Now now) {
+  if (is_cycle_ && !is_cache()) {
+    return;
+  }
+  // Stop ignoring incoming copies of recently removed tombstones. If one survived a crash on some
+  // replica, it may now spread again and be removed by a later cleanup.
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    core_.replicas.at(static_cast<uint16_t>(p)).reaped.clear();
+  }
+  queue_due_partitions(now);
+}
+
+void Reaper::queue_due_partitions(Now now) {
   if (!core_.topology.has_cluster() || core_.draining || is_cycle_) {
     return;
   }
+  cycle_began_us_ = now.mono_us;
   waiting_ = 0;
   held_up_by_ = 0;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    // Stop ignoring incoming copies of recently removed tombstones. If one survived a crash on some
-    // replica, it may now spread again and be removed by a later cleanup.
-    core_.replicas.at(partition).reaped.clear();
     if (core_.topology.is_mine(partition) && is_due(partition, now)) {
       due_.push_back(partition);
     }
@@ -67,15 +86,18 @@ void Reaper::start_cycle(Now now) {
 /// to remove.
 bool Reaper::is_due(uint16_t partition, Now now) {
   const auto owners = core_.topology.owners(partition);
-  if (owners.empty() || owners.front() != core_.self) {
+  if (owners.empty() || owners.front() != core_.self ||
+      (is_cache() && !is_worth_scanning(partition, now))) {
     return false;
   }
   core::LocalReplica& replica = core_.replicas.at(partition);
   if (const auto found = passes_.find(partition); found != passes_.end()) {
     const Pass& pass = found->second;
-    const bool is_paused = now.mono_us < pass.paused_until_us;
+    const bool is_paused = !is_cache() && now.mono_us < pass.paused_until_us;
+    // A cache creates tombstones behind the scan all the time, and `dead_left` includes them.
+    const uint64_t known_dead = is_cache() ? pass.in_grace : pass.dead_left;
     const bool idles =
-        now.mono_us < pass.idles_until_us && replica.count.dead(now.cluster_ms) == pass.dead_left;
+        now.mono_us < pass.idles_until_us && replica.count.dead(now.cluster_ms) == known_dead;
     if (is_paused || idles) {
       return false;
     }
@@ -89,12 +111,29 @@ bool Reaper::is_due(uint16_t partition, Now now) {
          (!is_counted || replica.count.dead(now.cluster_ms) != 0 || replica.count.crowded() != 0);
 }
 
+/// Returns whether a cache's partition has gathered enough dead keys, or rested long enough, to pay
+/// for reading all its records.
+bool Reaper::is_worth_scanning(uint16_t partition, Now now) {
+  const auto [found, is_new] = passes_.try_emplace(partition);
+  Pass& pass = found->second;
+  pass.scanned_us = is_new ? now.mono_us : pass.scanned_us;
+  core::ReplicaKeyCounts& count = core_.replicas.at(partition).count;
+  const uint64_t dead = count.dead(now.cluster_ms);
+  const uint64_t removable = dead - std::min(dead, pass.in_grace);
+  return pass.is_begun ||
+         count.live(now.cluster_ms) + dead <=
+             removable * kScannedPerReaped + (now.mono_us - pass.scanned_us) / kUsPerScannedRecord;
+}
+
 void Reaper::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
   eraser_.tick();
   lookup_.tick(now);
+  if (is_cache() && now.mono_us >= cycle_began_us_ + kCacheCycleUs) {
+    queue_due_partitions(now);
+  }
   for (ActiveRound& batch : rounds_) {
     advance(batch, now);
   }
@@ -103,7 +142,7 @@ void Reaper::tick(Now now) {
 
 void Reaper::advance(ActiveRound& batch, Now now) {
   if (batch.phase == Phase::kScanning && batch.request == 0) {
-    if (core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
+    if (is_cache() || core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
       read_page(batch, now);
     } else {
       batch.deadline_us = now.mono_us + kAnswerWithinUs;
@@ -117,7 +156,9 @@ void Reaper::advance(ActiveRound& batch, Now now) {
 }
 
 void Reaper::resume(Now now) {
-  const size_t concurrent = core_.topology.farthest_us() != 0 ? rounds_.size() : 1;
+  const size_t concurrent = core_.topology.farthest_us() != 0 ? rounds_.size()
+                            : is_cache()                      ? kCacheRoundsAtOnce
+                                                              : 1;
   for (ActiveRound& batch : std::span(rounds_).first(concurrent)) {
     while (batch.phase == Phase::kIdle && !due_.empty()) {
       const uint16_t partition = due_.front();
@@ -168,6 +209,7 @@ void Reaper::begin(ActiveRound& batch, uint16_t partition, Now now) {
   if (!pass.is_begun) {
     pass = Pass{};
     pass.is_begun = true;
+    pass.scanned_us = now.mono_us;
     pass.cursor.seek_to_first(partition, core_.topology.partitions());
   }
   batch.cursor = pass.cursor;
@@ -184,7 +226,9 @@ bool Reaper::is_round_current(const ActiveRound& batch) const {
 
 void Reaper::read_page(ActiveRound& batch, Now now) {
   FetchRange range = batch.cursor.range(batch.partition, next_id());
-  range.entries_max = passes_[batch.partition].is_dense ? kItemsMax : kPageEntriesMax;
+  range.entries_max = is_cache()                          ? kCacheItemsMax
+                      : passes_[batch.partition].is_dense ? kItemsMax
+                                                          : kPageEntriesMax;
   range.bytes_max = kPageBytesMax;
   range.values_wanted = false;
   batch.request = range.id;
@@ -209,11 +253,14 @@ void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> 
   if (!ok || (entries.empty() && !done) || !is_round_current(batch)) {
     return give_up(batch, core_.self);
   }
-  core_.budget.spend(entropy::BackgroundWork::kReaping,
-                     entries.size() * entropy::BackgroundBudget::kBytesPerKey);
+  if (!is_cache()) {
+    core_.budget.spend(entropy::BackgroundWork::kReaping,
+                       entries.size() * entropy::BackgroundBudget::kBytesPerKey);
+  }
   size_t taken = 0;
-  while (taken < entries.size() && batch.items.size() < kItemsMax) {
+  while (taken < entries.size() && !is_full(batch)) {
     if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
+      batch.item_bytes += item->bytes;
       batch.items.push_back(std::move(*item));
     }
     ++taken;
@@ -223,7 +270,7 @@ void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> 
   }
   passes_[batch.partition].is_dense = !batch.items.empty();
   batch.is_last = done && taken == entries.size();
-  if (!batch.is_last && batch.items.size() < kItemsMax) {
+  if (!batch.is_last && !is_full(batch)) {
     return;  // The next tick continues the scan.
   }
   if (batch.items.empty()) {
@@ -232,8 +279,19 @@ void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> 
   prepare(batch, now);
 }
 
-uint64_t Reaper::expired_grace_ms() const {
-  return std::min(core_.config.tombstone_grace_ms, kExpiredGraceMsMax);
+bool Reaper::is_full(const ActiveRound& batch) const {
+  return is_cache() ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kPageBytesMax
+                    : batch.items.size() >= kItemsMax;
+}
+
+/// Returns how long a tombstone is kept.
+uint64_t Reaper::grace_ms(const KeyRef& key, const State& state) const {
+  if (is_evicted(state)) {
+    return std::min(core_.config.tombstone_grace_ms, core::kEvictedGraceMs);
+  }
+  // A day's invalidations could outweigh the cache that they belong to.
+  const bool is_brief = core::is_cached(core_.config, core_.topology.cluster().keyspaces, key.key);
+  return is_brief ? core::expired_grace_ms(core_.config) : core_.config.tombstone_grace_ms;
 }
 
 /// Returns an item if the key needs cleanup: it has been deleted or expired for the grace period,
@@ -253,13 +311,15 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
     dead_since_ms =
         mark.expiry_time_ms == 0 ? UINT64_MAX : std::max(dead_since_ms, mark.expiry_time_ms);
   }
-  const uint64_t grace_ms = mark.live ? expired_grace_ms() : core_.config.tombstone_grace_ms;
+  const uint64_t kept_ms =
+      mark.live ? core::expired_grace_ms(core_.config) : grace_ms(entry.key, state);
   const uint64_t due_ms =
-      dead_since_ms > UINT64_MAX - grace_ms ? UINT64_MAX : dead_since_ms + grace_ms;
+      dead_since_ms > UINT64_MAX - kept_ms ? UINT64_MAX : dead_since_ms + kept_ms;
   const bool is_drop = due_ms <= now.cluster_ms;
   if (!is_drop) {
-    uint64_t& next_ms = passes_[entry.key.partition].next_due_ms;
-    next_ms = std::min(next_ms, due_ms);
+    Pass& pass = passes_[entry.key.partition];
+    pass.next_due_ms = std::min(pass.next_due_ms, due_ms);
+    pass.in_grace += dead_since_ms <= now.cluster_ms && kept_ms > core::kEvictedGraceMs ? 1 : 0;
   }
   if (!is_drop && !mark.needs_pruning) {
     return std::nullopt;
@@ -269,6 +329,7 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
   item.digest = mark.digest;
   item.highest = state.highest_stamp();
   item.is_drop = is_drop;
+  item.bytes = mark.size.bytes;
   return item;
 }
 
@@ -467,8 +528,10 @@ void Reaper::finish_round(ActiveRound& batch, Now now) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
     const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kIdleMsMax});
-    pass.paused_until_us = all_agreed ? now.mono_us + expired_grace_ms() * core::kUsPerMs : 0;
+    pass.paused_until_us =
+        all_agreed ? now.mono_us + core::expired_grace_ms(core_.config) * core::kUsPerMs : 0;
     pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
+    pass.scanned_us = now.mono_us;
     pass.dead_left = core_.replicas.at(batch.partition).count.dead(now.cluster_ms);
   } else {
     due_.push_back(batch.partition);

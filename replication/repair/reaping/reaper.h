@@ -20,6 +20,7 @@ namespace kindred::repair {
 /// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
 /// the partition must agree. The partition's first replica coordinates the rounds, one at a time
 /// per shard. Across a WAN, where a round takes three round trips, several partitions run at once.
+/// The same holds in a cache, whose rounds must keep up with its evictions.
 ///
 /// In each round, the coordinator scans for candidates, the replicas vote on them, all members
 /// confirm that they hold no hints for the partition, and the coordinator commits and announces the
@@ -62,6 +63,7 @@ class Reaper {
     Stamp highest = 0;  // The highest timestamp in the key's state.
     bool is_drop = false;
     bool is_agreed = true;
+    uint64_t bytes = 0;  // The size of the key's values.
   };
   /// The state of a tombstone cleanup round in progress.
   struct ActiveRound {
@@ -75,6 +77,7 @@ class Reaper {
     KeyCursor cursor;
     bool is_last = false;  // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
+    uint64_t item_bytes = 0;
     std::vector<ActorId> in_use;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
     uint64_t request = 0;         // The id of the outstanding request or range read, or 0.
@@ -85,13 +88,17 @@ class Reaper {
   uint64_t next_id();
   bool has_active_round() const;
   ActiveRound* find_round(uint64_t request);
+  void queue_due_partitions(Now now);
   void advance(ActiveRound& batch, Now now);
   void resume(Now now);
   void begin(ActiveRound& batch, uint16_t partition, Now now);
   bool is_due(uint16_t partition, Now now);
   NodeId find_blocking_node(uint16_t partition) const;
   bool is_round_current(const ActiveRound& batch) const;
-  uint64_t expired_grace_ms() const;
+  bool is_cache() const { return core_.config.cache.evicts(); }
+  bool is_worth_scanning(uint16_t partition, Now now);
+  bool is_full(const ActiveRound& batch) const;
+  uint64_t grace_ms(const KeyRef& key, const State& state) const;
   void read_page(ActiveRound& batch, Now now);
   void take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> entries, bool done,
                  Now now);
@@ -125,9 +132,13 @@ class Reaper {
     /// No scan starts before this time unless the number of deleted and expired keys changes.
     uint64_t idles_until_us = 0;
     uint64_t dead_left = 0;  // The number of deleted and expired keys at the end of the last scan.
+    /// The number of deleted and expired keys, but not evicted ones, that the scan had to keep.
+    uint64_t in_grace = 0;
+    uint64_t scanned_us = 0;  // When the last scan ended or, if it did not end, began.
   };
   std::map<uint16_t, Pass> passes_;
   bool is_cycle_ = false;
+  uint64_t cycle_began_us_ = 0;
   uint64_t waiting_ = 0;  // The number of partitions whose cleanup was blocked in this cycle.
   NodeId held_up_by_ = 0;
   Stamp highest_seen_ = 0;

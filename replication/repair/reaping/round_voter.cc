@@ -9,12 +9,15 @@ namespace kindred::repair {
 
 namespace {
 
-constexpr size_t kCallsMax = 1000;
+// The limit on the requests in progress together with their keys that are being stored.
+constexpr size_t kVoterTasksMax = 16'384;
 // The maximum number of removed keys that a replica remembers, so that it does not store their
 // tombstones again when a delayed message contains them.
 constexpr size_t kReapedMax = 8192;
 // The limit on keys processed concurrently, which bounds the memory used by loaded values.
 constexpr size_t kItemsAtOnce = 32;
+// In a cache, the coordinator limits the size of a round's values instead.
+constexpr size_t kCacheItemsAtOnce = 256;
 
 }  // namespace
 
@@ -58,7 +61,7 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
   const bool is_credible =
       core_.round_marks.is_credible(call.round) && core_.round_marks.is_credible(call.base);
   core_.metrics.future_rounds_ignored += is_credible ? 0 : 1;
-  if (!is_known || !is_credible || table_.size() >= kCallsMax) {
+  if (!is_known || !is_credible || table_.size() >= kVoterTasksMax) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   if (call.config_version > core_.topology.cluster_config_version()) {
@@ -237,9 +240,13 @@ uint64_t RoundVoter::wait_for_key(Task& call, size_t index) {
   return key.id;
 }
 
+size_t RoundVoter::items_at_once() const {
+  return core_.config.cache.evicts() ? kCacheItemsAtOnce : kItemsAtOnce;
+}
+
 void RoundVoter::take_items(Task& call, Now now) {
   ++call.open;
-  while (call.next < call.items.size() && !call.has_failed && call.open <= kItemsAtOnce) {
+  while (call.next < call.items.size() && !call.has_failed && call.open <= items_at_once()) {
     const size_t index = call.next++;
     const KeyRef key = call.items[index].key.ref();
     if (core_.topology.has_layers() &&
@@ -264,8 +271,9 @@ void RoundVoter::take_item(Task& call, size_t index, const core::LocalKeyState& 
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundStep::kPrepare;
   const core::KeyStats mark = held.stats();
-  const bool is_live = held.large != nullptr ? !held.large->is_fully_expired(now.cluster_ms)
-                                             : held.state.has_live_sibling(now.cluster_ms);
+  const bool is_live = held.large != nullptr
+                           ? held.large->summary().has_live_sibling(now.cluster_ms)
+                           : held.state.has_live_sibling(now.cluster_ms);
   const bool is_same = mark.digest == item.digest;
   if (!is_same || (is_vote && item.is_drop && is_live)) {
     return;
@@ -286,8 +294,10 @@ void RoundVoter::take_item(Task& call, size_t index, const core::LocalKeyState& 
 /// normal write, but the loaded state may not have reached the engine yet.
 void RoundVoter::vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,
                                const core::KeyStats& mark, Now now) {
-  core_.budget.spend(entropy::BackgroundWork::kReaping,
-                     entropy::BackgroundBudget::kBytesPerReapedKey + value_bytes(held.state));
+  if (!core_.config.cache.evicts()) {
+    core_.budget.spend(entropy::BackgroundWork::kReaping,
+                       entropy::BackgroundBudget::kBytesPerReapedKey + value_bytes(held.state));
+  }
   const StoreStatus status = store_item(call, index, mark, held, now);
   call.has_failed = call.has_failed || status == StoreStatus::kFailed;
   call.agreed[index] = '\1';
@@ -341,7 +351,7 @@ StoreStatus RoundVoter::store_item(Task& call, size_t index, const core::KeyStat
 void RoundVoter::item_done(Task& call, Now now) {
   --call.open;
   const bool has_more = call.next < call.items.size() && !call.has_failed;
-  if (has_more && call.open < kItemsAtOnce) {
+  if (has_more && call.open < items_at_once()) {
     take_items(call, now);
   } else if (call.open == 0) {
     items_done(call, now);

@@ -75,6 +75,7 @@ class RoundVoter {
   Task& make_task(NodeId from, const RoundCall& call);
   bool is_owner_of(NodeId node, uint16_t partition) const;
   bool may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t config_version) const;
+  size_t items_at_once() const;
   void take_items(Task& call, Now now);
   void take_item(Task& call, size_t index, const core::LocalKeyState& held, Now now);
   void vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,

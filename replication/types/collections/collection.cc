@@ -119,6 +119,13 @@ State Collection::summary() const {
                               .type = type(),
                               .is_register = true});
   }
+  if (has_field_ttls()) {
+    const FieldExpiryIndex& fields = field_expiries_;
+    state.siblings[expiry_markers_.size()].expire_at_ms =
+        fields.leftovers() > 0 ? kRetiredFieldMs : fields.first_ms;
+    state.siblings.back().expire_at_ms =
+        persistent_fields() > 0 ? 0 : std::max(fields.last_ms, kRetiredFieldMs);
+  }
   sort_by_dot({state.siblings.data(), state.siblings.size()});
   return state;
 }
@@ -144,6 +151,14 @@ bool Collection::is_fully_expired(uint64_t now_ms) const {
   }
   return has_passed_expiry(now_ms) &&
          stamp_unix_ms(primary_.root().newest.stamp) < expiry_times().last_passed_expiry_ms(now_ms);
+}
+
+bool Collection::have_all_fields_expired(uint64_t now_ms) const {
+  return has_field_ttls() && persistent_fields() == 0 && field_expiries_.last_ms <= now_ms;
+}
+
+size_t Collection::count_at(uint64_t now_ms) const {
+  return count_ + field_expiries_.orphans - field_expiries_.first_unexpired(secondary_, now_ms);
 }
 
 bool Collection::can_merge(const State& state) const {
@@ -190,6 +205,12 @@ void Collection::visit_versions(std::string_view name,
     }
     return true;
   });
+}
+
+ResolvedField Collection::resolve_field(std::string_view name) const {
+  ResolvedField field;
+  visit_versions(name, [&field](const Sibling& sibling) { field.add(sibling); });
+  return field;
 }
 
 void Collection::add(const Sibling& sibling) {
@@ -240,6 +261,10 @@ void Collection::account_for(const Sibling& element, const std::optional<Sibling
   };
   adjust(value_bytes_, element.value.size());
   count_writer(element.dot.actor, is_added);
+  if (const bool is_record = is_ttl_record(element); is_record || has_field_ttls()) {
+    adjust(field_expiries_.records, is_record ? 1 : 0);
+    update_field_expiry(element, is_added);
+  }
   if (!rival) {
     adjust(count_, type_->is_counted(element) ? 1 : 0);
     update_secondary(element, is_added);
@@ -256,6 +281,14 @@ void Collection::update_secondary(const Sibling& element, bool is_added) {
   if (const std::string key = type_->secondary_key(element); !key.empty()) {
     is_added ? secondary_.insert(key, element) : secondary_.erase(key, element.dot);
   }
+}
+
+void Collection::update_field_expiry(const Sibling& element, bool is_added) {
+  const std::string_view name = field_name_of(element);
+  const ResolvedField without = resolve_field(name);
+  ResolvedField with = without;
+  with.add(element);
+  field_expiries_.update(name, is_added ? without : with, is_added ? with : without, &secondary_);
 }
 
 void Collection::count_writer(ActorId actor, bool is_added) {

@@ -15,6 +15,7 @@
 #include "replication/pages/element_tree.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
+#include "replication/types/hash/field_expiry_index.h"
 
 namespace kindred::types {
 
@@ -50,7 +51,7 @@ class Collection {
   const State& head() const { return head_; }
   /// Returns the number of stored versions, counting both elements and TTL markers.
   size_t size() const { return primary_.size() + expiry_markers_.size(); }
-  /// Returns the number of elements that clients see, unless has_passed_expiry() is true.
+  /// Returns the number of elements that clients would see if none had expired.
   size_t count() const { return count_; }
   /// Returns whether no element is hidden by a newer concurrent version of itself.
   bool has_no_hidden_versions() const { return hidden_ == 0; }
@@ -72,8 +73,9 @@ class Collection {
   [[nodiscard]] uint64_t sum_of_dots() const;
   [[nodiscard]] Dot highest_dot() const;
   /// Returns the version metadata, the TTL markers, and the oldest and newest elements without
-  /// their values. That determines the key's type and expiry time. Never store or merge a summary,
-  /// because the omitted elements would count as deleted.
+  /// their values. That determines the key's type and expiry time. In a hash, the two elements
+  /// carry the first and last expiry time of any field, as after strip_values(). Never store or
+  /// merge a summary, because the omitted elements would count as deleted.
   [[nodiscard]] State summary() const;
 
   /// Returns the TTL markers, the special versions that hold the key's expiry time, oldest first.
@@ -83,8 +85,14 @@ class Collection {
   ExpiryTimes expiry_times() const;
   /// Returns whether a TTL has elapsed, in which case some elements may be expired.
   bool has_passed_expiry(uint64_t now_ms) const;
-  /// Returns whether all elements have expired.
+  /// Returns whether the key's TTL has expired all elements.
   bool is_fully_expired(uint64_t now_ms) const;
+  /// Returns whether the key is a hash whose fields have all expired by their own TTLs.
+  bool have_all_fields_expired(uint64_t now_ms) const;
+  bool has_field_ttls() const { return field_expiries_.records > 0; }
+  const FieldExpiryIndex& field_expiries() const { return field_expiries_; }
+  /// Returns the number of a hash's fields that have no expiry time.
+  size_t persistent_fields() const { return count_ + field_expiries_.orphans - secondary_.size(); }
 
   /// Returns whether `state` is a delta, which describes only added and removed elements, instead
   /// of a key's full state.
@@ -111,11 +119,14 @@ class Collection {
   /// Returns the index of all element versions, ordered by DataType::primary_key().
   const pages::ElementTree& primary() const { return primary_; }
   /// Returns the index by DataType::secondary_key(). It omits hidden versions, so its ranks are
-  /// always those that clients see.
+  /// always those that clients see. For a hash, see FieldExpiryIndex.
   const pages::ElementTree& secondary() const { return secondary_; }
-  /// Calls `visit` for each version of the name, the newest first.
+  /// Calls `visit` for each version and TTL record of the name, the newest first.
   void visit_versions(std::string_view name,
                       const std::function<void(const Sibling&)>& visit) const;
+  [[nodiscard]] ResolvedField resolve_field(std::string_view name) const;
+  /// Returns the number of elements that clients see, unless has_passed_expiry() is true.
+  [[nodiscard]] size_t count_at(uint64_t now_ms) const;
   /// Converts the entire collection to a State.
   [[nodiscard]] State full_state() const;
 
@@ -142,6 +153,8 @@ class Collection {
   /// the newest other version of the same element.
   void account_for(const Sibling& element, const std::optional<Sibling>& rival, bool is_added);
   void update_secondary(const Sibling& element, bool is_added);
+  /// Call this while `element` is not in the primary index.
+  void update_field_expiry(const Sibling& element, bool is_added);
   void count_writer(ActorId actor, bool is_added);
   std::vector<Sibling> find_removed(const State& change, std::string_view locators) const;
 
@@ -150,6 +163,7 @@ class Collection {
   uint64_t value_bytes_ = 0;
   uint64_t count_ = 0;
   uint64_t hidden_ = 0;
+  FieldExpiryIndex field_expiries_;
   /// The number of elements that each writer has in the collection, for prune().
   boost::container::small_vector<std::pair<ActorId, uint64_t>, 2> writers_;
   Siblings expiry_markers_;

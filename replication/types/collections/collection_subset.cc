@@ -16,20 +16,42 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// Returns a random element that is not hidden by a newer version. The collection must have names
-/// and must not be empty.
-Sibling random_element(const Collection& all, uint64_t* random_state) {
-  while (true) {
-    *random_state =
-        *random_state * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;  // Knuth's MMIX generator
-    Sibling element =
-        all.primary().at(static_cast<size_t>((*random_state >> 17) % all.primary().size()));
-    bool is_hidden = false;
-    if (!all.has_no_hidden_versions()) {
-      all.visit_versions(element_of(element).name,
-                         [&](const Sibling& version) { is_hidden |= version.dot > element.dot; });
+size_t random_rank(size_t size, uint64_t* random_state) {
+  // This is Knuth's MMIX generator.
+  *random_state = *random_state * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;
+  return static_cast<size_t>((*random_state >> 17) % size);
+}
+
+/// Returns the newest version of a name. Its dot is zero if there is none.
+Sibling visible_version(const Collection& all, std::string_view name) {
+  Sibling newest;
+  all.visit_versions(name, [&newest](const Sibling& version) {
+    if (version.dot > newest.dot && !is_ttl_record(version)) {
+      newest = version;
     }
-    if (!is_hidden) {
+  });
+  return newest;
+}
+
+/// Returns a random one of the elements that clients see. There must be one, and it must have a
+/// name.
+Sibling random_element(const Collection& all, uint64_t now_ms, uint64_t* random_state) {
+  if (all.has_field_ttls()) {
+    const size_t rank = all.field_expiries().first_unexpired(all.secondary(), now_ms) +
+                        random_rank(all.count_at(now_ms), random_state);
+    if (rank < all.secondary().size()) {
+      return visible_version(all, all.secondary().at(rank).value.bytes());
+    }
+  }
+  // Only the elements without a TTL remain to choose from.
+  while (true) {
+    Sibling element = all.primary().at(random_rank(all.primary().size(), random_state));
+    const std::string_view name = element_of(element).name;
+    if (all.has_field_ttls() &&
+        (is_ttl_record(element) || all.resolve_field(name).expire_at_ms() != 0)) {
+      continue;
+    }
+    if (all.has_no_hidden_versions() || visible_version(all, name).dot == element.dot) {
       return element;
     }
   }
@@ -37,7 +59,8 @@ Sibling random_element(const Collection& all, uint64_t* random_state) {
 
 /// Answers a kPick with a negative count, which allows repetitions. Returns nullopt if the reply
 /// would be larger than the collection.
-std::optional<Outcome> pick_with_repetition(const Collection& all, const ElementRequest& request) {
+std::optional<Outcome> pick_with_repetition(const Collection& all, const ElementRequest& request,
+                                            uint64_t now_ms) {
   const uint64_t wanted = 0 - static_cast<uint64_t>(request.integer);
   std::vector<Sibling> picked;
   std::vector<Element> elements;
@@ -46,7 +69,7 @@ std::optional<Outcome> pick_with_repetition(const Collection& all, const Element
     if (wanted > all.count() || bytes > all.value_bytes()) {
       return std::nullopt;
     }
-    elements.push_back(element_of(picked.emplace_back(random_element(all, &random_state))));
+    elements.push_back(element_of(picked.emplace_back(random_element(all, now_ms, &random_state))));
   }
   return encode_element_reply(all.type(), elements);
 }
@@ -58,9 +81,9 @@ std::optional<Outcome> read_from_indexes(const Collection& all, const ElementReq
     return outcome;
   }
   if (request.what == What::kPick && request.integer < 0) {
-    return pick_with_repetition(all, request);
+    return pick_with_repetition(all, request, now_ms);
   }
-  CollectionSubset subset(all);
+  CollectionSubset subset(all, now_ms);
   if (!subset.add(request)) {
     return std::nullopt;
   }
@@ -83,17 +106,15 @@ std::optional<Outcome> answer_from_indexes(const Collection& all, std::string_vi
   }
   switch (query.what) {
     case StringQuery::What::kSize:
-      return size_outcome(all.count(), all.value_bytes());
+      return size_outcome(all.count_at(now_ms), all.value_bytes());
     case StringQuery::What::kEncoding: {
-      constexpr size_t kCompactBytesMax = 1 + 64 + 64;  // A listpack's longest field and value.
-      if (all.count() <= kCompactElementsMax &&
-          all.value_bytes() <= all.size() * kCompactBytesMax) {
+      if (may_be_compact(all)) {
         return std::nullopt;
       }
       return value_outcome(data_type(all.type()).traits().encoding);
     }
     case StringQuery::What::kContents: {
-      auto contents = read_from_indexes(all, {.what = What::kAll, .type = all.type()}, now_ms);
+      auto contents = read_from_indexes(all, contents_request(all.type()), now_ms);
       if (contents) {
         contents->integer = all.type();
       }
@@ -119,14 +140,18 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
   request.type = all.type();
   const ElementRequest count{.what = What::kCount, .type = all.type()};
   std::optional<Outcome> outcome = read_from_indexes(all, count, now_ms);
-  CollectionSubset subset(all);
+  CollectionSubset subset(all, now_ms);
   if (!outcome || !subset.add(request)) {
     return std::nullopt;
   }
   outcome->is_answered = true;
+  if (uint64_t seed = 0; all.has_field_ttls() && outcome->integer > 0) {
+    // The newest element may have expired, so another one has to show the type.
+    subset.add_element(random_element(all, now_ms, &seed));
+  }
   outcome->state = subset.state();
   const Dot newest = all.primary().root().newest;
-  if (outcome->state.find(newest) == nullptr) {
+  if (!all.has_field_ttls() && outcome->state.find(newest) == nullptr) {
     Siblings& siblings = outcome->state.siblings;
     all.primary().visit_dots(newest, newest, [&siblings](const Sibling& element) {
       siblings.push_back(element);
@@ -167,7 +192,36 @@ bool CollectionSubset::add_first_name(const ElementRequest& request) {
   return !request.arguments.empty() && add_names(request, 0, request.arguments.size());
 }
 
+/// Selects a hash field's versions together with its TTL records.
+void CollectionSubset::add_field(std::string_view name) {
+  ResolvedField added;
+  all_.visit_versions(name, [&](const Sibling& sibling) {
+    if (selected_.emplace(sibling.dot, sibling).second) {
+      added.add(sibling);
+    }
+  });
+  counted_ += added.is_alive(now_ms_) ? 1 : 0;
+}
+
+void CollectionSubset::add_expiring_fields(size_t first, size_t count) {
+  for (const Sibling& entry : all_.secondary().range(first, count)) {
+    add_field(entry.value.bytes());
+  }
+}
+
+bool CollectionSubset::add_all_alive() {
+  const size_t alive = all_.count_at(now_ms_);
+  if (alive >= all_.count() / 4 || all_.persistent_fields() > 0) {
+    return false;
+  }
+  add_expiring_fields(all_.secondary().size() - alive, alive);
+  return true;
+}
+
 void CollectionSubset::add_element(const Sibling& element) {
+  if (all_.has_field_ttls()) {
+    return add_field(field_name_of(element));
+  }
   if (!selected_.emplace(element.dot, element).second) {
     return;
   }
@@ -190,17 +244,20 @@ void CollectionSubset::add_ranks(const pages::ElementTree& index, size_t first, 
 }
 
 void CollectionSubset::add_name(std::string_view name) {
+  if (all_.has_field_ttls()) {
+    return add_field(name);
+  }
   all_.visit_versions(name, [this](const Sibling& version) { add_element(version); });
 }
 
 bool CollectionSubset::add_random(const ElementRequest& request) {
   // Sampling would take long to find the last few elements of a large share.
-  if (request.integer < 0 || static_cast<uint64_t>(request.integer) > all_.count() / 2) {
-    return false;
+  if (request.integer < 0 || static_cast<uint64_t>(request.integer) > all_.count_at(now_ms_) / 2) {
+    return add_all_alive();
   }
   uint64_t random_state = request.cursor;
   while (counted_ < static_cast<size_t>(request.integer)) {
-    add_element(random_element(all_, &random_state));
+    add_element(random_element(all_, now_ms_, &random_state));
   }
   return true;
 }
@@ -208,7 +265,7 @@ bool CollectionSubset::add_random(const ElementRequest& request) {
 /// Selects one scan page, including all elements with the same hash as its last one, plus one more
 /// element that provides the next cursor.
 bool CollectionSubset::add_page(const ElementRequest& request) {
-  if (all_.count() <= kPackedElementsMax) {
+  if (may_be_one_scan_page(all_)) {
     return false;
   }
   std::string cursor;
@@ -239,7 +296,7 @@ State CollectionSubset::state() const {
 OmittedElements CollectionSubset::omitted() const {
   OmittedElements omitted;
   omitted.type = all_.type();
-  omitted.count = all_.count() - counted_;
+  omitted.count = all_.count_at(now_ms_) - counted_;
   omitted.siblings = all_.primary().size() - selected_.size();
   omitted.bytes = all_.value_bytes();
   for (const auto& [dot, element] : selected_) {
@@ -258,15 +315,15 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
     return read_versions(all, query, now_ms);
   }
   Outcome outcome;
-  if (all.has_passed_expiry(now_ms)) {
-    if (!all.is_fully_expired(now_ms)) {
-      // Some elements were written after the expiry time and are still live. The caller must use
-      // the full state to tell them apart.
-      return std::nullopt;
-    }
+  if (all.is_fully_expired(now_ms) || all.have_all_fields_expired(now_ms)) {
     outcome.state = all.head();
     answer_read(flags, query, now_ms, &outcome);
     return outcome;
+  }
+  if (all.has_passed_expiry(now_ms)) {
+    // Some elements were written after the expiry time and are still live. The caller must use the
+    // full state to tell them apart.
+    return std::nullopt;
   }
   if (has_query) {
     std::optional<Outcome> answer = answer_from_indexes(all, query, now_ms);

@@ -20,8 +20,9 @@ namespace kindred::types {
 class CollectionSubset {
  public:
   /// The collection's expiry time must not have passed. The collection must outlive this object and
-  /// must not change meanwhile.
-  explicit CollectionSubset(const Collection& all) : all_(all) {}
+  /// must not change meanwhile. Hash fields that expired by `now_ms` are not counted.
+  explicit CollectionSubset(const Collection& all, uint64_t now_ms = kRetiredFieldMs)
+      : all_(all), now_ms_(now_ms) {}
 
   /// Selects the elements that the request needs. Returns false if it needs the full collection. At
   /// most one request may be added.
@@ -49,9 +50,16 @@ class CollectionSubset {
   void add_ranks(const pages::ElementTree& index, size_t first, size_t count);
   [[nodiscard]] bool add_random(const ElementRequest& request);
   [[nodiscard]] bool add_page(const ElementRequest& request);
+  /// Selects the fields that a hash's FieldExpiryIndex lists at up to `count` consecutive ranks.
+  void add_expiring_fields(size_t first, size_t count);
+  /// Selects all elements that clients see, if that is much cheaper than reading the collection.
+  [[nodiscard]] bool add_all_alive();
 
  private:
+  void add_field(std::string_view name);
+
   const Collection& all_;
+  uint64_t now_ms_;
   std::map<Dot, Sibling> selected_;
   size_t counted_ = 0;  // The number of selected elements that clients see.
 };

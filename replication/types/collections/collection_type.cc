@@ -1,10 +1,11 @@
 #include "replication/types/collections/collection_type.h"
 
 #include <algorithm>
-#include <cstring>
 #include <string>
 #include <utility>
 
+#include "replication/causal/element_bytes.h"
+#include "replication/causal/field_ttl.h"
 #include "replication/pages/page_access.h"
 #include "replication/ports/large_ports.h"
 #include "replication/types/collections/collection_subset.h"
@@ -18,9 +19,8 @@ namespace {
 
 using What = ElementRequest::What;
 
-/// An element with a value is stored as the name's length (one byte), the name and the value. This
-/// length byte means that the real length follows in four bytes.
-constexpr uint8_t kLongName = 0xff;
+/// The Redis default of hash-max-listpack-value and the like.
+constexpr size_t kListpackItemBytesMax = 64;
 /// The memory that a reply needs for each element besides its bytes.
 constexpr uint64_t kReplyItemBytes = 64;
 
@@ -107,8 +107,7 @@ std::vector<Element> pick_random(std::vector<Element> all, int64_t wanted, uint6
 }
 
 /// Executes kPick. A negative count allows repetitions.
-Outcome pick_random(const ElementRequest& request, const Elements& elements) {
-  std::vector<Element> all = elements.all();
+Outcome pick_random(const ElementRequest& request, std::vector<Element> all) {
   if (request.integer >= 0 || all.empty()) {
     return encode_element_reply(request.type,
                                 pick_random(std::move(all), request.integer, request.cursor));
@@ -134,9 +133,19 @@ Outcome pick_random(const ElementRequest& request, const Elements& elements) {
   return value_outcome(items.take());
 }
 
-Outcome scan_page(const ElementRequest& request, const Elements& elements,
-                  const OmittedElements& omitted) {
-  const std::vector<Element> all = elements.all();
+/// Returns the rest of a scan as one page, in the order of `all`.
+Outcome last_scan_page(const ElementRequest& request, const std::vector<Element>& all) {
+  ItemWriter items;
+  items.add("0");
+  for (const Element& element : all) {
+    if (scan_hash(element.name) >= request.cursor) {
+      add_element(&items, request.type, element);
+    }
+  }
+  return value_outcome(items.take());
+}
+
+Outcome scan_page(const ElementRequest& request, const std::vector<Element>& all) {
   std::vector<std::pair<uint64_t, const Element*>> by_hash;
   for (const Element& element : all) {
     if (const uint64_t hash = scan_hash(element.name); hash >= request.cursor) {
@@ -145,10 +154,7 @@ Outcome scan_page(const ElementRequest& request, const Elements& elements,
   }
   std::sort(by_hash.begin(), by_hash.end(),
             [](const auto& a, const auto& b) { return a.first < b.first; });
-  const bool is_packed = all.size() + omitted.count <= kPackedElementsMax;
-  auto end = is_packed ? by_hash.size()
-                       : std::min(by_hash.size(),
-                                  static_cast<size_t>(std::max<int64_t>(request.integer, 1)));
+  auto end = std::min(by_hash.size(), static_cast<size_t>(std::max<int64_t>(request.integer, 1)));
   while (end < by_hash.size() && by_hash[end].first == by_hash[end - 1].first) {
     // Elements with the same hash must share a page, because the cursor cannot separate them.
     ++end;
@@ -161,7 +167,14 @@ Outcome scan_page(const ElementRequest& request, const Elements& elements,
   return value_outcome(items.take());
 }
 
-/// Parses the arguments as name-value pairs, or as plain names for a set.
+/// Returns the position of the named element, or 0 if there is none.
+Stamp position_of_name(const std::vector<Element>& all, std::string_view name) {
+  const auto found = std::ranges::find(all, name, &Element::name);
+  return found != all.end() ? found->position : 0;
+}
+
+}  // namespace
+
 std::vector<Element> elements_in(const ElementRequest& request) {
   std::vector<Element> elements;
   const size_t stride = data_type(request.type).traits().items_per_element();
@@ -172,34 +185,34 @@ std::vector<Element> elements_in(const ElementRequest& request) {
   return elements;
 }
 
-}  // namespace
-
 Element CollectionType::decode(const Sibling& stored) const {
+  if (is_ttl_record(stored)) {
+    return {field_name_of(stored), {}};
+  }
   std::string_view bytes = stored.value.bytes();
-  if (!traits().has_values || bytes.empty()) {
-    return {bytes, {}};
+  const Stamp position = take_element_position(&bytes);
+  if (!traits().has_values) {
+    return {bytes, {}, position};
   }
-  size_t length = static_cast<uint8_t>(bytes.front());
-  bytes.remove_prefix(1);
-  if (length == kLongName) {
-    uint32_t long_length = 0;
-    if (bytes.size() < sizeof long_length) {
-      return {};
-    }
-    std::memcpy(&long_length, bytes.data(), sizeof long_length);
-    bytes.remove_prefix(sizeof long_length);
-    length = long_length;
-  }
-  length = std::min(length, bytes.size());
-  return {bytes.substr(0, length), bytes.substr(length)};
+  const auto [name, value] = split_name_and_value(bytes);
+  return {name, value, position};
 }
 
 Value CollectionType::encode(const Element& element) const {
-  if (!traits().has_values) {
+  const bool has_header =
+      element.position != 0 || (!traits().has_values && element.name.starts_with(kPositionPrefix));
+  if (!traits().has_values && !has_header) {
     return Value::copied(element.name);
   }
   std::string bytes;
-  bytes.reserve(1 + sizeof(uint32_t) + element.name.size() + element.value.size());
+  bytes.reserve((has_header ? kPositionHeaderBytes : 0) + 1 + sizeof(uint32_t) +
+                element.name.size() + element.value.size());
+  if (has_header) {
+    put(&bytes.append(kPositionPrefix), element.position);
+  }
+  if (!traits().has_values) {
+    return Value::taken(std::move(bytes.append(element.name)));
+  }
   if (element.name.size() < kLongName) {
     put(&bytes, static_cast<uint8_t>(element.name.size()));
   } else {
@@ -222,16 +235,39 @@ Outcome CollectionType::read(const ElementRequest& request, const State& state, 
     case What::kLengths:
       return find_elements(request, Elements(state, tag(), now_ms));
     case What::kAll:
-      return encode_element_reply(tag(), elements(state, now_ms));
+      return encode_element_reply(tag(), ordered_elements(state, now_ms));
     case What::kCount:
       return count_outcome(count(state, now_ms) + limits.omitted.count);
     case What::kPick:
-      return pick_random(request, Elements(state, tag(), now_ms));
+      return pick_random(request, candidates(request, state, now_ms));
     case What::kPage:
-      return scan_page(request, Elements(state, tag(), now_ms), limits.omitted);
+      return scan(request, state, now_ms, limits.omitted);
     default:
       return malformed_request();
   }
+}
+
+std::vector<Element> CollectionType::ordered_elements(const State& state, uint64_t now_ms) const {
+  std::vector<Element> all = elements(state, now_ms);
+  if (!std::ranges::is_sorted(all, {}, &Element::position)) {
+    std::ranges::stable_sort(all, {}, &Element::position);
+  }
+  return all;
+}
+
+std::vector<Element> CollectionType::candidates(const ElementRequest& request, const State& state,
+                                                uint64_t now_ms) const {
+  return request.integer > 1 ? ordered_elements(state, now_ms) : elements(state, now_ms);
+}
+
+/// Like Redis, this ignores COUNT for a collection with a compact encoding.
+Outcome CollectionType::scan(const ElementRequest& request, const State& state, uint64_t now_ms,
+                             const OmittedElements& omitted) const {
+  const std::vector<Element> all = ordered_elements(state, now_ms);
+  const bool is_one_page =
+      omitted.count == 0 &&
+      (all.size() <= kPackedElementsMax || object_encoding(state, now_ms) != traits().encoding);
+  return is_one_page ? last_scan_page(request, all) : scan_page(request, all);
 }
 
 Outcome CollectionType::write(const ElementRequest& request, State* state, uint64_t now_ms,
@@ -242,7 +278,8 @@ Outcome CollectionType::write(const ElementRequest& request, State* state, uint6
   }
   if (request.what == What::kTake) {
     const int64_t wanted = std::max<int64_t>(request.integer, 0);
-    return take_elements(tag(), pick_random(elements(*state, now_ms), wanted, request.cursor),
+    return take_elements(tag(),
+                         pick_random(candidates(request, *state, now_ms), wanted, request.cursor),
                          state, now_ms);
   }
   if (const OutcomeCode code = check_size(request, *state, now_ms, limits);
@@ -254,7 +291,8 @@ Outcome CollectionType::write(const ElementRequest& request, State* state, uint6
       state->siblings.clear();
       return add_elements(request, state, now_ms);
     case What::kPut:
-      return add_elements(request, state, now_ms);
+      return write_outcome(put_elements(state, tag(), elements_in(request), now_ms,
+                                        keeps_order(tag(), *state, limits)));
     case What::kPutIfAbsent:
       if (request.arguments.size() < traits().items_per_element()) {
         return malformed_request();
@@ -313,10 +351,28 @@ bool CollectionType::select(const ElementRequest& request, CollectionSubset* sub
 }
 
 bool fits_listpack(const std::vector<Element>& elements, size_t count_max) {
-  constexpr size_t kBytesMax = 64;  // The Redis default of hash-max-listpack-value.
   return elements.size() <= count_max && std::ranges::all_of(elements, [](const Element& element) {
-           return element.name.size() <= kBytesMax && element.value.size() <= kBytesMax;
+           return element.name.size() <= kListpackItemBytesMax &&
+                  element.value.size() <= kListpackItemBytesMax;
          });
+}
+
+bool may_be_compact(const Collection& all) {
+  constexpr size_t kStoredBytesMax = kPositionHeaderBytes + 1 + 2 * kListpackItemBytesMax;
+  return all.value_bytes() <= kListpackBytesMax ||
+         (all.count() <= kCompactElementsMax && all.value_bytes() <= all.size() * kStoredBytesMax);
+}
+
+bool may_be_one_scan_page(const Collection& all) {
+  return all.count() <= kPackedElementsMax ||
+         (all.count() <= kCompactElementsMax && may_be_compact(all));
+}
+
+bool keeps_order(uint8_t type, const State& state, const MutationLimits& limits) {
+  // This errs towards keeping the order, because half of the state's entries may be field TTLs.
+  const size_t size = limits.omitted.count + state.siblings.size() / 2;
+  const size_t size_max = data_type(type).traits().ordered_elements_max;
+  return limits.stores_positions && size_max != 0 && size <= size_max;
 }
 
 Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms) {
@@ -420,9 +476,17 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
       return failure(code);
     }
   }
-  erase_siblings(*state, is_replaced);
+  const Stamp position = puts && keeps_order(request.type, *state, limits)
+                             ? position_of_name(type.elements(*state, now_ms), name)
+                             : 0;
+  // A new version has no TTL, so expired versions of the field would reappear beside it.
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    const uint64_t at_ms = puts ? expiry.field_expiry_ms(sibling) : 0;
+    return is_replaced(sibling) ||
+           (at_ms != 0 && at_ms <= now_ms && field_name_of(sibling) == name);
+  });
   if (puts) {
-    state->siblings.push_back(new_element(request.type, {name, value}));
+    state->siblings.push_back(new_element(request.type, {name, value, position}));
   }
   return write_outcome(0, puts || replaces);
 }

@@ -77,6 +77,34 @@ class NameFilter {
   std::vector<uint8_t> seen_;
 };
 
+Stamp insertion_stamp(const Element& element, const Sibling& stored) {
+  return element.position != 0 ? element.position : stored.dot.stamp;
+}
+
+/// Removes all versions of the `count` names. Returns the position that each had, or nullopt if it
+/// did not exist, indexed as by Names::find().
+std::vector<std::optional<Stamp>> remove_versions(State* state, uint8_t type, const Names& names,
+                                                  size_t count, uint64_t now_ms) {
+  const ExpiryTimes expiry(*state);
+  const DataType& codec = data_type(type);
+  std::vector<std::optional<Stamp>> positions(count);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    if (sibling.type != type) {
+      return false;
+    }
+    const Element element = codec.decode(sibling);
+    const size_t index = names.find(element.name);
+    if (index == Names::kNone) {
+      return false;
+    }
+    if (expiry.is_alive(sibling, now_ms)) {
+      positions[index] = insertion_stamp(element, sibling);
+    }
+    return true;
+  });
+  return positions;
+}
+
 bool records_past_expiry(const Sibling& sibling, const ExpiryTimes& expiry, uint64_t now_ms) {
   return sibling.type == kTypeExpiryMarker && sibling.expired(now_ms) &&
          expiry.is_in_effect(sibling);
@@ -119,7 +147,7 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
     return std::nullopt;
   }
   const ExpiryTimes expiry(state);
-  const bool may_be_dead = expiry.has_expiry_markers();
+  const bool may_be_dead = expiry.has_expiry_markers() || expiry.has_field_ttls();
   Sibling shown;
   shown.type = kTypeExpiryMarker;
   shown.is_register = true;
@@ -193,8 +221,9 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
   elements.reserve(state.siblings.size());
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type == type && expiry.is_alive(sibling, now_ms)) {
-      elements.push_back(codec.decode(sibling));
-      filter.add(elements.back().name);
+      Element& element = elements.emplace_back(codec.decode(sibling));
+      element.position = insertion_stamp(element, sibling);
+      filter.add(element.name);
     }
   }
   std::vector<std::string_view> maybe_repeated;
@@ -216,41 +245,31 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
 
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms) {
-  const Names wanted(names);
-  const ExpiryTimes expiry(*state);
-  const DataType& codec = data_type(type);
-  std::vector<bool> existed(names.size());
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    if (sibling.type != type) {
-      return false;
-    }
-    const size_t index = wanted.find(codec.decode(sibling).name);
-    if (index == Names::kNone) {
-      return false;
-    }
-    existed[index] = existed[index] || expiry.is_alive(sibling, now_ms);
-    return true;
-  });
-  return static_cast<size_t>(std::ranges::count(existed, true));
+  const auto positions = remove_versions(state, type, Names(names), names.size(), now_ms);
+  return static_cast<size_t>(
+      std::ranges::count_if(positions, [](const auto& position) { return position.has_value(); }));
 }
 
-size_t put_elements(State* state, uint8_t type, std::span<const Element> elements,
-                    uint64_t now_ms) {
+size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms,
+                    bool keeps_positions) {
   std::vector<std::string_view> names;
   names.reserve(elements.size());
   for (const Element& element : elements) {
     names.push_back(element.name);
   }
-  const size_t existing = remove_elements(state, type, names, now_ms);
   const Names indexes(names);
-  size_t written = 0;
-  for (size_t i = 0; i < elements.size(); ++i) {
-    if (indexes.find(elements[i].name) == i) {
-      state->siblings.push_back(new_element(type, elements[i]));
-      ++written;
+  const auto positions = remove_versions(state, type, indexes, names.size(), now_ms);
+  std::vector<bool> is_written(names.size());
+  size_t added = 0;
+  for (const std::string_view name : names) {
+    if (const size_t last = indexes.find(name); !is_written[last]) {
+      is_written[last] = true;
+      added += positions[last] ? 0 : 1;
+      const Stamp position = keeps_positions ? positions[last].value_or(0) : 0;
+      state->siblings.push_back(new_element(type, {name, elements[last].value, position}));
     }
   }
-  return written - existing;
+  return added;
 }
 
 void remove_contents(State* state, uint64_t now_ms) {
@@ -263,9 +282,10 @@ void remove_contents(State* state, uint64_t now_ms) {
 void drop_dead_elements(State* state, uint64_t now_ms) {
   const ExpiryTimes expiry(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
+    const uint64_t at_ms = expiry.key_expiry_ms(sibling);
     return sibling.type == kTypeExpiryMarker
                ? sibling.expire_at_ms <= now_ms || !expiry.is_in_effect(sibling)
-               : sibling.type != kTypeString && !expiry.is_alive(sibling, now_ms);
+               : sibling.type != kTypeString && at_ms != 0 && at_ms <= now_ms;
   });
 }
 

@@ -17,6 +17,10 @@ namespace kindred::types {
 struct Element {
   std::string_view name;
   std::string_view value;
+  /// The timestamp of the write that first added a hash field or set member, which orders small
+  /// collections. It is stored only with an element that has been overwritten. For other elements
+  /// it is 0, until newest_elements() takes it from the dot.
+  Stamp position = 0;
 };
 
 /// Returns the hash that orders an element in HSCAN, SSCAN and ZSCAN. It has 52 bits, because some
@@ -70,8 +74,10 @@ class Elements {
 // The following functions modify a key's state. The caller assigns dots (unique write ids) to the
 // new elements afterwards.
 
-/// Writes the elements and returns how many are new. If a name is repeated, the last one wins.
-size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms);
+/// Writes the elements and returns how many are new. If a name is repeated, the last value wins.
+/// With `keeps_positions`, an element inherits the position of the one that it overwrites.
+size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms,
+                    bool keeps_positions = false);
 /// Removes the named elements and returns how many existed. Expired versions are removed too,
 /// because a TTL change that has yet to arrive could revive them.
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,

@@ -13,6 +13,12 @@ namespace {
 /// This bit of a marker's stored expiry time means that Sibling::ttl_stamp follows.
 constexpr uint64_t kMarkerHasTtlStamp = uint64_t{1} << 63;
 
+/// This bit of the stored type means that the head includes a FieldExpiryIndex.
+constexpr uint64_t kHeadHasFieldTtls = 256;
+constexpr uint64_t FieldExpiryIndex::*kStoredFieldTotals[] = {
+    &FieldExpiryIndex::records, &FieldExpiryIndex::orphans, &FieldExpiryIndex::retired,
+    &FieldExpiryIndex::first_ms, &FieldExpiryIndex::last_ms};
+
 void put_marker(std::string* bytes, const Sibling& marker) {
   pages::put_fixed(bytes, marker.dot.stamp);
   pages::put_fixed(bytes, marker.dot.actor);
@@ -54,8 +60,9 @@ pages::FileId StoredCollection::file_of(const State& state) {
 std::string StoredCollection::describe(const Collection& all) {
   std::string bytes;
   pages::put_fixed(&bytes, all.file());
-  for (const uint64_t number : {all.snapshot_->save(), uint64_t{all.type()}, all.last_page_,
-                                all.value_bytes_, all.count_, all.hidden_}) {
+  const uint64_t type = all.type() | (all.has_field_ttls() ? kHeadHasFieldTtls : 0);
+  for (const uint64_t number :
+       {all.snapshot_->save(), type, all.last_page_, all.value_bytes_, all.count_, all.hidden_}) {
     pages::put_varint(&bytes, number);
   }
   Dot previous;
@@ -68,6 +75,11 @@ std::string StoredCollection::describe(const Collection& all) {
   }
   if (all.type() == kTypeChunk) {
     pages::put_sized(&bytes, all.chunk_header_.bytes());
+  }
+  if (all.has_field_ttls()) {
+    for (const auto total : kStoredFieldTotals) {
+      pages::put_varint(&bytes, all.field_expiries_.*total);
+    }
   }
   for (const Sibling& marker : all.expiry_markers_) {
     put_marker(&bytes, marker);
@@ -83,7 +95,8 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
   pages::VarintReader reader(head.siblings.front().value.bytes());
   const pages::FileId file = reader.fixed();
   const pages::SaveNumber save = reader.varint();
-  Collection all(static_cast<uint8_t>(reader.varint()), limits);
+  const uint64_t type = reader.varint();
+  Collection all(static_cast<uint8_t>(type), limits);
   all.head_.context = head.context;
   all.head_.floor = head.floor;
   for (uint64_t* number : {&all.last_page_, &all.value_bytes_, &all.count_, &all.hidden_}) {
@@ -99,6 +112,11 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
   }
   if (all.type() == kTypeChunk) {
     all.chunk_header_ = Value::copied(reader.sized());
+  }
+  if ((type & kHeadHasFieldTtls) != 0) {
+    for (const auto total : kStoredFieldTotals) {
+      all.field_expiries_.*total = reader.varint();
+    }
   }
   while (!reader.at_end()) {
     all.expiry_markers_.push_back(take_marker(reader));

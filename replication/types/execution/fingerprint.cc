@@ -7,6 +7,15 @@
 
 namespace kindred::types {
 
+namespace {
+
+/// Makes the fingerprint change when a hash field expires, even before the field is removed.
+uint64_t field_expiry_term(uint64_t next_expiry_ms, uint64_t now_ms) {
+  return next_expiry_ms <= now_ms ? next_expiry_ms : 0;
+}
+
+}  // namespace
+
 uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   if (chunk_header(state) != nullptr) {
     // Use the ordinary version that clients see, so that WATCH does not notice a split.
@@ -19,9 +28,11 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   const ExpiryTimes expiry(state);
   // A collection that has expired only in part is hashed with its expired elements, because a paged
   // collection could not leave them out without reading its pages.
-  const uint64_t passed_ms = expiry.last_passed_expiry_ms(now_ms);
+  const uint64_t passed_ms = expiry.last_passed_expiry_ms(now_ms) +
+                             field_expiry_term(expiry.next_field_expiry_ms(), now_ms);
   const bool hashes_all =
-      std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type) != 0 &&
+      (expiry.has_field_ttls() ||
+       std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type) != 0) &&
       state.has_live_sibling(now_ms);
   State seen;
   seen.floor = state.floor;
@@ -42,7 +53,8 @@ uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
     return version_fingerprint(summary, now_ms);
   }
   return digest_of_many({}, all.head().floor, all.sum_of_dots()) +
-         all.expiry_times().last_passed_expiry_ms(now_ms);
+         all.expiry_times().last_passed_expiry_ms(now_ms) +
+         field_expiry_term(all.field_expiries().first_ms, now_ms);
 }
 
 uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {

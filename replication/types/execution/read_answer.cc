@@ -49,7 +49,7 @@ void answer_string_query(std::string_view bytes, const Sibling* shown, uint64_t 
     outcome->has_value = true;
     outcome->value = Value::copied(data_type(shown->type).object_encoding(outcome->state, now_ms));
   } else if (is_collection && query.what == StringQuery::What::kContents) {
-    const ElementRequest request{.what = ElementRequest::What::kAll, .type = shown->type};
+    const ElementRequest request = contents_request(shown->type);
     take_answer(data_type(request.type).read(request, outcome->state, now_ms, MutationLimits{}),
                 outcome);
     outcome->integer = shown->type;

@@ -11,6 +11,7 @@
 #include "replication/types/execution/large_strings.h"
 #include "replication/types/execution/read_answer.h"
 #include "replication/types/execution/read_reply.h"
+#include "replication/types/hash/field_commands.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/string/chunks.h"
 
@@ -204,8 +205,11 @@ Mutation compute_write(const Operation& operation, const State& state,
                        const OmittedElements& omitted, const StagingContext& context) {
   const MutationTime& time = context.time;
   if (operation.kind == OpKind::kSet) {
-    return compute_set(operation, omitted.siblings > 0 || state.has_live_sibling(time.now_ms),
+    return compute_set(operation, omitted.any_alive() || state.has_live_sibling(time.now_ms),
                        context);
+  }
+  if (removes_expired_fields(operation)) {
+    return remove_expired_fields(operation, state, omitted, time.now_ms);
   }
   const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
   const bool is_simple = operation.modification == Modification::kElements ||
@@ -213,9 +217,10 @@ Mutation compute_write(const Operation& operation, const State& state,
                          (is_one_string && state.siblings.front().is_register &&
                           !(context.merges_ttl && changes_ttl(operation))) ||
                          is_collection(state, time.earliest_now_ms);
-  const bool deletes_expired = context.coverage == ReadCoverage::kPart &&
-                               operation.modification == Modification::kDelete &&
-                               !state.has_live_sibling(time.now_ms);
+  const bool deletes_expired =
+      operation.modification == Modification::kDelete &&
+      (context.coverage == ReadCoverage::kPart || ExpiryTimes(state).has_field_ttls()) &&
+      !state.has_live_sibling(time.now_ms);
   if (!is_simple && !deletes_expired) {
     return compute_on_siblings(operation, state, context);
   }
@@ -236,6 +241,7 @@ Mutation compute_by_moving(const Operation& operation, State* state, const Omitt
                            const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
   if ((operation.modification != Modification::kElements && !changes_ttl(operation)) ||
+      removes_expired_fields(operation) ||
       (omitted.siblings == 0 && !is_collection(*state, now_ms)) ||
       ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
     return compute_write(operation, *state, omitted, context);
@@ -357,6 +363,11 @@ const State& StagedKey::head() const {
 }
 
 uint64_t StagedKey::last_expiry_ms(uint64_t now_ms) const {
+  const uint64_t field_ms =
+      is_large() ? large_->field_expiries().first_ms : ExpiryTimes(head()).next_field_expiry_ms();
+  if (field_ms != 0 && field_ms <= now_ms) {
+    return now_ms;
+  }
   uint64_t last_ms = 0;
   const auto consider = [&](const Sibling& sibling) {
     last_ms = sibling.expired(now_ms) ? std::max(last_ms, sibling.expire_at_ms) : last_ms;
@@ -388,6 +399,9 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   }
   if (operation.kind == OpKind::kPut || operation.kind == OpKind::kRemove) {
     return put_version(operation, context);
+  }
+  if (operation.modification == Modification::kEvict) {
+    return evict(operation, context);
   }
   if (const auto request = element_write_of(operation)) {
     // A packed key is changed in place and cannot be interrupted, so the work is counted first.
@@ -435,7 +449,8 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
 
 Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
   const bool has_ended = large_->has_passed_expiry(context.time.now_ms);
-  CollectionSubset subset(*large_);
+  CollectionSubset subset(
+      *large_, removes_expired_fields(operation) ? kRetiredFieldMs : context.time.now_ms);
   const bool is_subset = !has_ended && subset.add(operation);
   const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
   // A summary omits the expired elements, which a write without a quorum has to keep.
@@ -467,6 +482,19 @@ Outcome StagedKey::write_large(const Operation& operation, const StagingContext&
     large_ = std::move(changed);
   }
   return std::move(mutation.outcome);
+}
+
+Outcome StagedKey::evict(const Operation& operation, const StagingContext& context) {
+  Outcome outcome;
+  if (digest() != static_cast<Digest>(operation.integer)) {
+    return outcome;
+  }
+  State state = head();
+  outcome.applied = true;
+  outcome.dot = {std::max(context.stamp_above, state.highest_stamp()) + 1, context.actor};
+  apply_eviction(state, outcome.dot);
+  *this = StagedKey(std::move(state));
+  return outcome;
 }
 
 Outcome StagedKey::put_version(const Operation& operation, const StagingContext& context) {

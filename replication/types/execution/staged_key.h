@@ -76,7 +76,7 @@ class StagedKey {
   const Collection* collection() const { return large_.get(); }
   const std::shared_ptr<const Collection>& shared_collection() const { return large_; }
   /// Returns the most recent expiry time stored in the key that has passed by `now_ms`, or 0 if
-  /// none has.
+  /// none has. If hash fields have expired, it returns `now_ms`, which needs no pages.
   uint64_t last_expiry_ms(uint64_t now_ms) const;
   Dot highest_dot() const;
   Digest digest() const;
@@ -87,6 +87,7 @@ class StagedKey {
   Outcome write(const Operation& operation, const StagingContext& context);
   Outcome write_small(const Operation& operation, const StagingContext& context);
   Outcome write_large(const Operation& operation, const StagingContext& context);
+  Outcome evict(const Operation& operation, const StagingContext& context);
   Outcome put_version(const Operation& operation, const StagingContext& context);
   void assign(State state, const StagingContext& context);
   void promote_if_large(const StagingContext& context);

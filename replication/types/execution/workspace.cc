@@ -23,8 +23,9 @@ bool resets_ttl(const Operation& operation, const Sibling* old) {
 Workspace::Workspace(const State& state, const Sibling* old, const MutationTime& time,
                      uint64_t ttl_ms, ReadCoverage coverage, const OmittedElements& omitted)
     : time_(time), ttl_ms_(ttl_ms), coverage_(coverage), omitted_(omitted) {
+  const ExpiryTimes expiry(state);
   // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
-  if (omitted.siblings > 0 ||
+  if (omitted.siblings > 0 || expiry.has_field_ttls() ||
       (has_elements(state) &&
        (coverage == ReadCoverage::kPart || is_collection(state, time_.earliest_now_ms)))) {
     state_.siblings = state.siblings;
@@ -32,7 +33,6 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
   } else if (old != nullptr) {
     state_.siblings.push_back(*old);
   }
-  const ExpiryTimes expiry(state);
   last_expiry_ms_ = expiry.last_passed_expiry_ms(time_.now_ms);
   may_have_ttl_markers_ = expiry.has_expiry_markers();
 }
@@ -58,7 +58,7 @@ void Workspace::begin_write() {
 }
 
 bool Workspace::has_collection() const {
-  return omitted_.siblings > 0 || is_collection(state_, time_.now_ms);
+  return omitted_.any_alive() || is_collection(state_, time_.now_ms);
 }
 
 void Workspace::drop_omitted() {
@@ -119,7 +119,7 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   }
   if (old == nullptr && operation.modification == Modification::kDelete && may_revive()) {
     mutation.effect = Mutation::Effect::kDelete;
-    is_collection = has_elements(state_);
+    is_collection = omitted_.siblings > 0 || has_elements(state_);
   }
   apply(mutation, is_collection, limits.other_sites);
   return std::move(mutation.outcome);
@@ -127,12 +127,15 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
 
 /// Returns whether a key that looks expired has data that an unseen TTL change could bring back.
 bool Workspace::may_revive() const {
-  return coverage_ == ReadCoverage::kPart && key_size(state_).elements > 0;
+  return omitted_.siblings > 0 || ExpiryTimes(state_).has_field_ttls() ||
+         (coverage_ == ReadCoverage::kPart && key_size(state_).elements > 0);
 }
 
-/// Removes what a new collection must not inherit from the key's earlier contents.
-void Workspace::begin_collection() {
-  if (coverage_ == ReadCoverage::kQuorum) {
+/// Removes what a new collection must not inherit from the key's earlier contents. A hash keeps its
+/// expired fields, because even a quorum may have missed their renewal.
+void Workspace::begin_collection(uint8_t type) {
+  if (coverage_ == ReadCoverage::kQuorum &&
+      !(type == kTypeHash && ExpiryTimes(state_).has_field_ttls())) {
     return state_.siblings.clear();
   }
   erase_siblings(state_, [](const Sibling& sibling) { return sibling.type == kTypeString; });
@@ -150,7 +153,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   // below without a scan of the elements.
   Sibling large;
   large.type = omitted_.type;
-  const Sibling* old = omitted_.siblings > 0 ? &large : value();
+  const Sibling* old = omitted_.any_alive() ? &large : value();
   const bool exists = old != nullptr;
   const bool replaces = request.what == ElementRequest::What::kReplace;
   if (request.type == kTypeString) {
@@ -165,7 +168,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
     return {};
   }
   if (!exists) {
-    begin_collection();
+    begin_collection(request.type);
   }
   const size_t versions_before = state_.siblings.size();
   const OmittedElements omitted = omitted_;
@@ -174,7 +177,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
     drop_omitted();
   }
   MutationLimits limits_here = limits;
-  limits_here.omitted = omitted_;
+  limits_here.omitted = exists ? omitted_ : OmittedElements();
   if (coverage_ == ReadCoverage::kPart) {
     type.adapt_to_partial_read(&request);
   }
@@ -183,8 +186,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
                                                           time_.now_ms, limits_here)
                                        : type.write(request, &state_, time_.now_ms, limits_here);
   // A removal that found only expired versions reports no change, but must still be stored.
-  if (!outcome.applied &&
-      (coverage_ == ReadCoverage::kQuorum || state_.siblings.size() == versions_before)) {
+  if (!outcome.applied && state_.siblings.size() == versions_before) {
     omitted_ = omitted;
     drops_omitted_ = dropped_before;
     return outcome;
@@ -261,7 +263,7 @@ void Workspace::apply(const Mutation& mutation, bool is_collection, OtherSites o
 
 const Sibling* Workspace::value_at(uint64_t now_ms) const {
   collection_ = collection_of(state_, now_ms);
-  if (omitted_.siblings > 0 && !collection_) {
+  if (omitted_.any_alive() && !collection_) {
     collection_.emplace();
     collection_->type = omitted_.type;
     collection_->is_register = true;

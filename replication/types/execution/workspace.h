@@ -68,7 +68,7 @@ class Workspace {
   void begin_write();
   void update_expiry(uint64_t expiry_ms);
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
-  void begin_collection();
+  void begin_collection(uint8_t type);
   bool may_revive() const;
   void apply(const Mutation& mutation, bool is_collection, OtherSites other_sites);
 

@@ -34,6 +34,11 @@ unsigned bits_for(double radius_m, double latitude) {
 
 /// Returns a bounding box of the search area.
 GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
+  if (!search.polygon.empty()) {
+    const auto [west, east] = std::ranges::minmax(search.polygon, {}, &GeoPoint::longitude);
+    const auto [south, north] = std::ranges::minmax(search.polygon, {}, &GeoPoint::latitude);
+    return {{west.longitude, south.latitude}, {east.longitude, north.latitude}};
+  }
   const double half_height_m = search.unit_m * search.radius.value_or(search.height / 2);
   const double half_width_m = search.unit_m * search.radius.value_or(search.width / 2);
   const double up = half_height_m / kEarthRadiusM / kRadiansPerDegree;
@@ -46,6 +51,31 @@ GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
           {center.longitude + across, center.latitude + up}};
 }
 
+double enclosing_radius_m(const GeoSearch& search, const GeoPoint& center, const GeoBounds& box) {
+  if (!search.polygon.empty()) {
+    return std::max({distance_m(center, box.low), distance_m(center, box.high),
+                     distance_m(center, {box.low.longitude, box.high.latitude}),
+                     distance_m(center, {box.high.longitude, box.low.latitude})});
+  }
+  return search.unit_m *
+         search.radius.value_or(std::sqrt((search.width / 2) * (search.width / 2) +
+                                          (search.height / 2) * (search.height / 2)));
+}
+
+/// Applies the even-odd rule to a ray that leads east from the point.
+bool is_in_polygon(const std::vector<GeoPoint>& polygon, const GeoPoint& point) {
+  size_t crossings = 0;
+  GeoPoint from = polygon.back();
+  for (const GeoPoint& to : polygon) {
+    if ((from.latitude > point.latitude) != (to.latitude > point.latitude)) {
+      const double along = (point.latitude - from.latitude) / (to.latitude - from.latitude);
+      crossings += std::lerp(from.longitude, to.longitude, along) > point.longitude ? 1 : 0;
+    }
+    from = to;
+  }
+  return crossings % 2 == 1;
+}
+
 /// The score ranges of the grid cells that may contain matches, starting with the centre cell.
 class SearchedCells {
  public:
@@ -53,9 +83,7 @@ class SearchedCells {
 
   SearchedCells(const GeoSearch& search, const GeoPoint& center) {
     const GeoBounds wanted = bounds_around(search, center);
-    const double reach = search.radius.value_or(std::sqrt(
-        (search.width / 2) * (search.width / 2) + (search.height / 2) * (search.height / 2)));
-    unsigned bits = bits_for(reach * search.unit_m, center.latitude);
+    unsigned bits = bits_for(enclosing_radius_m(search, center, wanted), center.latitude);
     if (bits > 1 && !covers(geo_cell(center, bits), wanted)) {
       --bits;
     }
@@ -112,6 +140,10 @@ class SearchedCells {
 /// Returns the point's distance from the centre, or nullopt if it is outside the search area.
 std::optional<double> distance_within(const GeoSearch& search, const GeoPoint& center,
                                       const GeoPoint& point) {
+  if (!search.polygon.empty()) {
+    return is_in_polygon(search.polygon, point) ? std::optional(distance_m(center, point))
+                                                : std::nullopt;
+  }
   if (search.radius) {
     const double distance = distance_m(center, point);
     return distance > *search.radius * search.unit_m ? std::nullopt : std::optional(distance);
@@ -138,6 +170,20 @@ bool is_before(const Found& a, const Found& b) {
 
 }  // namespace
 
+GeoPoint centroid_of(const std::vector<GeoPoint>& points) {
+  double x = 0;
+  double y = 0;
+  double z = 0;
+  for (const GeoPoint& point : points) {
+    const double from_axis = std::cos(point.latitude * kRadiansPerDegree);
+    x += from_axis * std::cos(point.longitude * kRadiansPerDegree);
+    y += from_axis * std::sin(point.longitude * kRadiansPerDegree);
+    z += std::sin(point.latitude * kRadiansPerDegree);
+  }
+  const double latitude = std::atan2(z, std::sqrt(x * x + y * y)) / kRadiansPerDegree;
+  return {std::atan2(y, x) / kRadiansPerDegree, std::clamp(latitude, -kLatitudeMax, kLatitudeMax)};
+}
+
 std::string encode_search(const GeoSearch& search) {
   std::string bytes = pack_fields(static_cast<uint8_t>((search.member ? kAroundMember : 0) |
                                                        (search.radius ? kIsCircle : 0) |
@@ -145,6 +191,9 @@ std::string encode_search(const GeoSearch& search) {
   put(&bytes, search.order, search.count, search.center.longitude, search.center.latitude,
       search.radius.value_or(0), search.width, search.height, search.unit_m);
   put_bytes(&bytes, search.member.value_or(std::string_view()));
+  for (const GeoPoint& vertex : search.polygon) {
+    put(&bytes, vertex.longitude, vertex.latitude);
+  }
   return bytes;
 }
 
@@ -159,7 +208,12 @@ bool decode_search(std::string_view bytes, GeoSearch* search) {
   decoder.read(&search->width, &search->height, &search->unit_m);
   const std::string_view member = decoder.take_bytes();
   search->member = (flags & kAroundMember) != 0 ? std::optional(member) : std::nullopt;
-  return decoder.ok() && decoder.at_end() && flags < 8 && search->count >= 0 &&
+  search->polygon.clear();
+  while (!decoder.at_end()) {
+    search->polygon.push_back({decoder.take<double>(), decoder.take<double>()});
+    decoder.expect(is_on_map(search->polygon.back()));
+  }
+  return decoder.ok() && flags < 8 && search->count >= 0 &&
          search->order <= GeoSearch::Order::kFarthest && is_on_map(search->center);
 }
 

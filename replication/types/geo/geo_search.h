@@ -31,7 +31,13 @@ struct GeoSearch {
   Order order = Order::kNone;
   int64_t count = 0;    // The maximum number of results, or 0 for no limit.
   bool is_any = false;  // The ANY option, which keeps the first `count` matches found.
+  /// If not empty, the vertices of the search area, and `center` is their centroid_of(). Polygons
+  /// require protocol version 8.
+  std::vector<GeoPoint> polygon = {};
 };
+
+/// Returns the mean direction of the points from the centre of the Earth.
+[[nodiscard]] GeoPoint centroid_of(const std::vector<GeoPoint>& points);
 
 /// These convert a search to and from a request argument. Decoding returns false for malformed
 /// input. The decoded `member` points into `bytes`.

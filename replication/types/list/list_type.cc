@@ -101,6 +101,12 @@ class ListType final : public CollectionType {
     return pushed_element(ListEnd::kLast, element.name).value;
   }
 
+  std::string_view object_encoding(const State& state, uint64_t) const override {
+    // A listpack adds two bytes to a short element, of which the stored form already has one.
+    const size_t bytes = value_bytes(state) + state.siblings.size();
+    return bytes <= kListpackBytesMax ? "listpack" : traits().encoding;
+  }
+
   std::vector<Element> elements(const State& state, uint64_t now_ms) const override {
     std::vector<Element> all;
     for (const uint32_t index : list_order(state, now_ms)) {

@@ -2,6 +2,7 @@
 
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/integers.h"
+#include "replication/types/set/set_order.h"
 #include "replication/types/type_table.h"
 
 namespace kindred::types {
@@ -21,7 +22,8 @@ class SetType final : public CollectionType {
                         .name = "set",
                         .events = event_class::kSet,
                         .event_names = kSetEvents,
-                        .has_fields = true}) {}
+                        .has_fields = true,
+                        .ordered_elements_max = kPackedElementsMax}) {}
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {
     constexpr size_t kIntegersMax = 512;  // The Redis default of set-max-intset-entries.
@@ -30,7 +32,16 @@ class SetType final : public CollectionType {
       int64_t number = 0;
       return parse_integer(member.name, &number);
     });
-    return are_integers && all.size() <= kIntegersMax ? "intset" : "hashtable";
+    if (are_integers && all.size() <= kIntegersMax) {
+      return "intset";
+    }
+    return fits_listpack(all, kPackedElementsMax) ? "listpack" : traits().encoding;
+  }
+
+  std::vector<Element> ordered_elements(const State& state, uint64_t now_ms) const override {
+    std::vector<Element> all = CollectionType::ordered_elements(state, now_ms);
+    sort_leading_integers(all);
+    return all;
   }
 };
 

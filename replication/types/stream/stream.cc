@@ -18,7 +18,7 @@ enum class Kind : uint8_t {
   kEntry,         // The name has the entry id, and the value has the entry's fields.
   // The name identifies the group. The value has its last delivered id and number of entries read.
   kGroup,
-  // The name identifies the group and consumer. The value is the time the consumer was last seen.
+  // The name identifies the group and consumer. The value has the times of a StreamConsumer.
   kConsumer,
   // The name identifies the group and entry. The value has the delivery time, delivery count and
   // consumer.
@@ -152,6 +152,18 @@ std::optional<StreamId> id_from(std::string_view bytes) {
   return bytes.size() == sizeof(StreamId) ? std::optional(decoder.take<StreamId>()) : std::nullopt;
 }
 
+const PendingEntry* StreamGroup::find_pending(const StreamId& id) const {
+  const auto found = std::ranges::lower_bound(pending, id, {}, &PendingEntry::id);
+  return found != pending.end() && found->id == id ? &*found : nullptr;
+}
+
+bool Stream::is_acknowledged(const StreamId& id, const StreamGroup* acknowledging) const {
+  return std::ranges::all_of(groups, [&](const auto& named) {
+    const StreamGroup& group = named.second;
+    return id <= group.last_id && (&group == acknowledging || group.find_pending(id) == nullptr);
+  });
+}
+
 const StreamGroup* Stream::find_group(std::string_view name) const {
   const auto found = groups.find(name);
   return found == groups.end() ? nullptr : &found->second;
@@ -172,7 +184,8 @@ int64_t Stream::entries_up_to(const StreamId& id) const {
   if (added == 0 || id == metadata.last_id || (length == 0 && id < metadata.last_id)) {
     return added;
   }
-  const bool has_gaps = !metadata.max_deleted_id.is_zero() && metadata.max_deleted_id >= first_id();
+  const bool has_gaps =
+      has_gap_after(first_id()) || (!id.is_zero() && id < metadata.max_deleted_id);
   if (id > metadata.last_id || id > first_id() || has_gaps) {
     return StreamGroup::kUnknown;
   }
@@ -181,12 +194,12 @@ int64_t Stream::entries_up_to(const StreamId& id) const {
 
 bool Stream::has_gap_after(const StreamId& id) const {
   const StreamId& deleted = metadata.max_deleted_id;
-  return length != 0 && !deleted.is_zero() && first_id() <= deleted && id <= deleted;
+  return length != 0 && !deleted.is_zero() && id <= deleted;
 }
 
 std::optional<int64_t> Stream::lag_of(const StreamGroup& group) const {
-  if (metadata.entries_added == 0) {
-    return 0;
+  if (length == 0 || (group.last_id < first_id() && !has_gap_after(first_id()))) {
+    return static_cast<int64_t>(length);
   }
   const bool is_counted =
       group.entries_read != StreamGroup::kUnknown && !has_gap_after(group.last_id);
@@ -243,7 +256,9 @@ bool StreamReader::add(const Element& element) {
   if (kind == Kind::kConsumer) {
     const std::string_view consumer = name.take_rest();
     if (name.ok()) {
-      group_of(its_group).consumers[consumer] = value.take<uint64_t>();
+      const auto seen_ms = value.take<uint64_t>();
+      group_of(its_group).consumers[consumer] = {seen_ms,
+                                                 value.at_end() ? seen_ms : value.take<uint64_t>()};
     }
     return name.ok() && value.ok() && value.at_end();
   }
@@ -271,7 +286,8 @@ Stream StreamReader::finish(size_t omitted) {
     const PendingEntry* last = nullptr;
     for (const PendingEntry& pending : group.pending) {
       if (last == nullptr || pending.consumer != last->consumer) {
-        group.consumers.try_emplace(pending.consumer, pending.delivered_ms);
+        group.consumers.try_emplace(pending.consumer,
+                                    StreamConsumer{pending.delivered_ms, pending.delivered_ms});
         last = &pending;
       }
     }
@@ -304,8 +320,12 @@ void StreamChange::put_group(std::string_view name, const StreamGroup& group) {
   put_.push_back({group_name(name), pack_fields(group.last_id, group.entries_read)});
 }
 
-void StreamChange::put_consumer(std::string_view group, std::string_view name, uint64_t seen_ms) {
-  put_.push_back({consumer_name(group, name), pack_fields(seen_ms)});
+void StreamChange::put_consumer(std::string_view group, std::string_view name,
+                                const StreamConsumer& consumer) {
+  put_.push_back(
+      {consumer_name(group, name), consumer.active_ms == consumer.seen_ms
+                                       ? pack_fields(consumer.seen_ms)
+                                       : pack_fields(consumer.seen_ms, consumer.active_ms)});
 }
 
 void StreamChange::put_pending(std::string_view group, const PendingEntry& pending) {
@@ -328,6 +348,17 @@ void StreamChange::remove_consumer(std::string_view group, std::string_view name
 
 void StreamChange::remove_pending(std::string_view group, const StreamId& id) {
   removed_.push_back(pending_name(group, id));
+}
+
+bool StreamChange::remove_references(const Stream& stream, const StreamId& id) {
+  bool was_pending = false;
+  for (const auto& [name, group] : stream.groups) {
+    if (group.find_pending(id) != nullptr) {
+      remove_pending(name, id);
+      was_pending = true;
+    }
+  }
+  return was_pending;
 }
 
 ItemWriter StreamChange::items() const {

@@ -85,6 +85,16 @@ struct PendingEntry {
 [[nodiscard]] std::optional<PendingEntry> pending_of(const Element& element,
                                                      std::string_view* group = nullptr);
 
+/// A consumer's times, in Unix milliseconds.
+struct StreamConsumer {
+  static constexpr uint64_t kNever = UINT64_MAX;
+
+  uint64_t seen_ms = 0;  // The last attempt to read or claim entries.
+  /// The last attempt that made entries pending. It is stored only if it differs from `seen_ms`,
+  /// which requires protocol version 8.
+  uint64_t active_ms = kNever;
+};
+
 struct StreamGroup {
   static constexpr int64_t kUnknown = -1;
 
@@ -93,8 +103,10 @@ struct StreamGroup {
   bool exists = false;
   StreamId last_id;  // The last delivered id.
   int64_t entries_read = kUnknown;
-  std::map<std::string_view, uint64_t> consumers;  // Maps names to last-seen times.
-  std::vector<PendingEntry> pending;               // Sorted by id.
+  std::map<std::string_view, StreamConsumer> consumers;
+  std::vector<PendingEntry> pending;  // Sorted by id.
+
+  const PendingEntry* find_pending(const StreamId& id) const;
 };
 
 /// A stream decoded from its elements. Its views point into those elements.
@@ -115,6 +127,9 @@ struct Stream {
   int64_t entries_up_to(const StreamId& id) const;
   /// Returns whether XDEL may have deleted an entry at or after `id`.
   bool has_gap_after(const StreamId& id) const;
+  /// Returns whether every group has read and acknowledged the entry. The group `acknowledging`
+  /// is about to acknowledge it.
+  bool is_acknowledged(const StreamId& id, const StreamGroup* acknowledging = nullptr) const;
   /// Returns how many entries the group has yet to read, or nullopt if that is unknown.
   std::optional<int64_t> lag_of(const StreamGroup& group) const;
 };
@@ -149,7 +164,7 @@ class StreamChange {
   void put_entry(const StreamEntry& entry);
   /// Writes only the group's own record, without its consumers and pending entries.
   void put_group(std::string_view name, const StreamGroup& group);
-  void put_consumer(std::string_view group, std::string_view name, uint64_t seen_ms);
+  void put_consumer(std::string_view group, std::string_view name, const StreamConsumer& consumer);
   void put_pending(std::string_view group, const PendingEntry& pending);
 
   void remove_entry(const StreamId& id);
@@ -160,6 +175,8 @@ class StreamChange {
   void remove_group(std::string_view name) { removed_group_ = name; }
   void remove_consumer(std::string_view group, std::string_view name);
   void remove_pending(std::string_view group, const StreamId& id);
+  /// Removes an id from the pending entries of all groups. Returns whether any group had it.
+  bool remove_references(const Stream& stream, const StreamId& id);
 
   /// Returns the written elements as alternating names and values.
   [[nodiscard]] ItemWriter items() const;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "replication/types/outcomes.h"
@@ -33,9 +34,51 @@ size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t omitted
   return entries_to_trim(trim, over, size);
 }
 
-void remove_oldest(size_t count, const Stream& stream, StreamChange* change) {
-  change->remove_entries_below(
-      count == stream.entries.size() ? std::nullopt : std::optional(stream.entries[count].id));
+Stream read_for_deletion(const ElementRequest& request, const State& state, uint64_t now_ms,
+                         const MutationLimits& limits) {
+  const bool needs_groups = has_stream_flag(request, stream_flag::kInvolvesGroups);
+  return read_stream(state, now_ms, needs_groups ? Parts::kAll : Parts::kEntries,
+                     limits.omitted.count);
+}
+
+struct Trimmed {
+  size_t count = 0;
+  bool includes_newest = false;
+};
+
+Trimmed trim_acknowledged(const StreamTrim& trim, const Stream& stream, size_t omitted,
+                          StreamChange* change) {
+  Trimmed trimmed;
+  for (const StreamEntry& entry : stream.entries) {
+    if (!trim.reaches(entry.id, trimmed.count, stream.entries.size() + omitted)) {
+      break;
+    }
+    if (stream.is_acknowledged(entry.id)) {
+      change->remove_entry(entry.id);
+      trimmed = {trimmed.count + 1, &entry == &stream.entries.back()};
+    }
+  }
+  return trimmed;
+}
+
+/// Adds the removals of XTRIM or XADD to `change`.
+Trimmed trim_stream(const ElementRequest& request, const StreamTrim& trim, const Stream& stream,
+                    size_t omitted, StreamChange* change) {
+  if (has_stream_flag(request, stream_flag::kOnlyAcknowledged)) {
+    return trim_acknowledged(trim, stream, omitted, change);
+  }
+  const size_t count = entries_over(trim, stream, omitted);
+  if (count == 0) {
+    return {};
+  }
+  const bool is_all = count == stream.entries.size();
+  change->remove_entries_below(is_all ? std::nullopt : std::optional(stream.entries[count].id));
+  if (has_stream_flag(request, stream_flag::kDropsReferences)) {
+    for (size_t i = 0; i < count; ++i) {
+      change->remove_references(stream, stream.entries[i].id);
+    }
+  }
+  return {count, is_all};
 }
 
 /// Chooses the id for XADD. Returns nullopt if the sequence numbers are exhausted.
@@ -57,7 +100,7 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
   if (!given || !decode(request.arguments[1], &trim)) {
     return malformed_request();
   }
-  Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
+  Stream stream = read_for_deletion(request, *state, now_ms, limits);
   if (!stream.exists && (request.cursor & stream_flag::kOnlyIfPresent) != 0) {
     return {};
   }
@@ -77,15 +120,12 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
   stream.entries.push_back({*id, request.arguments[2]});
   StreamChange change;
   change.put_metadata(metadata);
-  const size_t over = entries_over(trim, stream, limits.omitted.count);
-  if (over < stream.entries.size()) {
+  const Trimmed trimmed = trim_stream(request, trim, stream, limits.omitted.count, &change);
+  if (!trimmed.includes_newest) {
     change.put_entry(stream.entries.back());
   }
-  if (over > 0) {
-    remove_oldest(over, stream, &change);
-  }
   Outcome outcome = value_outcome(bytes_of(*id));
-  outcome.effects = over > 0 ? effect::kSecondaryChange : 0;
+  outcome.effects = trimmed.count > 0 ? effect::kSecondaryChange : 0;
   return apply_stream_change(change, std::move(outcome), state, now_ms, limits);
 }
 
@@ -95,40 +135,85 @@ Outcome trim_entries(const ElementRequest& request, State* state, uint64_t now_m
   if (request.arguments.size() != 1 || !decode(request.arguments.front(), &trim)) {
     return malformed_request();
   }
-  const Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
-  const size_t over = entries_over(trim, stream, limits.omitted.count);
+  const Stream stream = read_for_deletion(request, *state, now_ms, limits);
+  StreamChange change;
+  const size_t over = trim_stream(request, trim, stream, limits.omitted.count, &change).count;
   if (over == 0) {
     return {};
   }
-  StreamChange change;
   change.put_metadata(stream.metadata);
-  remove_oldest(over, stream, &change);
   return apply_stream_change(change, count_outcome(over), state, now_ms, limits);
 }
 
+/// Executes XDEL, XDELEX or XACKDEL.
+class EntryRemoval {
+ public:
+  EntryRemoval(const ElementRequest& request, Stream stream)
+      : request_(request), stream_(std::move(stream)) {}
+
+  EntryDeletion remove(const StreamId& id) {
+    const StreamGroup* group = nullptr;
+    if (has_stream_flag(request_, stream_flag::kAcknowledges)) {
+      const std::string_view name = stream_argument(request_, 1);
+      group = stream_.find_group(name);
+      if (group == nullptr || group->find_pending(id) == nullptr ||
+          !acknowledged_.insert(id).second) {
+        return EntryDeletion::kNotFound;
+      }
+      change_.remove_pending(name, id);
+    }
+    if (has_stream_flag(request_, stream_flag::kOnlyAcknowledged) &&
+        !stream_.is_acknowledged(id, group)) {
+      return EntryDeletion::kStillNeeded;
+    }
+    if (has_stream_flag(request_, stream_flag::kDropsReferences) &&
+        change_.remove_references(stream_, id)) {
+      acknowledged_.insert(id);
+    }
+    const bool is_deleted = stream_.find_entry(id) != nullptr && deleted_.insert(id).second;
+    if (is_deleted) {
+      change_.remove_entry(id);
+    }
+    // XACKDEL also reports success for a pending entry that was deleted earlier.
+    return is_deleted || group != nullptr ? EntryDeletion::kDeleted : EntryDeletion::kNotFound;
+  }
+
+  Outcome finish(Outcome outcome, State* state, uint64_t now_ms, const MutationLimits& limits) {
+    outcome.integer = static_cast<int64_t>(deleted_.size());
+    if (!deleted_.empty()) {
+      stream_.metadata.max_deleted_id =
+          std::max(stream_.metadata.max_deleted_id, *deleted_.rbegin());
+      change_.put_metadata(stream_.metadata);
+    } else if (acknowledged_.empty()) {
+      return outcome;
+    } else {
+      outcome.effects = effect::kUnchanged;  // Acknowledgements emit no event.
+    }
+    return apply_stream_change(change_, std::move(outcome), state, now_ms, limits);
+  }
+
+ private:
+  const ElementRequest& request_;
+  Stream stream_;
+  StreamChange change_;
+  std::set<StreamId> deleted_;
+  std::set<StreamId> acknowledged_;  // The ids that some group no longer has pending.
+};
+
 Outcome remove_entries(const ElementRequest& request, State* state, uint64_t now_ms,
                        const MutationLimits& limits) {
-  auto ids = ids_of(request, 0);
+  const bool reports_each = request.what == What::kDeleteEntries;
+  const auto ids = ids_of(request, reports_each ? 2 : 0);
   if (!ids) {
     return malformed_request();
   }
-  std::sort(ids->begin(), ids->end());
-  ids->erase(std::unique(ids->begin(), ids->end()), ids->end());
-  Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
-  StreamChange change;
-  size_t removed = 0;
+  EntryRemoval removal(request, read_for_deletion(request, *state, now_ms, limits));
+  std::string results;
   for (const StreamId& id : *ids) {
-    if (stream.find_entry(id) != nullptr) {
-      change.remove_entry(id);
-      stream.metadata.max_deleted_id = std::max(stream.metadata.max_deleted_id, id);
-      ++removed;
-    }
+    results.push_back(static_cast<char>(removal.remove(id)));
   }
-  if (removed == 0) {
-    return {};
-  }
-  change.put_metadata(stream.metadata);
-  return apply_stream_change(change, count_outcome(removed), state, now_ms, limits);
+  return removal.finish(reports_each ? value_outcome(std::string_view(results)) : Outcome{}, state,
+                        now_ms, limits);
 }
 
 Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms,
@@ -140,6 +225,10 @@ Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms
   Stream stream = read_stream(*state, now_ms, Parts::kEntries, limits.omitted.count);
   if (!stream.exists) {
     return stream_error_outcome(StreamError::kNoKey);
+  }
+  if (has_stream_flag(request, stream_flag::kChecksDeletedId) &&
+      given.last_id < stream.metadata.max_deleted_id) {
+    return stream_error_outcome(StreamError::kBelowDeletedEntry);
   }
   if (!stream.entries.empty() && given.last_id < stream.entries.back().id) {
     return stream_error_outcome(StreamError::kBelowTopEntry);
@@ -241,6 +330,7 @@ Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t no
     case What::kTrimEntries:
       return trim_entries(request, state, now_ms, limits);
     case What::kRemoveEntries:
+    case What::kDeleteEntries:
       return remove_entries(request, state, now_ms, limits);
     case What::kSetLastId:
       return set_last_id(request, state, now_ms, limits);

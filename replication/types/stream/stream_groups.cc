@@ -15,6 +15,11 @@ namespace {
 
 using What = ElementRequest::What;
 
+/// An attempt that finds no entries updates the consumer's seen time only if that is this old. The
+/// update is a replicated write and wakes all blocked consumers, so these update it rarely.
+constexpr uint64_t kSeenIntervalMs = 50;
+constexpr uint64_t kBlockingSeenIntervalMs = 5000;
+
 /// Executes one write request on a consumer group.
 class GroupWrite {
  public:
@@ -62,7 +67,7 @@ class GroupWrite {
     if (group_.consumers.contains(consumer())) {
       return {};
     }
-    touch_consumer();
+    touch_consumer(/*is_active=*/false);
     return done(count_outcome(1));
   }
 
@@ -93,7 +98,7 @@ class GroupWrite {
     ids->erase(std::unique(ids->begin(), ids->end()), ids->end());
     size_t acknowledged = 0;
     for (const StreamId& id : *ids) {
-      if (find_pending(id) != nullptr) {
+      if (group_.find_pending(id) != nullptr) {
         change_.remove_pending(name_, id);
         ++acknowledged;
       }
@@ -113,7 +118,7 @@ class GroupWrite {
     const auto from = id_after(group_.last_id);
     size_t index = from ? stream_.index_of(*from) : stream_.entries.size();
     if (index == stream_.entries.size()) {
-      return {};
+      return finish_attempt(/*has_received=*/false, {});
     }
     ItemWriter items;
     for (size_t left = entries_wanted(request_); index < stream_.entries.size() && left > 0;
@@ -126,7 +131,7 @@ class GroupWrite {
       }
     }
     change_.put_group(name_, group_);
-    touch_consumer();
+    touch_consumer(/*is_active=*/!has_flag(stream_flag::kNotPending));
     return done(value_outcome(items.bytes()));
   }
 
@@ -148,7 +153,7 @@ class GroupWrite {
     // The entries claimed so far, which are tracked because the request may repeat an id.
     std::map<StreamId, PendingEntry> claimed;
     for (const StreamId& id : *ids) {
-      const PendingEntry* existing = find_pending(id);
+      const PendingEntry* existing = group_.find_pending(id);
       const auto again = claimed.find(id);
       const StreamEntry* entry = stream_.find_entry(id);
       if (entry == nullptr) {
@@ -174,7 +179,7 @@ class GroupWrite {
     for (const auto& [id, pending] : claimed) {
       change_.put_pending(name_, pending);
     }
-    return finish_claim(!claimed.empty(), value_outcome(items.bytes()));
+    return finish_attempt(!claimed.empty(), value_outcome(items.bytes()));
   }
 
   /// Executes XAUTOCLAIM. The outcome's `integer` is the number of claimed entries.
@@ -212,13 +217,13 @@ class GroupWrite {
     Outcome outcome =
         value_outcome(std::string(items.bytes()).append(entries.bytes()).append(lost.bytes()));
     outcome.integer = claimed_count;
-    return finish_claim(claimed_count > 0, std::move(outcome));
+    return finish_attempt(claimed_count > 0, std::move(outcome));
   }
 
  private:
   std::string_view argument(size_t index) const { return stream_argument(request_, index); }
   std::string_view consumer() const { return argument(2); }
-  bool has_flag(uint64_t flag) const { return (request_.cursor & flag) != 0; }
+  bool has_flag(uint64_t flag) const { return has_stream_flag(request_, flag); }
   bool is_missing() const { return !group_.exists; }
   Outcome missing() const {
     return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
@@ -235,19 +240,20 @@ class GroupWrite {
       return malformed_request();
     }
     group_.last_id = has_flag(stream_flag::kOfLastEntry) ? stream_.metadata.last_id : *id;
-    group_.entries_read = request_.integer;
+    group_.entries_read =
+        std::min(request_.integer, static_cast<int64_t>(stream_.metadata.entries_added));
     change_.put_group(name_, group_);
     return done({});
   }
 
-  void touch_consumer() {
+  void touch_consumer(bool is_active) {
     has_new_consumer_ = !group_.consumers.contains(consumer());
-    change_.put_consumer(name_, consumer(), now_ms_);
-  }
-
-  const PendingEntry* find_pending(const StreamId& id) const {
-    const auto found = std::ranges::lower_bound(group_.pending, id, {}, &PendingEntry::id);
-    return found != group_.pending.end() && found->id == id ? &*found : nullptr;
+    StreamConsumer& times = group_.consumers[consumer()];
+    times.seen_ms = now_ms_;
+    if (is_active || !has_flag(stream_flag::kTracksActivity)) {
+      times.active_ms = now_ms_;
+    }
+    change_.put_consumer(name_, consumer(), times);
   }
 
   bool is_idle_for(int64_t least_ms, const PendingEntry& pending) const {
@@ -255,7 +261,8 @@ class GroupWrite {
   }
 
   void note_read(const StreamId& id) {
-    if (group_.entries_read != StreamGroup::kUnknown && !stream_.has_gap_after(id)) {
+    if (group_.entries_read != StreamGroup::kUnknown && group_.last_id >= stream_.first_id() &&
+        !stream_.has_gap_after(group_.last_id)) {
       ++group_.entries_read;
     } else {
       group_.entries_read = stream_.entries_up_to(id);
@@ -281,7 +288,7 @@ class GroupWrite {
         items.add_missing();
       }
     }
-    touch_consumer();
+    touch_consumer(/*is_active=*/false);
     return done(value_outcome(items.bytes()));
   }
 
@@ -314,11 +321,19 @@ class GroupWrite {
     }
   }
 
-  Outcome finish_claim(bool any_claimed, Outcome outcome) {
-    if (any_claimed) {
-      touch_consumer();
+  bool is_seen_time_stale() const {
+    const auto known = group_.consumers.find(consumer());
+    const uint64_t interval_ms =
+        has_flag(stream_flag::kMayBlock) ? kBlockingSeenIntervalMs : kSeenIntervalMs;
+    return known == group_.consumers.end() || known->second.seen_ms + interval_ms <= now_ms_;
+  }
+
+  Outcome finish_attempt(bool has_received, Outcome outcome) {
+    if (has_received || (has_flag(stream_flag::kRecordsAttempt) && is_seen_time_stale())) {
+      touch_consumer(has_received);
+      has_changed_ = true;
     }
-    return any_claimed || has_changed_ ? done(std::move(outcome)) : std::move(outcome);
+    return has_changed_ ? done(std::move(outcome)) : std::move(outcome);
   }
 
   const ElementRequest& request_;

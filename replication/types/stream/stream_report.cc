@@ -58,8 +58,8 @@ Outcome report_stream(const ElementRequest& request, const Stream& stream,
     if (detail == StreamDetail::kGroups) {
       continue;
     }
-    for (const auto& [consumer, seen_ms] : group.consumers) {
-      parts.put_consumer(name, consumer, seen_ms);
+    for (const auto& [consumer, times] : group.consumers) {
+      parts.put_consumer(name, consumer, times);
       put(&totals, counts.pending(name, consumer));
     }
     if (detail == StreamDetail::kFull) {
@@ -88,7 +88,7 @@ StreamReport decode_stream_report(const Outcome& outcome) {
   for (const auto& [name, group] : report.stream.groups) {
     StreamReport::GroupTotals& totals = report.totals[name];
     numbers.read(&totals.consumers, &totals.pending);
-    for (const auto& [consumer, seen_ms] : group.consumers) {
+    for (const auto& [consumer, times] : group.consumers) {
       numbers.read(&totals.pending_by_consumer[consumer]);
     }
   }

@@ -14,7 +14,8 @@ namespace kindred::types {
 [[nodiscard]] constexpr bool is_stream_request(ElementRequest::What what) {
   return (what >= ElementRequest::What::kEntries &&
           what <= ElementRequest::What::kPendingEntries) ||
-         (what >= ElementRequest::What::kAddEntry && what <= ElementRequest::What::kClaimNext);
+         (what >= ElementRequest::What::kAddEntry && what <= ElementRequest::What::kClaimNext) ||
+         what == ElementRequest::What::kDeleteEntries;
 }
 
 /// Errors of stream commands, returned as negative values of Outcome::integer.
@@ -27,6 +28,7 @@ enum class StreamError : int64_t {
   kBelowTopEntry = -6,         // The id given to XSETID is below the newest entry.
   kEntriesAddedTooSmall = -7,  // XSETID's ENTRIESADDED is below the stream's length.
   kNoSequenceLeft = -8,        // The millisecond given to XADD has no sequence numbers left.
+  kBelowDeletedEntry = -9,     // The id given to XSETID is below the highest deleted id.
 };
 
 /// The options of a stream request, stored in its `cursor` field.
@@ -38,7 +40,27 @@ inline constexpr uint64_t kOnlyIfPresent = 8;  // XADD NOMKSTREAM.
 inline constexpr uint64_t kMakesStream = 16;   // XGROUP CREATE MKSTREAM.
 inline constexpr uint64_t kNotPending = 32;    // XREADGROUP NOACK.
 inline constexpr uint64_t kOfLastEntry = 64;   // XGROUP CREATE or SETID with the id "$".
+// The remaining flags require protocol version 8.
+/// Keeps a consumer's active time apart from its seen time.
+inline constexpr uint64_t kTracksActivity = 128;
+/// Creates the consumer, or updates its seen time, even if it receives no entries.
+inline constexpr uint64_t kRecordsAttempt = 256;
+inline constexpr uint64_t kMayBlock = 512;           // XREADGROUP BLOCK.
+inline constexpr uint64_t kChecksDeletedId = 1024;   // XSETID may return kBelowDeletedEntry.
+inline constexpr uint64_t kDropsReferences = 2048;   // The DELREF option.
+inline constexpr uint64_t kOnlyAcknowledged = 4096;  // The ACKED option.
+inline constexpr uint64_t kAcknowledges = 8192;      // XACKDEL.
+/// The flags that make a deletion depend on the consumer groups.
+inline constexpr uint64_t kInvolvesGroups = kDropsReferences | kOnlyAcknowledged | kAcknowledges;
 }  // namespace stream_flag
+
+/// Returns whether the request has any of these stream_flag bits.
+inline bool has_stream_flag(const ElementRequest& request, uint64_t flags) {
+  return (request.cursor & flags) != 0;
+}
+
+/// What XDELEX and XACKDEL reply for one id.
+enum class EntryDeletion : int8_t { kNotFound = -1, kDeleted = 1, kStillNeeded = 2 };
 
 /// The form of XINFO, stored in the `cursor` field of a kStreamParts request.
 enum class StreamDetail : uint8_t {
@@ -68,6 +90,13 @@ struct StreamTrim {
   uint64_t length = 0;
   StreamId id;
   uint64_t limit = 0;  // The LIMIT for "~", or 0 for none.
+
+  /// Returns whether a trim with the ACKED option goes on to the entry `next`, when it has removed
+  /// `removed` of the stream's `size` entries.
+  bool reaches(const StreamId& next, size_t removed, size_t size) const {
+    return (limit == 0 || removed < limit) &&
+           (by == By::kLength ? size - removed > length : by == By::kId && next < id);
+  }
 };
 
 /// The arguments of XSETID.

@@ -29,16 +29,18 @@ void StreamSelector::select_for_read(uint64_t now_ms) {
 
 void StreamSelector::select_for_write() {
   add_metadata();
+  if (has_stream_flag(request_, stream_flag::kInvolvesGroups)) {
+    add_groups();
+  }
   switch (request_.what) {
     case What::kAddEntry:
       return add_trimmed(stream_argument(request_, 1), /*adds_entry=*/true);
     case What::kTrimEntries:
       return add_trimmed(stream_argument(request_, 0), /*adds_entry=*/false);
     case What::kRemoveEntries:
-      for (size_t i = 0; i < request_.arguments.size(); ++i) {
-        subset_->add_name(entry_name(id_argument(i)));
-      }
-      return;
+      return add_deleted(0);
+    case What::kDeleteEntries:
+      return add_deleted(2);
     case What::kSetLastId:
       return;
     default:
@@ -64,6 +66,9 @@ void StreamSelector::add_trimmed(std::string_view encoded_trim, bool adds_entry)
   }
   const size_t stored = subset_->source().count();
   const size_t length = stored + (adds_entry ? 1 : 0);
+  if (has_stream_flag(request_, stream_flag::kOnlyAcknowledged)) {
+    return add_trimmed_acknowledged(trim, length);
+  }
   size_t over = 0;
   if (trim.by == StreamTrim::By::kLength && length > trim.length) {
     over = length - static_cast<size_t>(trim.length);
@@ -73,7 +78,53 @@ void StreamSelector::add_trimmed(std::string_view encoded_trim, bool adds_entry)
   }
   if (const size_t removed = entries_to_trim(trim, over, length); removed > 0) {
     index_.entries().take(removed + 1).add_to(subset_);
+    if (!groups_.empty()) {
+      index_.entries().take(removed).visit([this](const Sibling& entry) {
+        add_references(entry_id(element_of(entry)).value_or(StreamId{}));
+        return true;
+      });
+    }
   }
+}
+
+void StreamSelector::add_trimmed_acknowledged(const StreamTrim& trim, size_t length) {
+  size_t removed = 0;
+  index_.entries({}, read_by_all_).visit([&](const Sibling& entry) {
+    const StreamId id = entry_id(element_of(entry)).value_or(StreamId{});
+    const bool is_reached = trim.reaches(id, removed, length);
+    if (is_reached && !add_references(id)) {
+      subset_->add_name(entry_name(id));
+      ++removed;
+    }
+    return is_reached;
+  });
+}
+
+void StreamSelector::add_deleted(size_t first_id) {
+  for (size_t i = first_id; i < request_.arguments.size(); ++i) {
+    subset_->add_name(entry_name(id_argument(i)));
+    add_references(id_argument(i));
+  }
+}
+
+void StreamSelector::add_groups() {
+  index_.groups().add_to(subset_);
+  index_.groups().visit([this](const Sibling& group) {
+    groups_.emplace_back(element_of(group).name.substr(group_name({}).size()));
+    read_by_all_ = std::min(read_by_all_, last_delivered(element_of(group)));
+    return true;
+  });
+}
+
+bool StreamSelector::add_references(const StreamId& id) {
+  bool is_pending = false;
+  for (const std::string& group : groups_) {
+    subset_->source().visit_versions(pending_name(group, id), [&](const Sibling& version) {
+      subset_->add_element(version);
+      is_pending = true;
+    });
+  }
+  return is_pending;
 }
 
 void StreamSelector::add_for_group_write() {

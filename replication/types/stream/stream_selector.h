@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/stream/stream_index.h"
@@ -31,6 +33,12 @@ class StreamSelector {
 
   void add_metadata();
   void add_trimmed(std::string_view encoded_trim, bool adds_entry);
+  void add_trimmed_acknowledged(const StreamTrim& trim, size_t length);
+  void add_deleted(size_t first_id);
+  /// Selects the records of all groups, and fills in `groups_` and `read_by_all_`.
+  void add_groups();
+  /// Selects the pending entries that `groups_` have for an id. Returns whether there are any.
+  bool add_references(const StreamId& id);
   void add_for_group_write();
   void add_for_consumer_write(const StreamId& delivered);
   void add_undelivered(const StreamId& delivered);
@@ -49,6 +57,8 @@ class StreamSelector {
   // These are meaningful only if the request takes such arguments.
   std::string_view group_;
   std::string_view consumer_;
+  std::vector<std::string> groups_;
+  StreamId read_by_all_ = kHighestStreamId;  // The lowest last delivered id of `groups_`.
 };
 
 }  // namespace kindred::types

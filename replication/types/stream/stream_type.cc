@@ -17,6 +17,7 @@ using What = ElementRequest::What;
 constexpr EventName kStreamEvents[] = {{What::kAddEntry, "xadd"},
                                        {What::kTrimEntries, "xtrim"},
                                        {What::kRemoveEntries, "xdel"},
+                                       {What::kDeleteEntries, "xdel"},
                                        {What::kSetLastId, "xsetid"},
                                        {What::kCreateGroup, "xgroup-create"},
                                        {What::kSetGroupId, "xgroup-setid"},

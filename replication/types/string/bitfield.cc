@@ -2,6 +2,8 @@
 #include "replication/types/packing.h"
 
 #include <algorithm>
+#include <functional>
+#include <utility>
 
 namespace kindred::types {
 
@@ -81,6 +83,15 @@ bool is_valid_field(const BitfieldOp& op) {
          op.offset_bits <= kBitfieldOffsetMax;
 }
 
+/// Combines each byte of `target` with that of `source`, which is padded with zeros.
+void fold_bytes(std::string* target, std::string_view source, auto combine) {
+  size_t at = 0;
+  for (char& byte : *target) {
+    byte = static_cast<char>(combine(byte, at < source.size() ? source[at] : '\0'));
+    ++at;
+  }
+}
+
 }  // namespace
 
 uint64_t bytes_written(std::span<const BitfieldOp> ops) {
@@ -111,28 +122,42 @@ std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops, std::
   return results;
 }
 
-std::string combine_bits(BitwiseOp op, std::span<const std::string_view> values) {
-  size_t size = 0;
-  for (const std::string_view value : values) {
-    size = std::max(size, value.size());
+void BitCombination::add(std::string_view source) {
+  if (!std::exchange(has_source_, true)) {
+    result_ = source;
+    return;
   }
-  std::string result(values.front());
-  result.resize(size, '\0');
-  if (op == BitwiseOp::kNot) {
-    for (char& byte : result) {
-      byte = static_cast<char>(~byte);
-    }
-    return result;
+  result_.resize(std::max(result_.size(), source.size()), '\0');
+  if (op_ == BitwiseOp::kAnd) {
+    return fold_bytes(&result_, source, std::bit_and());
   }
-  for (const std::string_view value : values.subspan(1)) {
-    for (size_t at = 0; at < size; ++at) {
-      const char other = at < value.size() ? value[at] : '\0';
-      result[at] = static_cast<char>(op == BitwiseOp::kAnd  ? result[at] & other
-                                     : op == BitwiseOp::kOr ? result[at] | other
-                                                            : result[at] ^ other);
-    }
+  if (op_ == BitwiseOp::kOr) {
+    return fold_bytes(&result_, source, std::bit_or());
   }
-  return result;
+  if (op_ == BitwiseOp::kXor) {
+    return fold_bytes(&result_, source, std::bit_xor());
+  }
+  others_.resize(result_.size(), '\0');
+  if (separates_first(op_)) {
+    return fold_bytes(&others_, source, std::bit_or());
+  }
+  for (size_t at = 0; at < source.size(); ++at) {
+    others_[at] = static_cast<char>(others_[at] | (result_[at] & source[at]));
+  }
+  fold_bytes(&result_, source, std::bit_or());
+}
+
+std::string BitCombination::finish() {
+  if (op_ == BitwiseOp::kNot) {
+    fold_bytes(&result_, {}, [](char own, char) { return ~own; });
+  } else if (op_ == BitwiseOp::kDiff || op_ == BitwiseOp::kOne) {
+    fold_bytes(&result_, others_, [](char own, char other) { return own & ~other; });
+  } else if (op_ == BitwiseOp::kDiff1) {
+    fold_bytes(&result_, others_, [](char own, char other) { return ~own & other; });
+  } else if (op_ == BitwiseOp::kAndOr) {
+    fold_bytes(&result_, others_, std::bit_and());
+  }
+  return std::move(result_);
 }
 
 std::string encode_bitfield(std::span<const BitfieldOp> ops) {

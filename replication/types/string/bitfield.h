@@ -50,9 +50,29 @@ using BitfieldResult = std::optional<int64_t>;
 [[nodiscard]] std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops,
                                                         std::string_view bytes);
 
-/// The operators of BITOP. Shorter values are padded with zeros, and kNot takes a single value.
-enum class BitwiseOp : uint8_t { kAnd, kOr, kXor, kNot };
-[[nodiscard]] std::string combine_bits(BitwiseOp op, std::span<const std::string_view> values);
+enum class BitwiseOp : uint8_t { kAnd, kOr, kXor, kNot, kDiff, kDiff1, kAndOr, kOne };
+
+/// Computes BITOP from one source at a time. Shorter sources are padded with zeros.
+class BitCombination {
+ public:
+  explicit BitCombination(BitwiseOp op) : op_(op) {}
+
+  /// Returns whether the operator compares the first source with the union of the others.
+  static bool separates_first(BitwiseOp op) {
+    return op == BitwiseOp::kDiff || op == BitwiseOp::kDiff1 || op == BitwiseOp::kAndOr;
+  }
+  size_t size() const { return result_.size(); }
+  void add(std::string_view source);
+  /// Returns the result. The object must not be used afterwards.
+  [[nodiscard]] std::string finish();
+
+ private:
+  BitwiseOp op_;
+  bool has_source_ = false;
+  std::string result_;
+  /// The union of the sources after the first or, for kOne, the bits that several sources have.
+  std::string others_;
+};
 
 /// These convert operations and results to and from the `value` field of an Operation or Outcome.
 /// Decoding returns false for malformed input.

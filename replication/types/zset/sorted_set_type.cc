@@ -60,16 +60,23 @@ Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms,
                        now_ms);
 }
 
-Outcome read_member_rank(const ElementRequest& request, const State& state, uint64_t now_ms) {
-  const std::vector<Element> members = sorted_members(state, now_ms);
-  Outcome outcome;
-  for (size_t i = 0; i < members.size() && !request.arguments.empty(); ++i) {
-    if (members[i].name == request.arguments.front()) {
-      outcome.has_value = true;
-      outcome.integer = static_cast<int64_t>(request.cursor == 0 ? i : members.size() - 1 - i);
-    }
+Outcome rank_outcome(const ElementRequest& request, size_t rank, size_t size, double score) {
+  Outcome outcome = count_outcome(request.cursor == 0 ? rank : size - 1 - rank);
+  outcome.has_value = true;
+  if (request.integer != 0) {
+    outcome.value = Value::copied(score_bytes(score));
   }
   return outcome;
+}
+
+Outcome read_member_rank(const ElementRequest& request, const State& state, uint64_t now_ms) {
+  const std::vector<Element> members = sorted_members(state, now_ms);
+  for (size_t i = 0; i < members.size() && !request.arguments.empty(); ++i) {
+    if (members[i].name == request.arguments.front()) {
+      return rank_outcome(request, i, members.size(), score_of(members[i].value));
+    }
+  }
+  return {};
 }
 
 // The following functions use the indexes of a large sorted set.
@@ -191,9 +198,7 @@ Outcome read_indexed_rank(const Collection& all, const ElementRequest& request) 
     return {};
   }
   const size_t rank = all.secondary().lower_bound(score_key(*score, request.arguments.front()));
-  Outcome outcome = count_outcome(request.cursor == 0 ? rank : all.secondary().size() - 1 - rank);
-  outcome.has_value = true;
-  return outcome;
+  return rank_outcome(request, rank, all.secondary().size(), *score);
 }
 
 /// Selects exactly the members that the request removes.
@@ -241,8 +246,6 @@ class SortedSetType final : public CollectionType {
   Outcome read(const ElementRequest& request, const State& state, uint64_t now_ms,
                const MutationLimits& limits) const override {
     switch (request.what) {
-      case What::kAll:
-        return encode_element_reply(tag(), sorted_members(state, now_ms));
       case What::kRange:
       case What::kRangeCount:
         return read_member_range(request, state, now_ms);
@@ -305,6 +308,10 @@ class SortedSetType final : public CollectionType {
       default:
         return {};
     }
+  }
+
+  std::vector<Element> ordered_elements(const State& state, uint64_t now_ms) const override {
+    return sorted_members(state, now_ms);
   }
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {

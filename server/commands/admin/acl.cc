@@ -38,23 +38,25 @@ void write_selector(resp::ReplyWriter& reply, const access::Selector& selector) 
 }
 
 std::string dry_run_text(const access::Refusal& refusal, const CommandSpec& spec,
-                         std::string_view object) {
+                         const std::string& user, std::string_view object) {
   switch (refusal.denial) {
     case access::Denial::kNone:
       break;
     case access::Denial::kCommand:
-      return "This user has no permissions to run the '" + std::string(spec.name) + "' command";
+      return "User " + user + " has no permissions to run the '" + std::string(spec.name) +
+             "' command";
     case access::Denial::kKey:
-      return "This user has no permissions to access the '" + std::string(object) + "' key";
+      return "User " + user + " has no permissions to access the '" + std::string(object) + "' key";
     case access::Denial::kChannel:
-      return "This user has no permissions to access the '" + std::string(object) + "' channel";
+      return "User " + user + " has no permissions to access the '" + std::string(object) +
+             "' channel";
   }
   return "OK";
 }
 
 void write_log_entry(resp::ReplyWriter& reply, const access::AccessLog::Entry& entry,
                      uint64_t now_ms) {
-  reply.map(7);
+  reply.map(10);
   session::write_number_field(reply, "count", entry.count);
   session::write_text_field(reply, "reason", entry.reason);
   session::write_text_field(reply, "context", entry.context);
@@ -64,6 +66,9 @@ void write_log_entry(resp::ReplyWriter& reply, const access::AccessLog::Entry& e
   reply.number(static_cast<double>(std::max(now_ms, entry.logged_at_ms) - entry.logged_at_ms) /
                1000);
   session::write_text_field(reply, "client-info", entry.client);
+  session::write_number_field(reply, "entry-id", entry.id);
+  session::write_number_field(reply, "timestamp-created", entry.created_at_ms);
+  session::write_number_field(reply, "timestamp-last-updated", entry.logged_at_ms);
 }
 
 void run_acl_whoami(Call& call) {
@@ -174,7 +179,7 @@ void run_acl_dryrun(Call& call) {
     return call.error("ERR User '" + std::string(call.arg(2)) + "' not found");
   }
   const std::span<const std::string_view> request = call.args().subspan(3);
-  const CommandSpec* spec = find_requested(request);
+  const CommandSpec* spec = call.hub().settings().renames.find_requested(request);
   if (spec == nullptr) {
     return call.error("ERR Command '" + std::string(request[0]) + "' not found");
   }
@@ -185,7 +190,7 @@ void run_acl_dryrun(Call& call) {
   if (refusal.denial == access::Denial::kNone) {
     call.reply().ok();
   } else {
-    call.reply().bulk(dry_run_text(refusal, *spec, request[refusal.argument]));
+    call.reply().bulk(dry_run_text(refusal, *spec, user->name(), request[refusal.argument]));
   }
 }
 
@@ -258,6 +263,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .complexity = "O(1) for each user",
      .summary = "Deletes users and closes their connections.",
      .syntax = "username [username ...]",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded",
      .audited = true},
     {.name = "acl|dryrun",
      .run = run_acl_dryrun,
@@ -317,6 +323,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .since = "6.0.0",
      .complexity = "O(N) in the number of users",
      .summary = "Writes the users to the ACL file.",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded",
      .audited = true},
     {.name = "acl|setuser",
      .id = CommandId::kAclSetuser,
@@ -328,6 +335,7 @@ constexpr CommandSpec kAclSubcommands[] = {
      .complexity = "O(N) in the number of rules",
      .summary = "Creates a user or changes a user's rules.",
      .syntax = "username [rule [rule ...]]",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded",
      .audited = true},
     {.name = "acl|users",
      .run = run_acl_users,

@@ -60,6 +60,7 @@ constexpr CommandSpec kConfigSubcommands[] = {
      .since = "2.0.0",
      .complexity = "O(1)",
      .summary = "Resets the statistics that INFO reports.",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded",
      .audited = true},
     {.name = "config|rewrite",
      .run = run_config_rewrite,

@@ -9,31 +9,32 @@ namespace kindred::commands {
 namespace {
 
 void run_command(Call& call) {
-  write_command_table(call.reply());
+  write_command_table(call.reply(), call.hub().settings().renames);
 }
 
 void run_command_count(Call& call) {
-  write_command_count(call.reply());
+  write_command_count(call.reply(), call.hub().settings().renames);
 }
 
 void run_command_docs(Call& call) {
-  write_command_docs(call.args().subspan(2), call.reply());
+  write_command_docs(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_info(Call& call) {
-  write_command_info(call.args().subspan(2), call.reply());
+  write_command_info(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_list(Call& call) {
-  write_command_list(call.args().subspan(2), call.reply());
+  write_command_list(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_getkeys(Call& call) {
-  write_command_getkeys(call.args().subspan(2), call.reply());
+  write_command_getkeys(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_getkeysandflags(Call& call) {
-  write_command_getkeysandflags(call.args().subspan(2), call.reply());
+  write_command_getkeysandflags(call.args().subspan(2), call.reply(),
+                                call.hub().settings().renames);
 }
 
 constexpr CommandSpec kCommandSubcommands[] = {
@@ -57,7 +58,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
      .tips = "nondeterministic_output_order"},
     {.name = "command|getkeys",
      .run = run_command_getkeys,
-     .arity = -4,
+     .arity = -3,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
      .since = "2.8.13",
@@ -66,7 +67,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
      .syntax = "command [arg ...]"},
     {.name = "command|getkeysandflags",
      .run = run_command_getkeysandflags,
-     .arity = -4,
+     .arity = -3,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
      .since = "7.0.0",

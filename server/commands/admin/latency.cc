@@ -160,7 +160,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
      .complexity = "O(1)",
      .summary = "Returns 0, because Kindred does not monitor latency spikes.",
      .syntax = "[event ...]",
-     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+     .tips = "request_policy:all_nodes response_policy:agg_sum"},
 };
 
 constexpr CommandSpec kLatencyCommands[] = {

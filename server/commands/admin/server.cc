@@ -13,6 +13,9 @@ namespace kindred::commands {
 namespace {
 
 void run_info(Call& call) {
+  if (call.session().info().is_sentinel) {
+    return run_sentinel_port_info(call);
+  }
   std::vector<std::string> sections(call.args().begin() + 1, call.args().end());
   if (sections.empty()) {
     sections.emplace_back("default");
@@ -26,6 +29,9 @@ void run_info(Call& call) {
 }
 
 void run_role(Call& call) {
+  if (call.session().info().is_sentinel) {
+    return run_sentinel_port_role(call);
+  }
   resp::ReplyWriter& reply = call.reply();
   reply.array(3);
   reply.bulk("master");

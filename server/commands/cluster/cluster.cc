@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "protocol/command/errors.h"
 #include "replication/core/sites.h"
 #include "replication/ring/slot.h"
 #include "server/commands/common/node_requests.h"
@@ -258,9 +259,20 @@ void run_cluster_shards(Call& call) {
   }
 }
 
+template <CommandHandler Run>
+void if_cluster_enabled(Call& call) {
+  call.hub().settings().cluster_enabled ? Run(call) : call.error(error_text::kClusterDisabled);
+}
+
+constexpr CommandSpec cluster_help() {
+  CommandSpec help = help_subcommand("cluster|help", "5.0.0");
+  help.run = if_cluster_enabled<run_help>;
+  return help;
+}
+
 constexpr CommandSpec kClusterSubcommands[] = {
     {.name = "cluster|countkeysinslot",
-     .run = run_cluster_countkeysinslot,
+     .run = if_cluster_enabled<run_cluster_countkeysinslot>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 3,
@@ -270,7 +282,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .summary = "Counts the keys of a slot on this node.",
      .syntax = "slot"},
     {.name = "cluster|getkeysinslot",
-     .run = run_cluster_getkeysinslot,
+     .run = if_cluster_enabled<run_cluster_getkeysinslot>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 4,
@@ -280,9 +292,9 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .summary = "Lists keys of a slot on this node.",
      .syntax = "slot count",
      .tips = "nondeterministic_output"},
-    help_subcommand("cluster|help", "5.0.0"),
+    cluster_help(),
     {.name = "cluster|info",
-     .run = run_cluster_info,
+     .run = if_cluster_enabled<run_cluster_info>,
      .arity = 2,
      .flags = {CommandFlag::kStale},
      .since = "3.0.0",
@@ -290,7 +302,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .summary = "Reports on the state of the cluster.",
      .tips = "nondeterministic_output"},
     {.name = "cluster|keyslot",
-     .run = run_cluster_keyslot,
+     .run = if_cluster_enabled<run_cluster_keyslot>,
      .arity = 3,
      .flags = {CommandFlag::kStale},
      .since = "3.0.0",
@@ -298,14 +310,22 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .summary = "Returns the slot of a key.",
      .syntax = "key-name"},
     {.name = "cluster|myid",
-     .run = run_cluster_myid,
+     .run = if_cluster_enabled<run_cluster_myid>,
      .arity = 2,
      .flags = {CommandFlag::kStale},
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Returns the id of this node."},
+    {.name = "cluster|myshardid",
+     .run = if_cluster_enabled<run_cluster_myid>,
+     .arity = 2,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "7.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the id of this node, because each node appears as a shard of its own.",
+     .tips = "nondeterministic_output"},
     {.name = "cluster|nodes",
-     .run = run_cluster_nodes,
+     .run = if_cluster_enabled<run_cluster_nodes>,
      .arity = 2,
      .flags = {CommandFlag::kStale},
      .since = "3.0.0",
@@ -313,17 +333,17 @@ constexpr CommandSpec kClusterSubcommands[] = {
      .summary = "Lists the nodes and their slots, one per line.",
      .tips = "nondeterministic_output"},
     {.name = "cluster|shards",
-     .run = run_cluster_shards,
+     .run = if_cluster_enabled<run_cluster_shards>,
      .arity = 2,
-     .flags = {CommandFlag::kStale},
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .since = "7.0.0",
      .complexity = "O(N) in the number of nodes",
      .summary = "Lists each node with the slot ranges that it serves.",
      .tips = "nondeterministic_output"},
     {.name = "cluster|slots",
-     .run = run_cluster_slots,
+     .run = if_cluster_enabled<run_cluster_slots>,
      .arity = 2,
-     .flags = {CommandFlag::kStale},
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .since = "3.0.0",
      .complexity = "O(N) in the number of slot ranges",
      .summary = "Lists each slot range with the node that serves it.",
@@ -334,7 +354,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
 
 constexpr CommandSpec kClusterCommands[] = {
     {.name = "asking",
-     .run = run_ok,
+     .run = if_cluster_enabled<run_ok>,
      .arity = 1,
      .flags = {CommandFlag::kFast},
      .categories = {AclCategory::kConnection},
@@ -347,7 +367,7 @@ constexpr CommandSpec kClusterCommands[] = {
      .summary = "Describes the cluster in the format that Redis Cluster clients expect.",
      .subcommands = kClusterSubcommands},
     {.name = "readonly",
-     .run = run_ok,
+     .run = if_cluster_enabled<run_ok>,
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
      .categories = {AclCategory::kConnection},
@@ -355,7 +375,7 @@ constexpr CommandSpec kClusterCommands[] = {
      .complexity = "O(1)",
      .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
     {.name = "readwrite",
-     .run = run_ok,
+     .run = if_cluster_enabled<run_ok>,
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
      .categories = {AclCategory::kConnection},

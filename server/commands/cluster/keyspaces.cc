@@ -28,7 +28,8 @@ void change_keyspaces(Call& call, const session::KeyspaceRequest& change) {
 /// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
 void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   const bool has_leader_site = !keyspace.leader_datacenter.empty();
-  reply.map(7 + (keyspace.together ? 1 : 0) + (keyspace.scope ? 1 : 0) + (has_leader_site ? 1 : 0));
+  reply.map(7 + (keyspace.together ? 1 : 0) + (keyspace.scope ? 1 : 0) + (has_leader_site ? 1 : 0) +
+            (keyspace.evict.has_value() ? 1 : 0));
   session::write_text_field(reply, "pattern", key_name(keyspace.pattern));
   session::write_number_field(reply, "n", keyspace.replicas);
   session::write_number_field(reply, "r", keyspace.read);
@@ -44,6 +45,9 @@ void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   }
   if (has_leader_site) {
     session::write_text_field(reply, "leader-datacenter", keyspace.leader_datacenter);
+  }
+  if (keyspace.evict.has_value()) {
+    session::write_text_field(reply, "evict", *keyspace.evict ? "on" : "off");
   }
 }
 
@@ -62,6 +66,9 @@ void run_keyspace_set(Call& call) {
       &request.keyspace, call.database_id());
   if (!error.empty()) {
     return call.error("ERR " + error);
+  }
+  if (request.keyspace.evict.has_value() && call.lacks_protocol(membership::kProtocolVersion8)) {
+    return;
   }
   if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
     if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
@@ -114,10 +121,6 @@ struct AdvisedPattern {
 std::map<std::string, AdvisedPattern> merge_advice(Call& call,
                                                    const session::SurveyResult& result) {
   using Patterns = std::vector<std::string>;
-  std::map<DatabaseId, uint8_t> numbers;
-  for (uint8_t number = 0; number < kDatabases; ++number) {
-    numbers[call.hub().gateway().layout().id_of(number)] = number;
-  }
   const auto cluster = call.service().cluster();
   std::map<std::string, AdvisedPattern> merged;
   if (cluster == nullptr) {
@@ -131,7 +134,7 @@ std::map<std::string, AdvisedPattern> merge_advice(Call& call,
       }
       if (auto advice = session::together_advice(pattern, cluster->keyspaces)) {
         AdvisedPattern& entry = merged[pattern];
-        entry.database = numbers[database_of(pattern)];
+        entry.database = cluster->database(database_of(pattern)).number;
         entry.advice = std::move(*advice);
         entry.nodes.push_back(answer.name);
       }
@@ -213,7 +216,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
                 "followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
                "[TTL milliseconds] [TOGETHER parts] [QUORUM-SCOPE <GLOBAL | LOCAL>] "
-               "[LEADER-DATACENTER name]",
+               "[LEADER-DATACENTER name] [EVICT <ON | OFF>]",
      .audited = true},
 };
 

@@ -123,11 +123,15 @@ void run_ring_history(Call& call) {
 void run_ring_slowlog(Call& call) {
   constexpr std::string_view kLocalCommand[] = {"slowlog", "get"};
   const CommandSpec& local = *find_requested(kLocalCommand);
+  if (call.hub().settings().renames.find_requested(kLocalCommand) != &local) {
+    return call.error("ERR RING SLOWLOG is not available, because SLOWLOG is renamed or disabled");
+  }
   const access::User& user = call.session().user();
   if (const access::Refusal refusal = user.check(local, kLocalCommand);
       refusal.denial != access::Denial::kNone) {
     session::log_denial(call.session(), refusal, local, kLocalCommand);
-    return call.error("NOPERM this user has no permissions to run the 'slowlog|get' command");
+    return call.error("NOPERM User " + call.session().user().name() +
+                      " has no permissions to run the 'slowlog|get' command");
   }
   const auto count = sole_number_option(call, "count", kSlowEntriesDefault);
   if (!count) {

@@ -138,24 +138,32 @@ void write_items(const Outcome& outcome, resp::ReplyWriter& reply) {
   }
 }
 
-/// The MATCH and COUNT options of HSCAN, SSCAN and ZSCAN.
+/// The options of HSCAN, SSCAN and ZSCAN.
 struct PageOptions {
   std::string pattern = "*";
   int64_t count = 10;
+  bool names_only = false;  // NOVALUES, or Valkey's NOSCORES.
 };
 
 /// Parses the options. Returns the error text, or an empty string on success.
-std::string_view read_page_options(Call& call, PageOptions* options) {
-  for (size_t i = 3; i < call.arg_count(); i += 2) {
+std::string_view read_page_options(Call& call, uint8_t type, PageOptions* options) {
+  for (size_t i = 3; i < call.arg_count(); ++i) {
     const bool has_value = i + 1 < call.arg_count();
     if (has_value && is_word(call.arg(i), "count")) {
-      const auto count = resp::parse_int64(call.arg(i + 1));
+      const auto count = resp::parse_int64(call.arg(++i));
       if (!count) {
         return error_text::kNotAnInteger;
       }
       options->count = *count;
     } else if (has_value && is_word(call.arg(i), "match")) {
-      options->pattern = call.arg(i + 1);
+      options->pattern = call.arg(++i);
+    } else if (is_word(call.arg(i), "novalues")) {
+      if (type != kTypeHash) {
+        return "ERR NOVALUES option can only be used in HSCAN";
+      }
+      options->names_only = true;
+    } else if (type == kTypeSortedSet && is_word(call.arg(i), "noscores")) {
+      options->names_only = true;
     } else {
       return error_text::kSyntax;
     }
@@ -173,21 +181,32 @@ void write_page(std::string_view cursor, const std::vector<std::string_view>& it
   write_bulks(reply, items);
 }
 
-/// Redis checks the key before the options, so an invalid option is reported only if the key
-/// exists.
-void render_scan_option_error(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.integer == 0) {
-    write_page("0", {}, call.reply());
-  } else {
-    call.error(call.slot().number == 0 ? error_text::kSyntax : error_text::kNotAnInteger);
+/// Builds a request that only looks the key up. It carries `error` for render_argument_error().
+types::ElementRequest lookup_before_error(uint8_t type, std::string_view error) {
+  return {.what = types::ElementRequest::What::kCount, .type = type, .arguments = {error}};
+}
+
+void render_argument_error(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    types::ElementRequest sent;
+    static_cast<void>(types::decode_request(call.slot().key, &sent));
+    call.error(sent.arguments.front());
   }
 }
 
-/// Replies with the elements that match the pattern, including hash values or scores.
-void write_matching(std::string_view sent, const Outcome& outcome, resp::ReplyWriter& reply) {
+/// Redis checks the key before the options, so an invalid option is reported only if the key
+/// exists.
+void render_scan_option_error(Call& call, Outcome& outcome) {
+  if (outcome.code == OutcomeCode::kOk && outcome.integer == 0) {
+    write_page("0", {}, call.reply());
+  } else {
+    render_argument_error(call, outcome);
+  }
+}
+
+/// Replies with the elements that match the pattern.
+void write_matching(std::string_view sent, bool names_only, const Outcome& outcome,
+                    resp::ReplyWriter& reply) {
   const std::vector<std::string_view> items = items_of(outcome);
   // Recover the type and the pattern from the request that was sent.
   types::ElementRequest request;
@@ -201,6 +220,9 @@ void write_matching(std::string_view sent, const Outcome& outcome, resp::ReplyWr
       continue;
     }
     matching.push_back(items[i]);
+    if (names_only) {
+      continue;
+    }
     if (has_scores) {
       matching.push_back(scores.emplace_back(resp::format_double(types::score_of(items[i + 1]))));
     } else if (stride == 2) {
@@ -210,11 +232,16 @@ void write_matching(std::string_view sent, const Outcome& outcome, resp::ReplyWr
   write_page(items.empty() ? std::string_view("0") : items.front(), matching, reply);
 }
 
+template <bool kNamesOnly>
 void render_page(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, std::bind_front(write_matching, call.slot().key));
+  format_outcome(call, outcome, std::bind_front(write_matching, call.slot().key, kNamesOnly));
 }
 
 }  // namespace
+
+void reject_after_type_check(Call& call, uint8_t type, std::string_view error) {
+  submit_request(call, lookup_before_error(type, error), render_argument_error);
+}
 
 void write_item_array(const Outcome& outcome, resp::ReplyWriter& reply) {
   reply.array(types::ItemReader(outcome.value.bytes()).count());
@@ -269,21 +296,18 @@ void run_element_scan(Call& call, uint8_t type) {
     return;
   }
   PageOptions options;
-  const std::string_view error = read_page_options(call, &options);
+  const std::string_view error = read_page_options(call, type, &options);
+  if (!error.empty()) {
+    return submit_request(call, lookup_before_error(type, error), render_scan_option_error);
+  }
   types::ElementRequest request;
   request.type = type;
-  if (!error.empty()) {
-    request.what = types::ElementRequest::What::kCount;
-    call.slot().number = error == error_text::kSyntax ? 0 : 1;
-    submit_request(call, request, render_scan_option_error);
-    return;
-  }
   request.what = types::ElementRequest::What::kPage;
   request.cursor = *cursor;
   request.integer = options.count;
   // The pattern is stored in the request only so that render_page() can filter the results with it.
   request.arguments = {options.pattern};
-  submit_request(call, request, render_page);
+  submit_request(call, request, options.names_only ? render_page<true> : render_page<false>);
 }
 
 }  // namespace kindred::commands

@@ -19,6 +19,10 @@ inline constexpr std::string_view kCountOutOfRange =
 void submit_request(Call& call, types::ElementRequest request, session::OutcomeRenderer render,
                     size_t key_index = 1);
 
+/// Replies with `error`, or with WRONGTYPE if the key has another type than `type`. It serves the
+/// commands for which Redis checks the key before the other arguments.
+void reject_after_type_check(Call& call, uint8_t type, std::string_view error);
+
 /// Builds the operation for a collection request. The request is encoded into `bytes`, which must
 /// stay valid until the operation is submitted.
 [[nodiscard]] Operation request_operation(const KeyRef& key, const types::ElementRequest& request,

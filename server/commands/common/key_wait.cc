@@ -9,6 +9,7 @@
 #include "protocol/record/key.h"
 #include "replication/types/floats.h"
 #include "server/commands/common/replies.h"
+#include "server/session/admission.h"
 
 namespace kindred::commands {
 
@@ -120,6 +121,11 @@ void KeyWait::woken(Call& call, uint32_t part) {
 void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
   // Time spent blocked does not count as command latency.
   call.slot().started_us = call.service().mono_us();
+  // The user's rules may have changed while the client was blocked.
+  if (const std::string error = session::check_permissions(call.session(), call.spec(), args_);
+      !error.empty()) {
+    return call.error(error);
+  }
   is_trying_ = true;
   tried_.insert(tried_.end(), keys.begin(), keys.end());
   retry_(call, keys);
@@ -219,8 +225,9 @@ std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
   }
   const long double ms = std::ceil(seconds * 1000);
   constexpr long double kMsMax = std::numeric_limits<int64_t>::max();
-  if (ms < 0 || ms > kMsMax) {  // Redis reports an overflowing timeout as negative too.
-    return reject_arguments(call, "ERR timeout is negative");
+  if (ms < 0 || ms > kMsMax - static_cast<long double>(call.now_ms())) {
+    return reject_arguments(call,
+                            ms < 0 ? "ERR timeout is negative" : "ERR timeout is out of range");
   }
   return static_cast<uint64_t>(ms);
 }

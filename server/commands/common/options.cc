@@ -97,15 +97,18 @@ class StringOptionParser {
   /// error.
   size_t parse(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
-    if (command_ == StringCommand::kSet) {
+    if (const auto comparison = comparison_named(word)) {
+      return index + 1 < call.arg_count() ? parse_comparison(*comparison, index) : 0;
+    }
+    if (command_ != StringCommand::kGetex) {
       types::string_change::SetConditions& terms = options_.terms;
-      if (is_word(word, "nx") && !terms.if_present) {
+      if (is_word(word, "nx") && !terms.if_present && !options_.comparison) {
         return set_flag(&terms.if_absent);
       }
-      if (is_word(word, "xx") && !terms.if_absent) {
+      if (is_word(word, "xx") && !terms.if_absent && !options_.comparison) {
         return set_flag(&terms.if_present);
       }
-      if (is_word(word, "get")) {
+      if (is_word(word, "get") && command_ == StringCommand::kSet) {
         return set_flag(&terms.returns_old);
       }
       if (is_word(word, "keepttl") && expiry_index_ == 0) {
@@ -133,6 +136,16 @@ class StringOptionParser {
   static size_t set_flag(bool* term) {
     *term = true;
     return 1;
+  }
+
+  size_t parse_comparison(Comparison comparison, size_t index) {
+    if (command_ != StringCommand::kSet || options_.terms.if_absent || options_.terms.if_present ||
+        options_.comparison.value_or(comparison) != comparison) {
+      return 0;
+    }
+    options_.comparison = comparison;
+    options_.compared_at = index + 1;
+    return 2;
   }
 
   size_t parse_expiry(Call& call, size_t index) {

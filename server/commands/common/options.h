@@ -5,6 +5,7 @@
 #include <span>
 #include <string_view>
 
+#include "protocol/command/comparison.h"
 #include "protocol/resp/ascii.h"
 #include "server/session/call.h"
 
@@ -38,13 +39,15 @@ struct TimeArgument {
 /// Parses EX, PX, EXAT or PXAT. Returns nullopt for any other text.
 [[nodiscard]] std::optional<TimeArgument> expiry_word(std::string_view text);
 
-/// The options of SET and GETEX.
+/// The options of SET, MSETEX and GETEX.
 struct StringOptions {
   types::string_change::SetConditions terms;
   bool persist = false;
+  std::optional<Comparison> comparison;
+  size_t compared_at = 0;  // The argument index of the comparison's value or digest.
   uint64_t expire_at_ms = 0;
 };
-enum class StringCommand : uint8_t { kSet, kGetex };
+enum class StringCommand : uint8_t { kSet, kMsetex, kGetex };
 [[nodiscard]] std::optional<StringOptions> string_options(Call& call, size_t first,
                                                           StringCommand command);
 

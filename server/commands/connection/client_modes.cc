@@ -22,9 +22,9 @@ void run_client_noevict(Call& call) {
   call.reply().ok();
 }
 
-/// Kindred does not record access times, so this setting has no effect.
 void run_client_notouch(Call& call) {
   if (is_word(call.arg(2), "on") || is_word(call.arg(2), "off")) {
+    call.session().info().no_touch = is_word(call.arg(2), "on");
     call.reply().ok();
   } else {
     call.error(error_text::kSyntax);

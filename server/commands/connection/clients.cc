@@ -35,11 +35,12 @@ struct ClientFilter {
   bool matches_nothing = false;
   std::optional<bool> is_subscriber;  // True for TYPE pubsub, and false for TYPE normal.
   bool skip_me = true;
+  uint64_t created_by_ms = UINT64_MAX;  // MAXAGE, as a time on the cluster clock.
 
   bool matches(const session::Session& session) const {
     const session::ClientInfo& info = session.info();
     const bool id_matches = ids.empty() || std::find(ids.begin(), ids.end(), info.id) != ids.end();
-    return !matches_nothing && id_matches &&
+    return !matches_nothing && id_matches && info.created_ms <= created_by_ms &&
            (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
            (peer_address.empty() || peer_address == info.peer_address) &&
            (local_address.empty() || local_address == info.local_address) &&
@@ -69,6 +70,15 @@ bool take_kill_pair(Call& call, std::string_view name, std::string_view value,
       return false;
     }
     filter->ids.assign(1, static_cast<uint64_t>(*id));
+  } else if (is_word(name, "maxage")) {
+    const auto age_s = resp::parse_int64(value);
+    if (!age_s || *age_s < 1) {
+      call.error(age_s ? "ERR maxage should be greater than 0"
+                       : "ERR maxage is not an integer or out of range");
+      return false;
+    }
+    const uint64_t now_ms = call.now_ms();
+    filter->created_by_ms = now_ms - std::min(now_ms / 1000, static_cast<uint64_t>(*age_s)) * 1000;
   } else if (is_word(name, "type")) {
     return take_type(call, value, filter);
   } else if (is_word(name, "addr")) {
@@ -270,7 +280,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .complexity = "O(N) in the number of connections",
      .summary = "Closes one connection by address, or all connections that match the filters.",
      .syntax = "<ip:port | [ID client-id] [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] "
-               "[USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no]>",
+               "[USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE seconds]>",
      .audited = true},
     {.name = "client|list",
      .run = run_client_list,
@@ -295,7 +305,7 @@ constexpr CommandSpec kClientSubcommands[] = {
      .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "7.2.0",
      .complexity = "O(1)",
-     .summary = "Has no effect, because Kindred does not record when keys are read.",
+     .summary = "Controls whether the connection's commands count as uses of keys for eviction.",
      .syntax = "<ON | OFF>"},
     {.name = "client|pause",
      .run = run_client_pause,
@@ -322,7 +332,8 @@ constexpr CommandSpec kClientSubcommands[] = {
      .since = "7.2.0",
      .complexity = "O(1)",
      .summary = "Records the name or version of the client library.",
-     .syntax = "<LIB-NAME libname | LIB-VER libver>"},
+     .syntax = "<LIB-NAME libname | LIB-VER libver>",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
     {.name = "client|setname",
      .run = run_client_setname,
      .arity = 3,
@@ -330,7 +341,8 @@ constexpr CommandSpec kClientSubcommands[] = {
      .since = "2.6.9",
      .complexity = "O(1)",
      .summary = "Names the connection.",
-     .syntax = "connection-name"},
+     .syntax = "connection-name",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
     {.name = "client|tracking",
      .id = CommandId::kClientTracking,
      .run = run_client_tracking,

@@ -34,25 +34,31 @@ bool is_printable_name(std::string_view name) {
   return std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
 }
 
-bool set_name(Call& call, std::string_view name) {
+/// If the name is not valid for a client, writes an error reply and returns false.
+bool check_client_name(Call& call, std::string_view name) {
   if (!is_printable_name(name)) {
     call.error("ERR Client names cannot contain spaces, newlines or special characters.");
     return false;
   }
-  call.session().info().name = name;
   return true;
 }
 
 void render_hello(Call& call) {
   resp::ReplyWriter& reply = call.reply();
-  reply.map(7);
+  const bool is_sentinel = call.session().info().is_sentinel;
+  reply.map(is_sentinel ? 6 : 7);
   session::write_text_field(reply, "server", "redis");
   session::write_text_field(reply, "version", session::kRedisVersion);
   reply.bulk("proto");
   reply.integer(static_cast<int64_t>(reply.version()));
   session::write_number_field(reply, "id", call.session().info().id);
-  session::write_text_field(reply, "mode", "cluster");
-  session::write_text_field(reply, "role", "master");
+  if (is_sentinel) {
+    session::write_text_field(reply, "mode", "sentinel");
+  } else {
+    session::write_text_field(reply, "mode",
+                              call.hub().settings().cluster_enabled ? "cluster" : "standalone");
+    session::write_text_field(reply, "role", "master");
+  }
   reply.bulk("modules");
   reply.array(0);
 }
@@ -140,18 +146,18 @@ void run_hello(Call& call) {
     version = *wanted == 3 ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2;
   }
   const auto options = hello_options(call);
-  if (!options) {
+  if (!options || (options->name != 0 && !check_client_name(call, call.arg(options->name)))) {
     return;
   }
   if (options->auth != 0 &&
       !authenticate(call, call.arg(options->auth), call.arg(options->auth + 1))) {
     return;
   }
-  if (session.login_needed()) {
+  if (session.login_needed() && !session.info().is_sentinel) {
     return call.error(error_text::kHelloNoAuth);
   }
-  if (options->name != 0 && !set_name(call, call.arg(options->name))) {
-    return;
+  if (options->name != 0) {
+    session.info().name = call.arg(options->name);
   }
   session.replies().writer().set_version(version);
   render_hello(call);
@@ -237,7 +243,8 @@ void run_client_getname(Call& call) {
 }
 
 void run_client_setname(Call& call) {
-  if (set_name(call, call.arg(2))) {
+  if (check_client_name(call, call.arg(2))) {
+    call.session().info().name = call.arg(2);
     call.reply().ok();
   }
 }

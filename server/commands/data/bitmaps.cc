@@ -159,8 +159,7 @@ class BitfieldParser {
 
 // --- BITCOUNT, BITPOS ---
 
-/// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any. The error is not
-/// written yet, because Redis reports it only if the key exists.
+/// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any.
 std::string_view parse_bit_range(Call& call, size_t index, types::StringQuery* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
@@ -190,40 +189,17 @@ std::string_view parse_bit_range(Call& call, size_t index, types::StringQuery* r
   return {};
 }
 
-/// Runs a BITCOUNT or BITPOS query. `range_error` is the error from parsing the range, or empty. As
-/// in Redis, that error is reported only if the key exists.
-void submit_bit_query(Call& call, const types::StringQuery& query, std::string_view range_error) {
-  if (range_error.empty()) {
-    submit_string_query(call, query);
-    return;
-  }
-  const auto render = [query, range_error](Call& later, Outcome& outcome) {
-    std::string_view value;
-    const StringRead read = read_string(later, outcome, &value);
-    if (read == StringRead::kFound) {
-      later.error(range_error);
-    } else if (read == StringRead::kMissing) {
-      types::evaluate_string_query(query, nullptr, &outcome);
-      later.reply().integer(outcome.integer);
-    }
-  };
-  read_key(call, 1, render, op_flag::kWithoutValues);
-}
-
 // --- BITOP ---
 
 std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
-  if (is_word(text, "and")) {
-    return types::BitwiseOp::kAnd;
-  }
-  if (is_word(text, "or")) {
-    return types::BitwiseOp::kOr;
-  }
-  if (is_word(text, "xor")) {
-    return types::BitwiseOp::kXor;
-  }
-  if (is_word(text, "not")) {
-    return types::BitwiseOp::kNot;
+  using enum types::BitwiseOp;
+  constexpr std::pair<std::string_view, types::BitwiseOp> kOperators[] = {
+      {"and", kAnd},   {"or", kOr},       {"xor", kXor},     {"not", kNot},
+      {"diff", kDiff}, {"diff1", kDiff1}, {"andor", kAndOr}, {"one", kOne}};
+  for (const auto& [name, op] : kOperators) {
+    if (is_word(text, name)) {
+      return op;
+    }
   }
   return std::nullopt;
 }
@@ -231,46 +207,45 @@ std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
 /// Implements BITOP. It holds only the result so far and one source, and reads each key once.
 class CombineBits final : public Stages {
  public:
-  explicit CombineBits(types::BitwiseOp op) : op_(op) {}
+  explicit CombineBits(types::BitwiseOp op) : bits_(std::make_shared<types::BitCombination>(op)) {}
 
  private:
   static constexpr size_t kFirstSource = 3;
 
   void begin(Call& call) override {
     repeats_ = Repeats(args().subspan(kFirstSource));
-    read_from(call, 0, Value());
+    read_from(call, 0);
   }
 
-  void read_from(Call& call, size_t source, const Value& result) {
+  void read_from(Call& call, size_t source) {
     const size_t sources = args().size() - kFirstSource;
     while (source < sources && repeats_.is_repeat(source)) {
       ++source;
     }
     if (source == sources) {
-      return write_result(call, result);
+      return make_value(
+          call, bits_->size(), [bits = bits_] { return bits->finish(); },
+          [this](Call& later, const Value& result) { write_result(later, result); });
     }
     submit_one(call, operation(call, OpKind::kRead, kFirstSource + source),
-               [this, source, result](Call& later, Outcome& outcome) {
+               [this, source](Call& later, Outcome& outcome) {
                  if (std::string_view value;
                      read_string(later, outcome, &value) != StringRead::kFailed) {
-                   combine(later, source, result, Value::kept(value));
+                   combine(later, source, Value::kept(value));
                  }
                });
   }
 
-  void combine(Call& call, size_t source, const Value& result, const Value& value) {
-    // Only the parity of a key's repetitions can affect the result.
-    const size_t times = repeats_.times(source) % 2 == 0 ? 2 : 1;
-    const auto job = [op = op_, source, times, result, value] {
-      std::vector<std::string_view> operands(times, value.bytes());
-      if (source != 0) {
-        operands.push_back(result.bytes());
+  void combine(Call& call, size_t source, const Value& value) {
+    // The result depends only on whether a key is repeated, and on the parity of its repetitions.
+    const size_t times = std::min<size_t>(repeats_.times(source), 2 + repeats_.times(source) % 2);
+    const auto job = [bits = bits_, times, value] {
+      for (size_t i = 0; i < times; ++i) {
+        bits->add(value.bytes());
       }
-      return types::combine_bits(op, operands);
     };
-    make_value(
-        call, result.size() + value.size(), job,
-        [this, source](Call& later, const Value& next) { read_from(later, source + 1, next); });
+    call.compute(bits_->size() + value.size(), job,
+                 [this, source](Call& later) { read_from(later, source + 1); });
   }
 
   void write_result(Call& call, const Value& result) {
@@ -284,7 +259,7 @@ class CombineBits final : public Stages {
     });
   }
 
-  types::BitwiseOp op_;
+  std::shared_ptr<types::BitCombination> bits_;  // Background jobs share it.
   Repeats repeats_;
 };
 
@@ -334,7 +309,7 @@ void run_bitcount(Call& call) {
   if (range_error.empty() && call.arg_count() == 3) {
     range_error = error_text::kSyntax;
   }
-  submit_bit_query(call, range, range_error);
+  range_error.empty() ? submit_string_query(call, range) : call.error(range_error);
 }
 
 void run_bitpos(Call& call) {
@@ -348,7 +323,7 @@ void run_bitpos(Call& call) {
   types::StringQuery range{.what = types::StringQuery::What::kBitPosition,
                            .is_set_wanted = *bit == 1};
   const std::string_view range_error = parse_bit_range(call, 3, &range);
-  submit_bit_query(call, range, range_error);
+  range_error.empty() ? submit_string_query(call, range) : call.error(range_error);
 }
 
 void run_bitop(Call& call) {
@@ -358,6 +333,10 @@ void run_bitop(Call& call) {
   }
   if (*op == types::BitwiseOp::kNot && call.arg_count() != 4) {
     return call.error("ERR BITOP NOT must be called with a single source key.");
+  }
+  if (types::BitCombination::separates_first(*op) && call.arg_count() == 4) {
+    return call.error("ERR BITOP " + resp::upper_case(call.arg(1)) +
+                      " must be called with at least two source keys.");
   }
   call.start(std::make_unique<CombineBits>(*op));
 }
@@ -405,7 +384,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .since = "2.6.0",
      .complexity = {"O(N) in the length of the longest value", Growth::kWrites},
      .summary = "Performs a bitwise operation on strings and stores the result.",
-     .syntax = "<AND | OR | XOR | NOT> destkey key [key ...]"},
+     .syntax = "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]"},
     {.name = "bitpos",
      .run = run_bitpos,
      .arity = -3,

@@ -5,7 +5,9 @@
 #include <utility>
 #include <vector>
 
+#include "replication/types/collections/collection_type.h"
 #include "replication/types/packing.h"
+#include "replication/types/set/set_order.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::commands {
@@ -22,7 +24,7 @@ void Combination::add(Input input, size_t bytes_max) {
   for (size_t left = input.items.count() / (input.has_scores ? 2 : 1);
        left > 0 && memory_bytes_ <= bytes_max; --left) {
     const std::string_view name = input.items.next().value_or("");
-    const double score = input.has_scores ? types::score_of(input.items.next().value_or("")) : 1;
+    const double score = score_in(input, input.has_scores ? input.items.next().value_or("") : "");
     if (inserts) {
       insert(name, score, input.weights);
     } else if (const auto found = members_.find(name); found != members_.end()) {
@@ -51,10 +53,15 @@ void Combination::add_probed(Input input) {
   for (auto member = members_.begin(); member != members_.end() && left > 0; ++member, --left) {
     if (const auto found = input.items.next()) {
       member->second.is_in_input = true;
-      accumulate(&member->second, input.has_scores ? types::score_of(*found) : 1, input.weights);
+      accumulate(&member->second, score_in(input, *found), input.weights);
     }
   }
   finish_input();
+}
+
+/// AGGREGATE COUNT is a sum in which every member has the score 1.
+double Combination::score_in(const Input& input, std::string_view stored) const {
+  return input.has_scores && aggregate_ != Aggregate::kCount ? types::score_of(stored) : 1;
 }
 
 void Combination::insert(std::string_view name, double score, std::span<const double> weights) {
@@ -62,8 +69,9 @@ void Combination::insert(std::string_view name, double score, std::span<const do
   if (member == members_.end() || member->first != name) {
     char* const copy = static_cast<char*>(arena_.allocate(name.size() + 1, 1));
     std::ranges::copy(name, copy);
-    member = members_.emplace_hint(member, std::string_view(copy, name.size()),
-                                   Member{zero_if_nan(score * weights.front())});
+    member = members_.emplace_hint(
+        member, std::string_view(copy, name.size()),
+        Member{zero_if_nan(score * weights.front()), static_cast<uint32_t>(members_.size())});
     memory_bytes_ += kMemberBytes + name.size();
     weights = weights.subspan(1);
   }
@@ -92,6 +100,15 @@ void Combination::finish_input() {
 }
 
 Value Combination::names() const {
+  if (members_.size() <= types::kCompactElementsMax) {
+    std::vector<types::Element> ordered;
+    for (const auto& [name, member] : members_) {
+      ordered.push_back({name, {}, member.position});
+    }
+    std::ranges::sort(ordered, {}, &types::Element::position);
+    types::sort_leading_integers(ordered);
+    return types::encode_element_reply(kTypeSet, ordered).value;
+  }
   types::ItemWriter items;
   for (const auto& member : members_) {
     items.add(member.first);

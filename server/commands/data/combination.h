@@ -11,7 +11,7 @@
 namespace kindred::commands {
 
 enum class SetOperation : uint8_t { kUnion, kIntersection, kDifference };
-enum class Aggregate : uint8_t { kSum, kMin, kMax };
+enum class Aggregate : uint8_t { kSum, kMin, kMax, kCount };
 
 /// The union, intersection or difference of the sets and sorted sets that have been added so far.
 /// It owns its members. Any thread may use it, one at a time.
@@ -41,7 +41,7 @@ class Combination {
   /// Adds a key to an intersection or difference, given its answer to probe().
   void add_probed(Input input);
 
-  /// Returns the members as reply items, ordered by name.
+  /// Returns the members as reply items. A small result has the order of a set in Redis.
   Value names() const;
   /// Returns the members and their scores, ordered by score. A stored score is never -0.
   Value scored_members(bool for_storage) const;
@@ -51,9 +51,11 @@ class Combination {
  private:
   struct Member {
     double score = 0;
+    uint32_t position = 0;  // The number of members that were inserted earlier.
     bool is_in_input = false;
   };
 
+  double score_in(const Input& input, std::string_view stored) const;
   void insert(std::string_view name, double score, std::span<const double> weights);
   void accumulate(Member* member, double score, std::span<const double> weights) const;
   void finish_input();

@@ -77,7 +77,9 @@ class CombineKeys final : public StoreCollection {
             options_.weights.empty() ? 1 : options_.weights[i]);
       }
     }
-    if (!subtracts) {
+    // As in Redis, a union of sets lists the members in the order of its keys.
+    if (options_.operation == SetOperation::kIntersection ||
+        (!subtracts && options_.type == kTypeSortedSet)) {
       std::ranges::stable_sort(sources_, {}, &Source::size);
     }
     if ((options_.operation != SetOperation::kUnion && sources_.front().size == 0) ||

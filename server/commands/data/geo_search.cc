@@ -88,6 +88,29 @@ bool read_point(Call& call, size_t index, types::GeoSearch* search) {
   return point.has_value();
 }
 
+/// Parses the number of vertices and their coordinates, and returns how many arguments they take.
+std::optional<size_t> read_polygon(Call& call, size_t index, types::GeoSearch* search) {
+  if (call.lacks_protocol(membership::kProtocolVersion8)) {
+    return std::nullopt;
+  }
+  const auto count = resp::parse_int64(call.arg(index));
+  if (!count) {
+    return reject_arguments(call, "ERR invalid number of vertices");
+  }
+  if (*count < 3 || static_cast<size_t>(*count) > (call.arg_count() - index - 1) / 2) {
+    return reject_arguments(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+  }
+  for (size_t at = index + 1; std::ssize(search->polygon) < *count; at += 2) {
+    const auto vertex = point_argument(call, at);
+    if (!vertex) {
+      return std::nullopt;
+    }
+    search->polygon.push_back(*vertex);
+  }
+  search->center = types::centroid_of(search->polygon);
+  return 1 + 2 * search->polygon.size();
+}
+
 bool read_count(Call& call, size_t index, types::GeoSearch* search) {
   const auto count = integer_argument(call, index);
   if (count && *count <= 0) {
@@ -144,22 +167,27 @@ std::optional<size_t> read_option(Call& call, size_t index, SearchOptions* optio
     options->stores_distances = is_word(word, "storedist");
     return 1;
   }
-  if (is_search(id) && is_word(word, "frommember") && left >= 1 &&
-      (!options->has_center || search.member)) {
+  if (!is_search(id) || !search.polygon.empty()) {
+    return reject_arguments(call, error_text::kSyntax);
+  }
+  if (is_word(word, "bypolygon") && left >= 1 && !options->has_center && !options->has_shape) {
+    options->has_center = options->has_shape = true;
+    return read_polygon(call, index + 1, &search);
+  }
+  if (is_word(word, "frommember") && left >= 1 && (!options->has_center || search.member)) {
     search.member = call.arg(index + 1);
     options->has_center = true;
     return 1;
   }
-  if (is_search(id) && is_word(word, "fromlonlat") && left >= 2 && !search.member) {
+  if (is_word(word, "fromlonlat") && left >= 2 && !search.member) {
     options->has_center = true;
     return taken(read_point(call, index + 1, &search), 2);
   }
-  if (is_search(id) && is_word(word, "byradius") && left >= 2 &&
-      (!options->has_shape || search.radius)) {
+  if (is_word(word, "byradius") && left >= 2 && (!options->has_shape || search.radius)) {
     options->has_shape = true;
     return taken(read_circle(call, index + 1, &search), 2);
   }
-  if (is_search(id) && is_word(word, "bybox") && left >= 3 && !search.radius) {
+  if (is_word(word, "bybox") && left >= 3 && !search.radius) {
     options->has_shape = true;
     return taken(read_box(call, index + 1, &search), 3);
   }
@@ -409,9 +437,10 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .complexity =
          "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Returns the members within a circle or box.",
-     .syntax = "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | "
-               "FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] "
-               "[WITHCOORD] [WITHDIST] [WITHHASH]"},
+     .syntax = "key [FROMMEMBER member | FROMLONLAT longitude latitude] <BYRADIUS radius <M | KM | "
+               "FT | MI> | BYBOX width height <M | KM | FT | MI> | BYPOLYGON count longitude "
+               "latitude [longitude latitude ...]> [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] "
+               "[WITHDIST] [WITHHASH]"},
     {.name = "geosearchstore",
      .id = CommandId::kGeosearchstore,
      .run = run_search,
@@ -423,9 +452,10 @@ constexpr CommandSpec kGeoSearchCommands[] = {
      .complexity =
          "O(log N + M log M) for N members, M of which lie in the grid cells around the area",
      .summary = "Stores the members within a circle or box in another key.",
-     .syntax = "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS "
-               "radius <M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] "
-               "[COUNT count [ANY]] [STOREDIST]"},
+     .syntax =
+         "destination source [FROMMEMBER member | FROMLONLAT longitude latitude] <BYRADIUS radius "
+         "<M | KM | FT | MI> | BYBOX width height <M | KM | FT | MI> | BYPOLYGON count longitude "
+         "latitude [longitude latitude ...]> [ASC | DESC] [COUNT count [ANY]] [STOREDIST]"},
 };
 
 }  // namespace

@@ -163,8 +163,19 @@ void run_on_range(Call& call) {
 
 // --- search by value ---
 
+/// Parses an integer whose sign gives a direction, so that it must be possible to negate it.
+std::optional<int64_t> directed_argument(Call& call, size_t index) {
+  const auto number = integer_argument(call, index);
+  if (number == std::numeric_limits<int64_t>::min()) {
+    return reject_arguments(call,
+                            "ERR value is out of range, value must between -9223372036854775807 "
+                            "and 9223372036854775807");
+  }
+  return number;
+}
+
 void run_lrem(Call& call) {
-  const auto count = integer_argument(call, 2);
+  const auto count = directed_argument(call, 2);
   if (!count) {
     return;
   }
@@ -185,7 +196,7 @@ std::optional<FindOptions> find_options(Call& call) {
     const std::string_view word = call.arg(i);
     const bool has_value = i + 1 < call.arg_count();
     if (has_value && is_word(word, "rank")) {
-      const auto rank = integer_argument(call, i + 1);
+      const auto rank = directed_argument(call, i + 1);
       if (!rank) {
         return std::nullopt;
       }
@@ -195,8 +206,7 @@ std::optional<FindOptions> find_options(Call& call) {
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
             "use negative to start from the end of the list");
       }
-      // INT64_MIN cannot be negated. Redis treats it as -1.
-      options.rank = *rank == std::numeric_limits<int64_t>::min() ? -1 : *rank;
+      options.rank = *rank;
     } else if (has_value && (is_word(word, "count") || is_word(word, "maxlen"))) {
       const bool is_count = is_word(word, "count");
       const auto number = resp::parse_int64(call.arg(i + 1));

@@ -47,13 +47,15 @@ bool parse_combine_options(Call& call, size_t index, CombineOptions* options) {
     } else if (!is_difference(id) && id != CommandId::kZintercard && left >= 1 &&
                is_word(call.arg(i), "aggregate")) {
       const std::string_view how = call.arg(++i);
-      if (!is_word(how, "sum") && !is_word(how, "min") && !is_word(how, "max")) {
+      if (!is_word(how, "sum") && !is_word(how, "min") && !is_word(how, "max") &&
+          !is_word(how, "count")) {
         call.error(error_text::kSyntax);
         return false;
       }
       options->aggregate = is_word(how, "sum")   ? Aggregate::kSum
                            : is_word(how, "min") ? Aggregate::kMin
-                                                 : Aggregate::kMax;
+                           : is_word(how, "max") ? Aggregate::kMax
+                                                 : Aggregate::kCount;
     } else if (!stores && id != CommandId::kZintercard && is_word(call.arg(i), "withscores")) {
       options->with_scores = true;
     } else if (id == CommandId::kZintercard && left >= 1 && is_word(call.arg(i), "limit")) {
@@ -169,7 +171,8 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .complexity = {"O(N M + N log N) for M keys, the smallest of which has N members",
                     Growth::kSends},
      .summary = "Returns the intersection of sorted sets.",
-     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] "
+     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | "
+               "COUNT>] "
                "[WITHSCORES]"},
     {.name = "zintercard",
      .id = CommandId::kZintercard,
@@ -200,7 +203,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
                     Growth::kWrites},
      .summary = "Stores the intersection of sorted sets.",
      .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
-               "MIN | MAX>]"},
+               "MIN | MAX | COUNT>]"},
     {.name = "zrangestore",
      .id = CommandId::kZrangestore,
      .run = run_zrangestore,
@@ -222,7 +225,8 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .since = "6.2.0",
      .complexity = {"O(N log N) in the number of members of all keys", Growth::kSends},
      .summary = "Returns the union of sorted sets.",
-     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] "
+     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | "
+               "COUNT>] "
                "[WITHSCORES]"},
     {.name = "zunionstore",
      .id = CommandId::kZunionstore,
@@ -240,7 +244,7 @@ constexpr CommandSpec kSortedAlgebraCommands[] = {
      .complexity = {"O(N log N) in the number of members of all keys", Growth::kWrites},
      .summary = "Stores the union of sorted sets.",
      .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
-               "MIN | MAX>]"},
+               "MIN | MAX | COUNT>]"},
 
 };
 

@@ -72,6 +72,18 @@ void render_rank(Call& call, Outcome& outcome) {
   }
 }
 
+void render_rank_with_score(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (!outcome.has_value) {
+    return call.reply().null_array();
+  }
+  call.reply().array(2);
+  call.reply().integer(outcome.integer);
+  call.reply().number(types::score_of(outcome.value.bytes()));
+}
+
 struct AddOptions {
   uint64_t flags = 0;
   size_t first = 2;  // The argument index of the first score.
@@ -174,9 +186,20 @@ void run_zrem(Call& call) {
 }
 
 void run_zrank(Call& call) {
+  if (call.arg_count() > 4) {
+    return call.error(arity_error(call.spec()));
+  }
+  const bool with_score = call.arg_count() == 4;
+  if (with_score && !is_word(call.arg(3), "withscore")) {
+    return call.error(error_text::kSyntax);
+  }
+  if (with_score && call.lacks_protocol(membership::kProtocolVersion8)) {
+    return;
+  }
   types::ElementRequest request = sorted_request(call, What::kRank);
   request.cursor = call.spec().id == CommandId::kZrevrank ? 1 : 0;
-  submit_request(call, request, render_rank);
+  request.integer = with_score ? 1 : 0;
+  submit_request(call, request, with_score ? render_rank_with_score : render_rank);
 }
 
 void submit_range(Call& call, What what, const types::SortedRange& range,
@@ -359,13 +382,13 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .replaced_by = "ZRANGE with BYSCORE"},
     {.name = "zrank",
      .run = run_zrank,
-     .arity = 3,
+     .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the rank of a member, ordered by ascending score.",
-     .syntax = "key member"},
+     .syntax = "key member [WITHSCORE]"},
     {.name = "zrem",
      .run = run_zrem,
      .arity = -3,
@@ -444,13 +467,13 @@ constexpr CommandSpec kSortedSetsCommands[] = {
     {.name = "zrevrank",
      .id = CommandId::kZrevrank,
      .run = run_zrank,
-     .arity = 3,
+     .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the rank of a member, ordered by descending score.",
-     .syntax = "key member"},
+     .syntax = "key member [WITHSCORE]"},
     {.name = "zscan",
      .run = run_zscan,
      .arity = -3,
@@ -459,7 +482,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .since = "2.8.0",
      .complexity = "O(log N) for each element examined, where N is the size of the collection",
      .summary = "Iterates over the members and scores of a sorted set.",
-     .syntax = "key cursor [MATCH pattern] [COUNT count]",
+     .syntax = "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
      .tips = "nondeterministic_output"},
     {.name = "zscore",
      .run = run_zscore,

@@ -8,6 +8,7 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/keys/conditional_writes.h"
 
 namespace kindred::commands {
 
@@ -132,6 +133,9 @@ void run_set(Call& call) {
     const auto options = string_options(call, 3, StringCommand::kSet);
     if (!options) {
       return;
+    }
+    if (options->comparison) {
+      return compare_and_set(call, *options);
     }
     if (options->terms != types::string_change::SetConditions{}) {
       return submit_set(call, options->expire_at_ms, options->terms,
@@ -387,7 +391,8 @@ constexpr CommandSpec kStringsCommands[] = {
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Sets a key.",
-     .syntax = "key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | "
+     .syntax = "key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] "
+               "[EX seconds | PX milliseconds | EXAT unix-time-seconds | "
                "PXAT unix-time-milliseconds | KEEPTTL]"},
     {.name = "setex",
      .id = CommandId::kSetex,

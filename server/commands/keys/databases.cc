@@ -141,7 +141,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Selects a database from 0 to 15.",
+     .summary = "Selects a database by its number.",
      .syntax = "index"},
     {.name = "swapdb",
      .id = CommandId::kSwapdb,
@@ -167,10 +167,14 @@ std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_v
                : !number
                    ? error_text::kNotAnInteger
                    : "ERR value is out of range, value must between -2147483648 and 2147483647");
-  } else if (*number < 0 || *number >= kDatabases) {
-    call.error(error_text::kDbIndexOutOfRange);
-  } else {
+  } else if (*number >= 0 && *number < call.session().database_count()) {
     return static_cast<uint8_t>(*number);
+  } else if (*number < 0 || *number >= call.hub().settings().databases) {
+    call.error(error_text::kDbIndexOutOfRange);
+  } else if (call.hub().gateway().cluster() == nullptr) {
+    call.error("LOADING Kindred is forming or joining a cluster");
+  } else if (!call.lacks_protocol(membership::kProtocolVersion8)) {
+    call.error(error_text::kDbIndexOutOfRange);  // The client's node has fewer databases than this.
   }
   return std::nullopt;
 }

@@ -7,6 +7,7 @@
 #include "protocol/rdb/payload.h"
 #include "protocol/record/dump.h"
 #include "replication/types/data_type.h"
+#include "replication/types/hash/field_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -24,6 +25,9 @@ namespace {
 constexpr std::string_view kNoFrequency =
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
     "when switching between policies at runtime LRU and LFU data will take some time to adjust.";
+constexpr std::string_view kNoIdleTime =
+    "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "
+    "switching between policies at runtime LRU and LFU data will take some time to adjust.";
 
 void render_restored(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
@@ -45,16 +49,16 @@ void render_object(Call& call, Outcome& outcome) {
   if (found == nullptr) {
     return call.reply().null();
   }
+  const KeyUsage usage = outcome.integer != 0 ? KeyUsage::unpack(outcome.integer)
+                                              : KeyUsage{stamp_unix_ms(found->dot.stamp)};
+  const bool is_lfu = call.hub().settings().cache.is_lfu();
+  const uint64_t idle_ms = call.now_ms() - std::min(call.now_ms(), usage.accessed_ms);
   switch (call.spec().id) {
-    case CommandId::kObjectIdletime: {
-      const uint64_t written_ms = stamp_unix_ms(found->dot.stamp);
-      const uint64_t now_ms = call.now_ms();
-      call.reply().integer(
-          static_cast<int64_t>(now_ms > written_ms ? (now_ms - written_ms) / 1000 : 0));
-      return;
-    }
+    case CommandId::kObjectIdletime:
+      return is_lfu ? call.error(kNoIdleTime)
+                    : call.reply().integer(static_cast<int64_t>(idle_ms / 1000));
     case CommandId::kObjectFreq:
-      return call.error(kNoFrequency);
+      return is_lfu ? call.reply().integer(usage.frequency) : call.error(kNoFrequency);
     default:
       return call.reply().integer(1);
   }
@@ -63,43 +67,41 @@ void render_object(Call& call, Outcome& outcome) {
 struct RestoreOptions {
   bool replace = false;
   bool absolute = false;
-  // IDLETIME and FREQ are accepted but ignored. They are mutually exclusive.
-  bool has_idle_time = false;
-  bool has_frequency = false;
+  std::optional<KeyUse> usage;  // IDLETIME or FREQ, which are mutually exclusive.
+
+  bool allows(KeyUse::Kind kind) const { return !usage || usage->kind == kind; }
 };
 
-/// Checks that argument `index` is an integer from 0 to `max`. On failure, writes an error reply
-/// and returns false.
-bool check_bounded_argument(Call& call, size_t index, int64_t max, std::string_view error) {
+/// Parses the value of IDLETIME or FREQ. On failure, writes an error reply and returns nullopt.
+std::optional<KeyUse> usage_argument(Call& call, size_t index, KeyUse::Kind kind) {
   const auto number = integer_argument(call, index);
   if (!number) {
-    return false;
+    return std::nullopt;
   }
-  if (*number < 0 || *number > max) {
-    call.error(error);
-    return false;
+  if (kind == KeyUse::Kind::kSetFrequency && (*number < 0 || *number > UINT8_MAX)) {
+    return reject_arguments(call, "ERR Invalid FREQ value, must be >= 0 and <= 255");
   }
-  return true;
+  if (*number < 0) {
+    return reject_arguments(call, "ERR Invalid IDLETIME value, must be >= 0");
+  }
+  return KeyUse{.kind = kind,
+                .amount = static_cast<uint32_t>(std::min<int64_t>(*number, UINT32_MAX))};
 }
 
 std::optional<RestoreOptions> restore_options(Call& call) {
   RestoreOptions options;
   for (size_t i = 4; i < call.arg_count(); ++i) {
     const bool has_value = i + 1 < call.arg_count();
+    const bool is_frequency = is_word(call.arg(i), "freq");
+    const auto kind = is_frequency ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime;
     if (is_word(call.arg(i), "replace")) {
       options.replace = true;
     } else if (is_word(call.arg(i), "absttl")) {
       options.absolute = true;
-    } else if (is_word(call.arg(i), "idletime") && has_value && !options.has_frequency) {
-      options.has_idle_time = true;
-      if (!check_bounded_argument(call, ++i, INT64_MAX,
-                                  "ERR Invalid IDLETIME value, must be >= 0")) {
-        return std::nullopt;
-      }
-    } else if (is_word(call.arg(i), "freq") && has_value && !options.has_idle_time) {
-      options.has_frequency = true;
-      if (!check_bounded_argument(call, ++i, 255,
-                                  "ERR Invalid FREQ value, must be >= 0 and <= 255")) {
+    } else if ((is_frequency || is_word(call.arg(i), "idletime")) && has_value &&
+               options.allows(kind)) {
+      options.usage = usage_argument(call, ++i, kind);
+      if (!options.usage) {
         return std::nullopt;
       }
     } else {
@@ -150,6 +152,7 @@ std::string error_of(rdb::DecodeError error, std::string_view payload) {
 struct Restored {
   std::string error = {};  // The error reply, or empty on success.
   bool is_string = true;
+  bool has_field_ttls = false;
   Value value = {};  // The string, or the request that writes the collection.
 };
 
@@ -180,7 +183,19 @@ Restored decode_restored(const Value& payload, uint64_t bytes_max) {
   if (!read_elements(contents.type, items, &request)) {
     return {error_of(rdb::DecodeError::kMalformed, payload.bytes())};
   }
-  return {.is_string = false, .value = Value::taken(types::encode_request(request))};
+  return {.is_string = false,
+          .has_field_ttls =
+              contents.type == kTypeHash && !types::field_expiries_in(request.arguments).empty(),
+          .value = Value::taken(types::encode_request(request))};
+}
+
+/// If the value cannot be restored, writes an error reply and returns true.
+bool refuses_to_restore(Call& call, const Restored& restored) {
+  if (!restored.error.empty()) {
+    call.error(restored.error);
+    return true;
+  }
+  return restored.has_field_ttls && call.lacks_protocol(membership::kProtocolVersion8);
 }
 
 /// Completes `write`, which has the key, the condition and the expiry time.
@@ -199,10 +214,11 @@ Operation restore_operation(Operation write, Restored restored, uint64_t now_ms)
   return write;
 }
 
-/// Restores a payload that is too large to decode on the event loop.
-class LargeRestore final : public Stages {
+/// Restores a payload that is too large to decode on the event loop, or that comes with a usage.
+class StagedRestore final : public Stages {
  public:
-  explicit LargeRestore(Operation write) : write_(std::move(write)) {}
+  StagedRestore(Operation write, std::optional<KeyUse> usage)
+      : write_(std::move(write)), usage_(usage) {}
 
  private:
   void begin(Call& call) override {
@@ -212,32 +228,40 @@ class LargeRestore final : public Stages {
       *restored = decode_restored(payload, bytes_max);
     };
     call.compute(arg(3).size(), decode, [this, restored](Call& later) {
-      if (!restored->error.empty()) {
-        return later.error(restored->error);
+      if (refuses_to_restore(later, *restored)) {
+        return;
       }
       write_.key = key_argument(later, 1);  // The key's partition may have changed meanwhile.
       submit_one(later, restore_operation(write_, std::move(*restored), later.now_ms()),
-                 render_restored);
+                 std::bind_front(&StagedRestore::finish, this));
     });
   }
 
+  void finish(Call& call, Outcome& outcome) {
+    if (usage_ && outcome.code == OutcomeCode::kOk && outcome.applied) {
+      call.hub().gateway().note_use(key_argument(call, 1), usage_->kind, usage_->amount);
+    }
+    render_restored(call, outcome);
+  }
+
   Operation write_;
+  std::optional<KeyUse> usage_;
 };
 
 /// A payload that is large, or that decompression makes large, waits until the connection's earlier
 /// commands have finished. A pipeline therefore cannot hold many large decoded values at once.
-void restore_payload(Call& call, const Operation& write) {
+void restore_payload(Call& call, const Operation& write, std::optional<KeyUse> usage) {
   const std::string_view payload = call.arg(3);
-  if (payload.size() > Call::kInlineBytesMax) {
+  if (usage || payload.size() > Call::kInlineBytesMax) {
     if (!call.stall_until_first()) {
-      call.start(std::make_unique<LargeRestore>(write));
+      call.start(std::make_unique<StagedRestore>(write, usage));
     }
     return;
   }
   Restored restored =
       decode_restored(Value::borrowed(payload), call.hub().settings().value_bytes_max());
-  if (!restored.error.empty()) {
-    return call.error(restored.error);
+  if (refuses_to_restore(call, restored)) {
+    return;
   }
   if (restored.value.size() <= Call::kInlineBytesMax || !call.stall_until_first()) {
     call.submit(restore_operation(write, std::move(restored), call.now_ms()), render_restored);
@@ -255,6 +279,10 @@ void run_object(Call& call) {
   }
   Operation operation = call.operation(OpKind::kRead, 2);
   operation.flags = op_flag::kWithoutValues;
+  if (const auto* cluster = call.hub().gateway().cluster();
+      cluster != nullptr && cluster->supports(membership::kProtocolVersion8)) {
+    operation.flags |= op_flag::kWantUsage;
+  }
   call.submit(operation, render_object);
 }
 
@@ -278,7 +306,11 @@ void run_restore(Call& call) {
   write.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
   write.expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
   call.slot().number = options->replace ? 1 : 0;
-  restore_payload(call, write);
+  const CacheSettings& cache = call.hub().settings().cache;
+  const bool suits_policy =
+      cache.tracks_accesses() &&
+      options->allows(cache.is_lfu() ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime);
+  restore_payload(call, write, suits_policy ? options->usage : std::nullopt);
 }
 
 constexpr CommandSpec kObjectSubcommands[] = {
@@ -301,7 +333,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "4.0.0",
      .complexity = "O(1)",
-     .summary = "Returns an error for an existing key, because access frequency is not tracked.",
+     .summary = "Returns the key's logarithmic access counter. Requires an LFU eviction policy.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     help_subcommand("object|help", "6.2.0"),
@@ -313,7 +345,8 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "2.2.3",
      .complexity = "O(1)",
-     .summary = "Returns the seconds since the key was last written.",
+     .summary = "Returns the seconds since the key was last accessed. Reads count only while "
+                "maxmemory or an eviction policy is set.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object|refcount",
@@ -336,8 +369,8 @@ constexpr CommandSpec kDumpCommands[] = {
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.6.0",
      .complexity = {"O(N) in the length of the value", Growth::kSends},
-     .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or "
-                "Redis 7.0 or later for a stream.",
+     .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, but "
+                "a stream needs Redis 7.0, and field TTLs need Redis 7.4.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object",

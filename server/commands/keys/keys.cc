@@ -174,12 +174,9 @@ void run_exists(Call& call) {
   call.start(std::make_unique<CountMany>());
 }
 
-void run_wait(Call& call) {
-  const auto replicas = integer_argument(call, 1);
-  if (!replicas) {
-    return;
-  }
-  const auto timeout_ms = resp::parse_int64(call.arg(2));
+/// Runs WAIT or WAITAOF, whose last argument is the timeout.
+void wait_for_replicas(Call& call, int64_t replicas) {
+  const auto timeout_ms = resp::parse_int64(call.args().back());
   if (!timeout_ms) {
     return call.error(error_text::kTimeoutNotAnInteger);
   }
@@ -190,12 +187,41 @@ void run_wait(Call& call) {
   if (*timeout_ms > std::numeric_limits<int64_t>::max() - static_cast<int64_t>(now_ms)) {
     return call.error("ERR timeout is out of range");
   }
-  if (call.session().write_history().writes().empty()) {
-    return call.reply().integer(0);
+  const bool never_syncs =
+      call.spec().id == CommandId::kWaitaof && !call.hub().settings().syncs_writes;
+  if (never_syncs || call.session().is_internal() ||
+      call.session().write_history().writes().empty()) {
+    return write_wait_reply(call, 0);
   }
   const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
                                              : now_ms + static_cast<uint64_t>(*timeout_ms);
-  call.start(std::make_unique<Wait>(std::max<int64_t>(*replicas, 0), until_ms));
+  call.start(std::make_unique<Wait>(replicas, until_ms));
+}
+
+void run_wait(Call& call) {
+  if (const auto replicas = integer_argument(call, 1)) {
+    wait_for_replicas(call, std::max<int64_t>(*replicas, 0));
+  }
+}
+
+void run_waitaof(Call& call) {
+  const auto local = integer_argument(call, 1);
+  if (!local) {
+    return;
+  }
+  if (*local != 0 && *local != 1) {
+    return call.error("ERR value is out of range, value must between 0 and 1");
+  }
+  const int64_t replicas = resp::parse_int64(call.arg(2)).value_or(-1);
+  if (replicas < 0) {
+    return call.error("ERR value is out of range, must be positive");
+  }
+  if (*local == 1 && !call.hub().settings().syncs_writes) {
+    return call.error(
+        "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
+        "'durability group' and a storage engine that syncs to disk.");
+  }
+  wait_for_replicas(call, replicas);
 }
 
 /// Builds the table row of EXPIRE or one of its variants.
@@ -330,17 +356,31 @@ constexpr CommandSpec kKeysCommands[] = {
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard response_policy:agg_sum"},
     {.name = "wait",
+     .id = CommandId::kWait,
      .run = run_wait,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 3,
-     .flags = {CommandFlag::kNoscript},
+     .flags = {CommandFlag::kBlocking},
      .categories = {AclCategory::kConnection},
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Waits until the connection's writes have reached a number of additional "
                 "replicas, and returns how many they have reached.",
      .syntax = "numreplicas timeout",
+     .tips = "request_policy:all_shards response_policy:agg_min"},
+    {.name = "waitaof",
+     .id = CommandId::kWaitaof,
+     .run = run_waitaof,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 4,
+     .flags = {CommandFlag::kBlocking},
+     .categories = {AclCategory::kConnection},
+     .since = "7.2.0",
+     .complexity = "O(1)",
+     .summary = "Like WAIT, but counts the replicas that have synced the writes to disk.",
+     .syntax = "numlocal numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
 };
 

@@ -9,7 +9,7 @@
 #include "server/commands/common/store_collection.h"
 #include "server/commands/keys/databases.h"
 
-// Implements COPY, MOVE, RENAME, RENAMENX and MSETNX, which always run atomically at a partition
+// Implements COPY, MOVE, RENAME and RENAMENX, which always run atomically at a partition
 // leader. Each command first performs the step that can fail, such as writing RENAME's destination,
 // so a failed command changes nothing.
 
@@ -158,50 +158,6 @@ void rename_to_itself(Call& call, bool returns_number) {
   read_key(call, 1, render, op_flag::kWithoutValues);
 }
 
-/// MSETNX reads all its keys, and then sets them if none exists.
-class SetManyIfAbsent final : public Stages {
- private:
-  void begin(Call& call) override { check_from(call, 1); }
-
-  void check_from(Call& call, size_t index) {
-    if (index == args().size()) {
-      return write_from(call, 1);
-    }
-    Operation read = operation(call, OpKind::kRead, index);
-    read.flags = op_flag::kWithoutValues;
-    submit_or_fail(call, read, [this, index](Call& later, Outcome& outcome) {
-      if (found_sibling(outcome, later.now_ms()) != nullptr) {
-        return later.reply().integer(0);
-      }
-      check_from(later, index + 2);
-    });
-  }
-
-  /// Writes the key-value pairs from argument `index` onwards. Although the keys are known to be
-  /// absent, it writes them like SET NX, because such a write waits until a key that has just
-  /// expired has expired on every node's clock. The NX condition fails only if the command names a
-  /// key twice. The write is then repeated without it, so that the last value wins.
-  void write_from(Call& call, size_t index, bool if_absent = true) {
-    if (index == args().size()) {
-      return call.reply().integer(1);
-    }
-    Operation write = operation(call, OpKind::kModify, index);
-    types::pack_change(
-        types::string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
-                                             .terms = {.if_absent = if_absent}},
-        &write);
-    submit_one(call, write, [this, index, if_absent](Call& later, Outcome& outcome) {
-      if (any_failed(later, {&outcome, 1}, index > 1)) {
-        return;
-      }
-      if (if_absent && !outcome.applied) {
-        return write_from(later, index, /*if_absent=*/false);
-      }
-      write_from(later, index + 2);
-    });
-  }
-};
-
 void run_rename(Call& call) {
   const bool only_if_absent = call.spec().id == CommandId::kRenamenx;
   if (call.arg(1) == call.arg(2)) {
@@ -241,13 +197,6 @@ void run_copy(Call& call) {
   call.start(std::make_unique<CopyKey>(target));
 }
 
-void run_msetnx(Call& call) {
-  if (call.arg_count() % 2 == 0) {
-    return call.error(arity_error(call.spec()));
-  }
-  call.start(std::make_unique<SetManyIfAbsent>());
-}
-
 constexpr CommandSpec kMovesCommands[] = {
     {.name = "copy",
      .id = CommandId::kCopy,
@@ -273,18 +222,6 @@ constexpr CommandSpec kMovesCommands[] = {
                     "database determine where it is stored"},
      .summary = "Moves a key to another database.",
      .syntax = "key db"},
-    {.name = "msetnx",
-     .run = run_msetnx,
-     .waits_for_all = true,
-     .arity = -3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
-     .group = "string",
-     .since = "1.0.1",
-     .complexity = "O(N) in the number of keys",
-     .summary = "Sets several keys unless one of them exists.",
-     .syntax = "key value [key value ...]",
-     .tips = "request_policy:multi_shard response_policy:agg_min"},
     {.name = "rename",
      .id = CommandId::kRename,
      .run = run_rename,

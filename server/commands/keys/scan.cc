@@ -332,7 +332,7 @@ constexpr CommandSpec kScanCommands[] = {
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns a key chosen at random.",
-     .tips = "request_policy:all_shards nondeterministic_output"},
+     .tips = "request_policy:all_shards response_policy:special nondeterministic_output"},
     {.name = "scan",
      .id = CommandId::kScan,
      .run = run_scan,
@@ -344,7 +344,7 @@ constexpr CommandSpec kScanCommands[] = {
      .complexity = "O(1) for each call, O(N) in the number of keys for a full iteration",
      .summary = "Iterates over the keys of the selected database across the whole cluster.",
      .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]",
-     .tips = "nondeterministic_output request_policy:special"},
+     .tips = "nondeterministic_output request_policy:special response_policy:special"},
 };
 
 }  // namespace

@@ -142,7 +142,8 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
       shown.back().value = Value::copied(types::data_type(collection->type).traits().has_scores
                                              ? resp::format_double(types::score_of(element.value))
                                              : std::string(element.value));
-      shown.back().expire_at_ms = collection->expire_at_ms;
+      shown.back().expire_at_ms =
+          earlier_expiry(collection->expire_at_ms, expiry_times.field_expiry_ms(sibling));
     }
   }
   return shown;

@@ -21,6 +21,16 @@ static_assert(kWaitWindowKeys <= session::kPartsMax);
 
 }  // namespace
 
+void write_wait_reply(Call& call, int64_t replicas) {
+  if (call.spec().id == CommandId::kWaitaof) {
+    // A script's writes are not stored until it ends.
+    const bool is_synced = call.hub().settings().syncs_writes && !call.session().is_internal();
+    call.reply().array(2);
+    call.reply().integer(is_synced ? 1 : 0);
+  }
+  call.reply().integer(replicas);
+}
+
 uint8_t Wait::AwaitedKey::replicas() const {
   return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
 }
@@ -82,6 +92,9 @@ void Wait::ask(Call& call, size_t index) {
   const bool is_whole = keys_[index].is_whole_partition;
   operation.flags = is_whole ? op_flag::kWholePartition : 0;
   operation.set_replicas_wanted(attainable_);
+  if (call.spec().id == CommandId::kWaitaof) {
+    operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
+  }
   // A later write by the same actor implies the earlier ones.
   std::map<ActorId, Stamp> latest;
   for (const Write* write : writes) {
@@ -139,7 +152,7 @@ void Wait::end_pass(Call& call) {
   for (const auto& [partition, write] : call.session().write_history().forgotten()) {
     lowest = std::min(lowest, write.replicas);
   }
-  call.reply().integer(lowest);
+  write_wait_reply(call, lowest);
 }
 
 }  // namespace kindred::commands

@@ -10,9 +10,12 @@
 
 namespace kindred::commands {
 
-/// Implements WAIT. For each key in the connection's WriteHistory, it asks a coordinator to
-/// replicate the key and count the replicas, and it replies with the lowest count. It makes short
-/// repeated passes over the keys, so that it stops soon after a client disconnects.
+/// Writes the reply of WAIT or WAITAOF. `replicas` is the number of additional replicas.
+void write_wait_reply(Call& call, int64_t replicas);
+
+/// Implements WAIT and WAITAOF. For each key in the connection's WriteHistory, it asks a
+/// coordinator to replicate the key and count the replicas, and it replies with the lowest count.
+/// It makes short repeated passes over the keys, so that it stops soon after a client disconnects.
 class Wait final : public session::Task {
  public:
   Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}

@@ -73,7 +73,7 @@ using PendingOfConsumers = std::map<std::string_view, std::vector<const types::P
 
 PendingOfConsumers pending_of_consumers(const types::StreamGroup& group) {
   PendingOfConsumers pending;
-  for (const auto& [consumer, seen_ms] : group.consumers) {
+  for (const auto& [consumer, times] : group.consumers) {
     pending[consumer];
   }
   for (const types::PendingEntry& entry : group.pending) {
@@ -119,11 +119,15 @@ void render_consumers(Call& call, Outcome& outcome) {
   resp::ReplyWriter& reply = call.reply();
   const auto& pending = report->totals.at(request.arguments[1]).pending_by_consumer;
   reply.array(group->consumers.size());
-  for (const auto& [name, seen_ms] : group->consumers) {
-    reply.map(3);
+  for (const auto& [name, times] : group->consumers) {
+    reply.map(4);
     session::write_text_field(reply, "name", name);
     session::write_number_field(reply, "pending", pending.at(name));
-    session::write_number_field(reply, "idle", now_ms - std::min(now_ms, seen_ms));
+    session::write_number_field(reply, "idle", now_ms - std::min(now_ms, times.seen_ms));
+    reply.bulk("inactive");
+    reply.integer(times.active_ms == types::StreamConsumer::kNever
+                      ? -1
+                      : static_cast<int64_t>(now_ms - std::min(now_ms, times.active_ms)));
   }
 }
 
@@ -201,10 +205,12 @@ void write_full_group(const types::StreamReport& report, std::string_view name,
   const PendingOfConsumers pending = pending_of_consumers(group);
   reply.bulk("consumers");
   reply.array(group.consumers.size());
-  for (const auto& [consumer, seen_ms] : group.consumers) {
-    reply.map(4);
+  for (const auto& [consumer, times] : group.consumers) {
+    reply.map(5);
     session::write_text_field(reply, "name", consumer);
-    session::write_number_field(reply, "seen-time", seen_ms);
+    session::write_number_field(reply, "seen-time", times.seen_ms);
+    reply.bulk("active-time");
+    reply.integer(static_cast<int64_t>(times.active_ms));  // kNever becomes -1.
     session::write_number_field(reply, "pel-count", totals.pending_by_consumer.at(consumer));
     write_pending(pending.at(consumer), false, count, reply);
   }

@@ -71,7 +71,7 @@ class ReadStreams final : public Stages {
     keys_.resize(options_.keys);
     std::iota(keys_.begin(), keys_.end(), 0);
     for (size_t i = options_.first_key + options_.keys; i < args().size(); ++i) {
-      ids_.push_back(parse_stream_id(arg(i)));
+      ids_.push_back(arg(i) == "+" ? types::StreamId{} : parse_stream_id(arg(i)));
     }
   }
 
@@ -93,6 +93,14 @@ class ReadStreams final : public Stages {
     submit_batch(call, 0, needs_metadata ? What::kExistence : what());
   }
 
+  uint64_t group_read_flags(Call& call) const {
+    using namespace types::stream_flag;
+    const bool is_retry = wait_ && wait_->has_waited();
+    return (options_.no_ack ? kNotPending : 0) |
+           flags_if_upgraded(
+               call, kTracksActivity | (is_retry ? 0 : kRecordsAttempt) | (wait_ ? kMayBlock : 0));
+  }
+
   Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
     const size_t index = options_.first_key + key;
     const std::optional<types::StreamId>& id = ids_[key];
@@ -106,9 +114,13 @@ class ReadStreams final : public Stages {
     request.integer = options_.count;
     if (what == What::kEntries) {
       request.arguments = {types::bytes_of(from), types::bytes_of(to)};
+      if (arg(index + options_.keys) == "+") {
+        request.integer = 1;
+        request.cursor = types::stream_flag::kReversed;
+      }
     } else if (what == What::kReadGroup) {
       request.arguments = {arg(index), arg(options_.group), arg(options_.group + 1)};
-      request.cursor = options_.no_ack ? types::stream_flag::kNotPending : 0;
+      request.cursor = group_read_flags(call);
       if (id) {
         request.arguments.push_back(types::bytes_of(*id));
       }
@@ -137,9 +149,6 @@ class ReadStreams final : public Stages {
         call, operations, [this, first, end, what](Call& later, std::vector<Outcome>& outcomes) {
           if (what == What::kReadGroup && has_delivered(outcomes)) {
             leave_out_failed(&outcomes);
-          }
-          if (has_lost_a_stream(outcomes)) {
-            return later.error("UNBLOCKED the stream key no longer exists");
           }
           if (should_keep_waiting(outcomes)) {
             return wait_->found_nothing(later);
@@ -193,18 +202,11 @@ class ReadStreams final : public Stages {
     }
   }
 
-  bool has_lost_a_stream(const std::vector<Outcome>& outcomes) const {
-    return is_group_read() && wait_ && wait_->has_waited() &&
-           std::ranges::any_of(outcomes, [](const Outcome& outcome) {
-             return outcome.code == OutcomeCode::kWrongType ||
-                    (outcome.code == OutcomeCode::kOk &&
-                     outcome.integer == static_cast<int64_t>(types::StreamError::kNoKey));
-           });
-  }
-
   bool should_keep_waiting(const std::vector<Outcome>& outcomes) {
     return wait_ && std::any_of(outcomes.begin(), outcomes.end(), [this](const Outcome& outcome) {
-             return outcome.code != OutcomeCode::kOk && wait_->should_keep_waiting(outcome);
+             const bool has_lost_group = is_group_read() && outcome.code == OutcomeCode::kWrongType;
+             return outcome.code != OutcomeCode::kOk && !has_lost_group &&
+                    wait_->should_keep_waiting(outcome);
            });
   }
 
@@ -296,6 +298,9 @@ std::optional<uint64_t> wait_milliseconds(Call& call, size_t index) {
     return reject_arguments(
         call, timeout_ms ? error_text::kTimeoutNegative : error_text::kTimeoutNotAnInteger);
   }
+  if (*timeout_ms > INT64_MAX - static_cast<int64_t>(call.now_ms())) {
+    return reject_arguments(call, "ERR timeout is out of range");
+  }
   return static_cast<uint64_t>(*timeout_ms);
 }
 
@@ -309,10 +314,6 @@ std::optional<ReadOptions> read_options(Call& call, bool is_group_read) {
     const std::string_view word = call.arg(i);
     const size_t left = call.arg_count() - i - 1;
     if (left > 0 && is_word(word, "block")) {
-      if (call.session().internal().is_lua_call) {
-        return reject_arguments(call, "ERR " + std::string(call.arg(0)) +
-                                          " command is not allowed with BLOCK option from scripts");
-      }
       options.timeout_ms = wait_milliseconds(call, ++i);
       if (!options.timeout_ms) {
         return std::nullopt;
@@ -327,10 +328,9 @@ std::optional<ReadOptions> read_options(Call& call, bool is_group_read) {
       options.count = std::max<int64_t>(*count, 0);
     } else if (left > 0 && is_word(word, "streams")) {
       if (left % 2 != 0) {
-        return reject_arguments(
-            call,
-            "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
-            "specified.");
+        return reject_arguments(call, "ERR Unbalanced '" + std::string(call.spec().name) +
+                                          "' list of streams: for each stream key an ID or '" +
+                                          (is_group_read ? ">" : "$") + "' must be specified.");
       }
       options.first_key = i + 1;
       options.keys = left / 2;
@@ -361,11 +361,13 @@ std::optional<ReadOptions> read_options(Call& call, bool is_group_read) {
 bool validate_ids(Call& call, const ReadOptions& options) {
   for (size_t i = options.first_key + options.keys; i < call.arg_count(); ++i) {
     const std::string_view text = call.arg(i);
-    if (text == "$" && options.group != 0) {
+    const bool is_from_end = text == "$" || text == "+";
+    if (is_from_end && options.group != 0) {
       call.error(
-          "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history "
-          "of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ "
-          "ID would just return an empty result set.");
+          "ERR The " + std::string(text) +
+          " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+          "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
+          std::string(text) + " ID would just return an empty result set.");
       return false;
     }
     if (text == ">" && options.group == 0) {
@@ -374,7 +376,7 @@ bool validate_ids(Call& call, const ReadOptions& options) {
           "<consumer> option.");
       return false;
     }
-    if (text != "$" && text != ">" && !parse_stream_id(text)) {
+    if (!is_from_end && text != ">" && !parse_stream_id(text)) {
       call.error(kInvalidStreamId);
       return false;
     }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
 #include "replication/types/stream/stream_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
@@ -39,11 +40,23 @@ std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
   return IdToAdd{*id, has_any_sequence ? types::stream_flag::kAnySequence : 0};
 }
 
+/// Parses KEEPREF, DELREF or ACKED into stream_flag bits. Returns nullopt for any other word.
+std::optional<uint64_t> reference_policy(std::string_view word) {
+  if (is_word(word, "delref")) {
+    return types::stream_flag::kDropsReferences;
+  }
+  if (is_word(word, "acked")) {
+    return types::stream_flag::kOnlyAcknowledged;
+  }
+  return is_word(word, "keepref") ? std::optional<uint64_t>(0) : std::nullopt;
+}
+
 /// The options of XADD and XTRIM.
 struct TrimOptions {
   types::StreamTrim trim;
   bool only_if_present = false;
-  size_t end = 0;  // The index of the first argument after the options.
+  std::optional<uint64_t> policy;  // See reference_policy().
+  size_t end = 0;                  // The index of the first argument after the options.
 };
 
 /// Parses the threshold that follows MAXLEN or MINID.
@@ -116,6 +129,15 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
       has_limit = true;
     } else if (adds && is_word(word, "nomkstream")) {
       options.only_if_present = true;
+    } else if (!options.policy && reference_policy(word)) {
+      options.policy = reference_policy(word);
+      if (options.policy != 0U && call.lacks_protocol(membership::kProtocolVersion8)) {
+        return std::nullopt;
+      }
+    } else if (adds && (is_word(word, "idmp") || is_word(word, "idmpauto"))) {
+      return reject_arguments(call,
+                              "ERR Kindred does not support IDMP and IDMPAUTO; give the entry an "
+                              "explicit id to make XADD idempotent");
     } else if (adds) {
       break;
     } else {
@@ -145,11 +167,9 @@ void render_added(Call& call, Outcome& outcome) {
   }
   switch (static_cast<types::StreamError>(outcome.integer)) {
     case types::StreamError::kIdTooLow:
+    case types::StreamError::kNoSequenceLeft:
       return call.error(
           "ERR The ID specified in XADD is equal or smaller than the target stream top item");
-    case types::StreamError::kNoSequenceLeft:
-      // Redis uses this text when the sequence number overflows.
-      return call.error("ERR Elements are too large to be stored");
     case types::StreamError::kNoIdLeft:
       return call.error(
           "ERR The stream has exhausted the last possible ID, unable to add more items");
@@ -182,7 +202,8 @@ void run_xadd(Call& call) {
   }
   const std::string trim = types::encode(options->trim);
   types::ElementRequest request{.what = What::kAddEntry, .type = kTypeStream};
-  request.cursor = id->flags | (options->only_if_present ? types::stream_flag::kOnlyIfPresent : 0);
+  request.cursor = id->flags | options->policy.value_or(0) |
+                   (options->only_if_present ? types::stream_flag::kOnlyIfPresent : 0);
   request.arguments = {types::bytes_of(id->id), trim, fields.bytes()};
   submit_request(call, request, render_added);
 }
@@ -194,6 +215,7 @@ void run_xtrim(Call& call) {
   }
   const std::string trim = types::encode(options->trim);
   types::ElementRequest request{.what = What::kTrimEntries, .type = kTypeStream};
+  request.cursor = options->policy.value_or(0);
   request.arguments = {trim};
   submit_request(call, request, render_integer);
 }
@@ -208,6 +230,86 @@ void run_xdel(Call& call) {
   submit_request(call, request, render_integer);
 }
 
+/// The options of XDELEX and XACKDEL.
+struct DeletionOptions {
+  std::optional<uint64_t> policy;  // See reference_policy().
+  std::span<const std::string_view> ids;
+};
+
+std::optional<DeletionOptions> deletion_options(Call& call, size_t first) {
+  DeletionOptions options;
+  for (size_t i = first; i < call.arg_count(); ++i) {
+    if (!options.policy && reference_policy(call.arg(i))) {
+      options.policy = reference_policy(call.arg(i));
+    } else if (is_word(call.arg(i), "ids") && i + 1 < call.arg_count()) {
+      const int64_t count = resp::parse_int64(call.arg(++i)).value_or(0);
+      if (count < 1) {
+        return reject_arguments(call, "ERR Number of IDs must be a positive integer");
+      }
+      if (static_cast<size_t>(count) >= call.arg_count() - i) {
+        return reject_arguments(call,
+                                "ERR The `numids` parameter must match the number of arguments");
+      }
+      options.ids = call.args().subspan(i + 1, static_cast<size_t>(count));
+      i += options.ids.size();
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  return options;
+}
+
+void render_deletions(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().array(outcome.value.size());
+    for (const char deletion : outcome.value.bytes()) {
+      call.reply().integer(static_cast<int8_t>(deletion));
+    }
+  }
+}
+
+/// As in Redis, an invalid id is an error only if the stream and the group exist.
+void render_invalid_deletion(Call& call, Outcome& outcome) {
+  if (outcome.code == OutcomeCode::kOk && outcome.integer >= 0) {
+    return call.error(kInvalidStreamId);
+  }
+  outcome.value = Value::taken(std::string(static_cast<size_t>(call.slot().number),
+                                           static_cast<char>(types::EntryDeletion::kNotFound)));
+  render_deletions(call, outcome);
+}
+
+/// Runs XDELEX, or XACKDEL if there is a group.
+void delete_entries(Call& call, std::optional<std::string_view> group) {
+  const auto options = deletion_options(call, group ? 3 : 2);
+  if (!options || call.lacks_protocol(membership::kProtocolVersion8)) {
+    return;
+  }
+  std::vector<types::StreamId> ids;
+  for (const std::string_view text : options->ids) {
+    const auto id = parse_stream_id(text);
+    if (!id) {
+      types::ElementRequest check{.what = What::kExistence, .type = kTypeStream};
+      check.arguments.assign(group ? 1 : 0, group.value_or(""));
+      call.slot().number = std::ssize(options->ids);
+      return submit_request(call, check, render_invalid_deletion);
+    }
+    ids.push_back(*id);
+  }
+  types::ElementRequest request{.what = What::kDeleteEntries, .type = kTypeStream};
+  request.cursor = options->policy.value_or(0) | (group ? types::stream_flag::kAcknowledges : 0);
+  request.arguments = {call.arg(1), group.value_or("")};
+  std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), types::bytes_of);
+  submit_request(call, request, render_deletions);
+}
+
+void run_xdelex(Call& call) {
+  delete_entries(call, std::nullopt);
+}
+
+void run_xackdel(Call& call) {
+  delete_entries(call, call.arg(2));
+}
+
 void run_xlen(Call& call) {
   submit_request(call, request_of(call, kTypeStream, What::kCount), render_integer);
 }
@@ -219,6 +321,9 @@ void render_last_id_set(Call& call, Outcome& outcome) {
   switch (static_cast<types::StreamError>(outcome.integer)) {
     case types::StreamError::kNoKey:
       return call.error(error_text::kNoSuchKey);
+    case types::StreamError::kBelowDeletedEntry:
+      return call.error(
+          "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
     case types::StreamError::kBelowTopEntry:
       return call.error(
           "ERR The ID specified in XSETID is smaller than the target stream top item");
@@ -264,6 +369,7 @@ void run_xsetid(Call& call) {
   }
   const std::string metadata = types::encode(given);
   types::ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
+  request.cursor = flags_if_upgraded(call, types::stream_flag::kChecksDeletedId);
   request.arguments = {metadata};
   submit_request(call, request, render_last_id_set);
 }
@@ -316,6 +422,15 @@ void run_range(Call& call) {
 }
 
 constexpr CommandSpec kStreamsCommands[] = {
+    {.name = "xackdel",
+     .run = run_xackdel,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate, KeyFlag::kDelete}),
+     .since = "8.2.0",
+     .complexity = "O(log N) for each id and group, where N is the size of the collection",
+     .summary = "Acknowledges entries for a group and removes them from the stream.",
+     .syntax = "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"},
     {.name = "xadd",
      .id = CommandId::kXadd,
      .run = run_xadd,
@@ -325,7 +440,8 @@ constexpr CommandSpec kStreamsCommands[] = {
      .since = "5.0.0",
      .complexity = "O(log N) for each entry added or trimmed, where N is the length of the stream",
      .summary = "Appends an entry to a stream, creating the stream if needed, and returns its id.",
-     .syntax = "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field "
+     .syntax = "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold "
+               "[LIMIT count]] <* | id> field "
                "value [field value ...]",
      .tips = "nondeterministic_output"},
     {.name = "xdel",
@@ -337,6 +453,15 @@ constexpr CommandSpec kStreamsCommands[] = {
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Removes entries from a stream and returns the number removed.",
      .syntax = "key id [id ...]"},
+    {.name = "xdelex",
+     .run = run_xdelex,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
+     .since = "8.2.0",
+     .complexity = "O(log N) for each id and group, where N is the size of the collection",
+     .summary = "Removes entries from a stream, taking its consumer groups into account.",
+     .syntax = "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"},
     {.name = "xlen",
      .run = run_xlen,
      .arity = 2,
@@ -382,7 +507,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .since = "5.0.0",
      .complexity = "O(log N) for each element removed, where N is the size of the collection",
      .summary = "Removes the oldest entries of a stream and returns the number removed.",
-     .syntax = "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
+     .syntax = "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
      .tips = "nondeterministic_output"},
 };
 

@@ -103,6 +103,11 @@ export async function session() {
   return { user, loggedIn };
 }
 
+/** Returns the number of databases that the node offers. */
+export async function databaseCount() {
+  return (await post('session', {})).databases ?? 1;
+}
+
 /** Logs in and returns the new session(). Throws a RequestError if the node refuses. */
 export async function login(user, password) {
   const answer = await post('login', { user: user || 'default', password });

@@ -167,7 +167,9 @@ std::string HostNames::default_host() const {
   for (const config::SeedAddress& seed : context_.config->seeds) {
     std::ranges::copy(addresses_of(seed.host), std::back_inserter(peers));
   }
-  return io::outward_address(bound, std::move(peers));
+  const std::string outward = io::outward_address(bound, std::move(peers));
+  return context_.config->ipv6_only && io::is_ipv6(bound) && !io::is_ipv6(outward) ? "::1"
+                                                                                   : outward;
 }
 
 }  // namespace kindred::node

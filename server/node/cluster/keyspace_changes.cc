@@ -80,9 +80,7 @@ void KeyspaceChanges::swap_databases(worker::Requester requester, uint8_t one, u
         if (!error.empty()) {
           return context_.workers.reply_status(requester, error);
         }
-        answer_once_known(
-            requester, epoch,
-            io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000);
+        once_known(epoch, [this, requester] { context_.workers.reply_status(requester, ""); });
       });
 }
 
@@ -117,18 +115,19 @@ void KeyspaceChanges::tick_key_migration() {
   }
 }
 
-// Replies to the client once the other members have version `epoch` of the cluster configuration,
-// so that the change is visible on all nodes. If they are still behind at the deadline, it replies
-// anyway.
-void KeyspaceChanges::answer_once_known(worker::Requester requester, uint64_t epoch,
-                                        uint64_t deadline_us) {
-  ask_members(epoch,
-              [this, requester, epoch, deadline_us](const colocation::MembersState& members) {
-                if (members.any_behind && io::Loop::mono_us() < deadline_us) {
-                  return answer_once_known(requester, epoch, deadline_us);
-                }
-                context_.workers.reply_status(requester, "");
-              });
+void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& done) {
+  await_epoch(epoch, io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000,
+              done);
+}
+
+void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
+                                  const std::function<void()>& done) {
+  ask_members(epoch, [this, epoch, deadline_us, done](const colocation::MembersState& members) {
+    if (members.any_behind && io::Loop::mono_us() < deadline_us) {
+      return await_epoch(epoch, deadline_us, done);
+    }
+    done();
+  });
 }
 
 void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_first) {

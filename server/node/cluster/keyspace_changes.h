@@ -33,13 +33,16 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   /// configuration.
   void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request);
   void swap_databases(worker::Requester requester, uint8_t one, uint8_t other);
+  /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
+  /// the request timeout.
+  void once_known(uint64_t epoch, const std::function<void()>& done);
   /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
   void cluster_changed(const membership::ClusterConfig* before);
 
  private:
   void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
-  void answer_once_known(worker::Requester requester, uint64_t epoch, uint64_t deadline_us);
+  void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.

@@ -51,12 +51,15 @@ bool MembershipHost::is_missing_members() const {
   return membership_.members_up() <= membership_.others().size();
 }
 
-bool MembershipHost::receive(const membership::Address& from, std::string_view payload) {
-  const std::optional<membership::MembershipMessage> message = peer::decode_membership(payload);
+bool MembershipHost::receive(const peer::LinkHello& from, std::string_view payload) {
+  std::optional<membership::MembershipMessage> message = peer::decode_membership(payload);
   if (!message) {
     return false;
   }
-  membership_.receive(from, *message, local_time());
+  if (auto* hello = std::get_if<membership::Hello>(&*message)) {
+    hello->newest_protocol = from.newest_protocol;
+  }
+  membership_.receive(from.peer_address, *message, local_time());
   if (std::holds_alternative<membership::Gossip>(*message)) {
     gossip_.received(peer::kFrameHeaderBytes + payload.size());
     // after_step() examines every member, so one tick runs it for all gossip that has arrived.
@@ -183,7 +186,10 @@ membership::Address MembershipHost::announced(uint16_t announce_port, uint16_t p
 membership::MembershipConfig MembershipHost::membership_config() const {
   membership::MembershipConfig config;
   config.name = context_.config->node_name;
-  config.client_address = announced(context_.config->announce_port, context_.config->client_port());
+  // Every member needs a client address of its own, even one that has only a Unix socket.
+  const uint16_t port = context_.config->client_port();
+  config.client_address = announced(context_.config->announce_port,
+                                    port != 0 ? port : context_.config->effective_peer_port());
   config.peer_address =
       announced(context_.config->announce_peer_port, context_.config->effective_peer_port());
   config.zone = context_.config->zone;

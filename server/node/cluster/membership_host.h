@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/peer/control/peer_messages.h"
 #include "replication/membership/membership.h"
 #include "server/io/random_number.h"
 #include "server/metrics/gossip_count.h"
@@ -50,7 +51,7 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   const metrics::GossipCount& gossip() const { return gossip_; }
 
   /// Handles a membership frame. Returns false if it is malformed.
-  bool receive(const membership::Address& from, std::string_view payload);
+  bool receive(const peer::LinkHello& from, std::string_view payload);
   void link_changed(const membership::Address& address, bool is_up);
   void link_refused(const membership::Address& address) {
     membership_.link_refused(address, local_time());

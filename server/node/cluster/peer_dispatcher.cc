@@ -23,7 +23,7 @@ bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Fram
   }
   switch (frame.header.kind) {
     case peer::FrameKind::kMembership:
-      return receivers_.membership.receive(from.peer_address, frame.payload);
+      return receivers_.membership.receive(from, frame.payload);
     case peer::FrameKind::kControl: {
       peer::ControlMessage message;
       if (!peer::decode_control(frame.payload, &message)) {
@@ -62,6 +62,8 @@ void PeerDispatcher::receive_control(const peer::LinkHello& from,
                                      const peer::ControlMessage& message) {
   if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
     receivers_.health.receive(from.node, *condition);
+  } else if (const auto* memory = std::get_if<peer::MemoryNotice>(&message)) {
+    receivers_.memory.receive(from.node, memory->pressure);
   } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
     if (work->id == atomic::kBusyProgressId) {
       receivers_.membership.note_busy(from.node);

@@ -9,6 +9,7 @@
 #include "server/node/cluster/data_frame_router.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/memory_notices.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
@@ -25,6 +26,7 @@ class PeerDispatcher final : public peers::PeerLinkEvents {
     ClusterQueries& queries;
     NotificationService& notifications;
     CatalogService& catalog;
+    MemoryNotices& memory;
   };
 
   PeerDispatcher(const NodeContext& context, PeerChannel& channel, const Receivers& receivers)

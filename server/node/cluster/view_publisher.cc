@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include "replication/health/entry_node.h"
+
 namespace kindred::node {
 
 std::shared_ptr<const worker::ClusterView> ViewPublisher::reset() {
@@ -36,6 +38,7 @@ void ViewPublisher::refresh() {
                         .phi = member.phi});
   }
   context_.shared.set_member_statuses(std::move(statuses));
+  refresh_sentinel_view();
 
   // Building the view iterates over all partitions, so skip it if its inputs are unchanged, as they
   // usually are.
@@ -60,6 +63,57 @@ void ViewPublisher::refresh() {
   }
   view_ = std::make_shared<const worker::ClusterView>(std::move(view));
   context_.workers.run_on_all([shown = view_](worker::Worker& worker) { worker.set_view(shown); });
+}
+
+void ViewPublisher::refresh_sentinel_view() {
+  const config::Config& config = *context_.config;
+  session::SentinelView view;
+  view.port_offset =
+      config.sentinel_port - (config.announces_tls() ? config.tls_port : config.port);
+  const NodeId entry = entry_node();
+  const auto cluster = channel_.cluster_config();
+  for (const membership::Member& member : cluster->members) {
+    if (member.id == entry) {
+      view.entry = session::SentinelNode{member.id, member.client_address};
+    }
+    if (member.id != channel_.self_id() && sites_.is_local(member.id)) {
+      view.peers.push_back(
+          {member.id, member.client_address, health_.reports().contains(member.id)});
+    }
+  }
+  if (view != sentinel_view_) {
+    sentinel_view_ = view;
+    context_.workers.post_to_all(
+        [view](worker::Worker& worker) { worker.hub().sentinel().set_view(view); });
+  }
+}
+
+/// Returns 0 if this node is starting or cut off, because it cannot judge the others then.
+NodeId ViewPublisher::entry_node() const {
+  if (!context_.state.is_ready || !health_.serves_any_key()) {
+    return 0;
+  }
+  const auto cluster = channel_.cluster_config();
+  std::vector<health::EntryCandidate> candidates;
+  const auto add_if_live = [&](NodeId id, bool is_bootstrapped, uint64_t incarnation) {
+    const membership::Member* member = cluster->find_member(id);
+    const auto report = health_.reports().find(id);
+    if (member != nullptr && report != health_.reports().end()) {
+      candidates.push_back({.id = id,
+                            .lifecycle = report->second.lifecycle,
+                            .refuses_writes = report->second.refuses_writes,
+                            .is_leaving = member->is_leaving,
+                            .is_remote = !sites_.is_local(id),
+                            .is_bootstrapping = !is_bootstrapped,
+                            .incarnation = incarnation});
+    }
+  };
+  add_if_live(channel_.self_id(), context_.workers.all_replicas_bootstrapped(),
+              membership_.incarnation());
+  for (const membership::MemberView& member : membership_.others()) {
+    add_if_live(member.id, member.is_bootstrapped, member.gossip.incarnation);
+  }
+  return health::choose_entry_node(candidates);
 }
 
 ViewPublisher::LiveMembers ViewPublisher::live_members() const {

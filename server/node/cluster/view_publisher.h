@@ -9,6 +9,7 @@
 #include "replication/membership/membership.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/node_context.h"
+#include "server/session/pubsub/sentinel.h"
 
 namespace kindred::node {
 
@@ -38,6 +39,8 @@ class ViewPublisher {
   std::vector<NodeId> reachable_replicas(uint16_t partition);
 
  private:
+  void refresh_sentinel_view();
+  NodeId entry_node() const;
   std::vector<NodeId> first_live_holders(const LiveMembers& members) const;
   std::vector<NodeId> advertised_nodes(const LiveMembers& members) const;
   LiveMembers in_own_site(LiveMembers members) const;
@@ -47,6 +50,7 @@ class ViewPublisher {
   const membership::Membership& membership_;
   const health::ClusterHealth& health_;
   core::Sites sites_;
+  session::SentinelView sentinel_view_;
   std::shared_ptr<const worker::ClusterView> view_ = std::make_shared<const worker::ClusterView>();
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
 };

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <numeric>
 
+#include "server/config/cluster_directives.h"
 #include "server/config/machine.h"
 #include "server/node/report/site_statuses.h"
 #include "server/report/field_codec.h"
@@ -21,6 +22,14 @@ uint64_t anonymous_memory_bytes() {
   uint64_t shared = 0;
   std::ifstream("/proc/self/statm") >> mapped >> resident >> shared;
   return (resident - shared) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+report::CacheState describe_cache(const CacheSettings& cache,
+                                  const session::SharedCounters& counters) {
+  return {.live_bytes = counters.live_bytes,
+          .maxmemory = cache.maxmemory,
+          .evicts = cache.evicts(),
+          .is_full = counters.own_pressure(cache) == health::MemoryPressure::kFull};
 }
 
 struct WorkerReport {
@@ -148,6 +157,11 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
   node.memory_bytes = anonymous_memory_bytes();
   node.memory_limit_bytes = memory_limit_bytes_;
   node.clients_max = config.maxclients;
+  const auto& cluster = sources_.health.state().local().cluster;
+  if (config.maxmemory_bytes != 0 && cluster != nullptr &&
+      cluster->supports(membership::kProtocolVersion8)) {
+    node.cache = describe_cache(config::cache_settings(config), context_.shared.sessions);
+  }
   node.load = sampler_.recent_load();
   node.transfer = sampler_.transfer();
   node.sites = site_statuses(sources_.membership, sources_.channel, backlogs,

@@ -95,7 +95,7 @@ int log(lua_State* lua) {
   }
   const auto level = static_cast<int>(lua_tonumber(lua, 1));
   if (level < 0 || level > 3) {
-    return fail(lua, "Invalid debug level.");
+    return fail(lua, "Invalid log level.");
   }
   ScriptEngine& engine = ScriptEngine::of(lua);
   std::string& text = engine.scratch();
@@ -128,7 +128,7 @@ int setresp(lua_State* lua) {
 /// Only validates the flags, because every write is always replicated.
 int set_repl(lua_State* lua) {
   if (lua_gettop(lua) != 1) {
-    return fail(lua, "redis.set_repl() requires two arguments.");
+    return fail(lua, "redis.set_repl() requires one argument.");
   }
   const auto flags = static_cast<int>(lua_tonumber(lua, 1));
   if ((flags & ~3) != 0) {
@@ -184,7 +184,7 @@ constexpr Constant kLogConstants[] = {{"LOG_DEBUG", 0},
                                       {"LOG_VERBOSE", 1},
                                       {"LOG_NOTICE", 2},
                                       {"LOG_WARNING", 3},
-                                      {"REDIS_VERSION_NUM", 0x0007000f}};
+                                      {"REDIS_VERSION_NUM", 0x00070407}};
 constexpr Constant kWriteConstants[] = {
     {"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_REPLICA", 2}, {"REPL_SLAVE", 2}, {"REPL_ALL", 3}};
 
@@ -201,7 +201,7 @@ void open_log(lua_State* lua) {
   lua_pushcfunction(lua, log);
   lua_setfield(lua, -2, "log");
   set_constants(lua, kLogConstants);
-  lua_pushliteral(lua, "7.0.15");
+  lua_pushliteral(lua, "7.4.7");
   lua_setfield(lua, -2, "REDIS_VERSION");
 }
 

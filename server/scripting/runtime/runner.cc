@@ -1,6 +1,5 @@
 #include "server/scripting/runtime/runner.h"
 
-#include <charconv>
 #include <chrono>
 #include <cmath>
 #include <cstdio>
@@ -8,6 +7,7 @@
 
 #include <algorithm>
 #include "protocol/resp/ascii.h"
+#include "protocol/resp/number.h"
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/fiber.h"
 #include "server/scripting/runtime/sandbox.h"
@@ -28,16 +28,10 @@ constexpr int kInstructionsPerCheck = 250;
 constexpr size_t kFunctionsMax = 10'000;
 constexpr size_t kFunctionsBytesMax = ScriptRunner::kTextBytesMax;
 
-/// Formats like "%.17g" and returns the length. Most arguments are integers, which have a faster
-/// path.
+/// Formats a number into `text`, which needs no destructor if Lua raises an error, and returns the
+/// length. As in Redis, a negative zero loses its sign.
 size_t format_argument(double number, std::span<char> text) {
-  if (std::fabs(number) < 1e17 && number == std::trunc(number) &&
-      (number != 0 || !std::signbit(number))) {
-    return static_cast<size_t>(
-        std::to_chars(text.data(), text.data() + text.size(), static_cast<int64_t>(number)).ptr -
-        text.data());
-  }
-  return static_cast<size_t>(std::snprintf(text.data(), text.size(), "%.17g", number));
+  return resp::format_double(number == 0 ? 0 : number).copy(text.data(), text.size());
 }
 
 /// Frees a large buffer, because memory that is kept between calls would escape the limit.

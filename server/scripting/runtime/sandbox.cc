@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <ctime>
 #include <lua.hpp>
 #include <string_view>
 #include <utility>
@@ -283,6 +284,15 @@ void refuse_unknown(lua_State* lua) {
   lua_setmetatable(lua, -2);
 }
 
+/// Implements os.clock(), the only function of Lua's os library that scripts may use. It counts
+/// the processor time of this worker alone, so that it does not run faster than real time.
+int processor_seconds(lua_State* lua) {
+  timespec used{};
+  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  lua_pushnumber(lua, static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9);
+  return 1;
+}
+
 void open(lua_State* lua, const char* name, lua_CFunction library) {
   lua_pushcfunction(lua, library);
   lua_pushstring(lua, name);
@@ -305,7 +315,7 @@ Sandbox::Sandbox(lua_State* lua) {
   lock(lua);
   guard_ = luaL_ref(lua, LUA_REGISTRYINDEX);
   for (const char* name :
-       {"bit", "cmsgpack", "coroutine", "math", "redis", "string", "struct", "table"}) {
+       {"bit", "cmsgpack", "coroutine", "math", "os", "redis", "string", "struct", "table"}) {
     lua_getfield(lua, -1, name);
     lock(lua);
     lua_setfield(lua, -2, name);
@@ -332,6 +342,10 @@ void Sandbox::open_libraries(lua_State* lua) {
   lua_setglobal(lua, "cmsgpack");
   open_struct(lua);
   lua_setglobal(lua, "struct");
+  lua_createtable(lua, 0, 1);
+  lua_pushcfunction(lua, processor_seconds);
+  lua_setfield(lua, -2, "clock");
+  lua_setglobal(lua, "os");
   open_redis(lua);
   lua_setglobal(lua, "redis");
   for (const char* name : {"dofile", "getfenv", "loadfile", "module", "newproxy", "print",

@@ -80,17 +80,35 @@ FlowControl::Write FlowControl::check_storage() {
 
 FlowControl::Write FlowControl::admit_write(Session& session) {
   const Write verdict = check_storage();
-  if (verdict == Write::kWaits && !std::exchange(session.flow_share().waits_for_storage, true)) {
-    writers_.push_back(session.id());
+  if (verdict == Write::kWaits) {
+    hold_write(session);
   }
   return verdict;
 }
 
+void FlowControl::hold_write(Session& session) {
+  if (!std::exchange(session.flow_share().is_write_held, true)) {
+    writers_.push_back(session.id());
+  }
+}
+
+/// While memory is short, held sessions are continued only now and then, to check their deadlines.
+bool FlowControl::is_memory_check_due() {
+  constexpr uint64_t kIntervalMs = 10;
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (hub_.counters().cluster_pressure(hub_.settings().cache) != health::MemoryPressure::kNone &&
+      now_ms < memory_checked_ms_ + kIntervalMs) {
+    return false;
+  }
+  memory_checked_ms_ = now_ms;
+  return true;
+}
+
 void FlowControl::resume() {
-  if (check_storage() != Write::kWaits) {
+  if (check_storage() != Write::kWaits && !writers_.empty() && is_memory_check_due()) {
     for (const SessionId id : std::exchange(writers_, {})) {
       if (Session* session = hub_.sessions().find(id)) {
-        session->flow_share().waits_for_storage = false;
+        session->flow_share().is_write_held = false;
         hub_.scheduler().note_stall_ended(*session);
       }
     }

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <vector>
+#include "server/session/clients/memory_limit.h"
 #include "server/session/service/token.h"
 
 namespace kindred::session {
@@ -17,7 +18,8 @@ struct FlowShare {
   size_t granted_bytes = 0;     // The size of the command that may start but has not yet, or 0.
   size_t running_bytes = 0;     // The size of the commands in flight.
   size_t last_reply_bytes = 0;  // The size of the last reply, which predicts that of the next.
-  bool waits_for_storage = false;
+  bool is_write_held = false;
+  MemoryWait memory;
 };
 
 /// Keeps one worker from starting more work than the cluster finishes promptly. A session that has
@@ -42,6 +44,8 @@ class FlowControl {
   /// Decides whether a write may start. It waits while the storage queue is full, and fails if the
   /// storage engine then makes no progress for the request timeout.
   [[nodiscard]] Write admit_write(Session& session);
+  /// Makes resume() continue a session whose write has to wait.
+  void hold_write(Session& session);
 
   /// While this is true, resume() must be called every few milliseconds.
   bool is_holding_back() const { return !waiting_.empty() || !writers_.empty(); }
@@ -52,12 +56,14 @@ class FlowControl {
   bool has_room() const;
   void grant(FlowShare& share);
   Write check_storage();
+  bool is_memory_check_due();
 
   SessionHub& hub_;
   size_t bytes_ = 0;            // The granted and running bytes of all sessions.
   uint64_t full_since_ms_ = 0;  // 0 unless the storage queue was full at the last check.
   std::deque<SessionId> waiting_;
-  std::vector<SessionId> writers_;  // The sessions that wait for the storage queue.
+  std::vector<SessionId> writers_;  // The sessions that wait for the storage queue or for memory.
+  uint64_t memory_checked_ms_ = 0;
 };
 
 }  // namespace kindred::session

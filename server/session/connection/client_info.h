@@ -20,9 +20,12 @@ struct ClientInfo {
   uint64_t last_active_ms = 0;
   const commands::CommandSpec* last_command = nullptr;
   int file_descriptor = -1;
-  bool evictable = true;  // False after CLIENT NO-EVICT ON.
+  bool uses_unix_socket = false;  // Both addresses are then "PATH:0".
+  bool evictable = true;          // False after CLIENT NO-EVICT ON.
+  bool no_touch = false;          // True after CLIENT NO-TOUCH ON.
   /// True for the web console, which must not reveal the names of keys that the user may not read.
   bool is_console = false;
+  bool is_sentinel = false;  // True if the client connected to sentinel-port.
 
   /// Identifies the client in log messages.
   std::string describe() const {

@@ -12,8 +12,9 @@ constexpr size_t kBatchMax = 32;
 
 /// Returns the command or subcommand that a request names. Returns the parent command if the
 /// subcommand is unknown, and null if the command is unknown.
-const commands::CommandSpec* find_spec(std::span<const std::string_view> args) {
-  const commands::CommandSpec* spec = commands::find_command(args[0]);
+const commands::CommandSpec* find_spec(std::span<const std::string_view> args,
+                                       const commands::CommandRenames& renames) {
+  const commands::CommandSpec* spec = commands::find_command(renames.original(args[0]));
   if (spec != nullptr && spec->is_container() && args.size() > 1) {
     const commands::CommandSpec* subcommand = commands::find_subcommand(*spec, args[1]);
     return subcommand != nullptr ? subcommand : spec;
@@ -24,7 +25,7 @@ const commands::CommandSpec* find_spec(std::span<const std::string_view> args) {
 }  // namespace
 
 resp::ParseStatus RequestReader::parse(const colocation::KeyLayout& layout, uint8_t database,
-                                       bool login_needed) {
+                                       bool login_needed, const commands::CommandRenames& renames) {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
@@ -36,7 +37,7 @@ resp::ParseStatus RequestReader::parse(const colocation::KeyLayout& layout, uint
   while (batch_.size() < batch_max &&
          (status = parser_.next(request)) == resp::ParseStatus::kRequest) {
     ParsedRequest& parsed = batch_.emplace_back();
-    parsed.spec = find_spec(request.args);
+    parsed.spec = find_spec(request.args, renames);
     parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
     parsed.arg_count = static_cast<uint32_t>(request.args.size());
     batch_args_.insert(batch_args_.end(), request.args.begin(), request.args.end());

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "protocol/command/command_renames.h"
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/parser.h"
 #include "replication/ports/operation.h"
@@ -50,7 +51,8 @@ class RequestReader {
 
   /// Parses the next requests into `batch_` and returns the parser's last status. Callers may
   /// ignore a parse error for now, because the parser reports it again on the next call.
-  resp::ParseStatus parse(const colocation::KeyLayout& layout, uint8_t database, bool login_needed);
+  resp::ParseStatus parse(const colocation::KeyLayout& layout, uint8_t database, bool login_needed,
+                          const commands::CommandRenames& renames);
   const resp::RequestParser& parser() const { return parser_; }
   void set_authenticated(bool authenticated) { parser_.set_authenticated(authenticated); }
 

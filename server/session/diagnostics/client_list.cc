@@ -27,7 +27,9 @@ std::string flags_of(const Session& session) {
     flags += tracker->is_redirect_broken ? "R" : "";
     flags += tracker->options.broadcasts ? "B" : "";
   }
+  flags += session.info().uses_unix_socket ? "U" : "";
   flags += session.info().evictable ? "" : "e";
+  flags += session.info().no_touch ? "T" : "";
   return flags.empty() ? "N" : flags;
 }
 
@@ -55,6 +57,7 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "psub", subscriptions.of(SubscriptionKind::kPattern).size());
   field(line, "ssub", subscriptions.of(SubscriptionKind::kShardChannel).size());
   field(line, "multi", transaction.queueing() ? std::to_string(transaction.size()) : "-1");
+  field(line, "watch", session.watches().all().size());
   field(line, "qbuf", session.reader().buffered_bytes());
   field(line, "qbuf-free", session.reader().free_bytes());
   field(line, "argv-mem", 0);
@@ -71,6 +74,8 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "redir",
         session.tracker() != nullptr ? std::to_string(session.tracker()->options.redirect) : "-1");
   field(line, "resp", session.resp_version() == resp::RespVersion::kResp3 ? 3 : 2);
+  field(line, "lib-name", info.lib_name);
+  field(line, "lib-ver", info.lib_version);
   return line;
 }
 

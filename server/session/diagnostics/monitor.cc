@@ -20,7 +20,8 @@ bool is_secret_directive(std::string_view name) {
   // Matching parts of the name also covers misspelled directives.
   const std::string lower = resp::lower_case(name);
   return lower.find("pass") != std::string::npos || lower.find("secret") != std::string::npos ||
-         lower == "masterauth" || lower == "user" || lower == "storage-engine-setting";
+         lower == "masterauth" || lower == "primaryauth" || lower == "user" ||
+         lower == "storage-engine-setting";
 }
 
 /// Returns how many leading arguments are safe to show. The rest may contain passwords.

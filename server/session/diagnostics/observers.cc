@@ -13,6 +13,11 @@ namespace kindred::session {
 
 namespace {
 
+std::string monitor_source(const ClientInfo& client) {
+  const std::string& address = client.peer_address;
+  return client.uses_unix_socket ? "unix:" + address.substr(0, address.rfind(':')) : address;
+}
+
 void broadcast_monitor_line(SessionHub& hub, uint8_t database, std::string_view source,
                             std::span<const std::string_view> args) {
   hub.service().run_at_hubs([line = monitor_line(hub.gateway().now_ms(), database, source, args)](
@@ -44,7 +49,7 @@ void note_script_call(Session& session, const commands::CommandSpec& spec,
 
 void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args) {
-  broadcast_monitor_line(session.hub(), session.database(), session.info().peer_address,
+  broadcast_monitor_line(session.hub(), session.database(), monitor_source(session.info()),
                          redacted_args(spec, args));
 }
 
@@ -57,6 +62,7 @@ void audit_command(Session& client, const commands::CommandSpec& spec,
   std::string packed;
   pack_slow_args(spec, args, &packed);
   std::vector<std::string> words = unpack_slow_args(packed);
+  words[0] = commands::original_name(spec, args[0]);  // A new name is often a secret.
   // Clients may send the command's name in any case, but operators search the log for one spelling.
   boost::algorithm::to_upper(words[0]);
   if (spec.name.find('|') != std::string_view::npos) {

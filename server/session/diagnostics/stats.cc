@@ -50,6 +50,10 @@ void SessionStats::add(const SessionStats& other) {
   exec_not_isolated += other.exec_not_isolated;
   whole_store_not_isolated += other.whole_store_not_isolated;
   evicted_clients += other.evicted_clients;
+  denied_logins += other.denied_logins;
+  denied_commands += other.denied_commands;
+  denied_keys += other.denied_keys;
+  denied_channels += other.denied_channels;
   reads += other.reads;
   writes += other.writes;
   bytes_received += other.bytes_received;

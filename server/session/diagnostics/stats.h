@@ -113,6 +113,10 @@ struct SessionStats {
   uint64_t writes = 0;
   uint64_t error_replies = 0;
   uint64_t protocol_errors = 0;
+  uint64_t denied_logins = 0;
+  uint64_t denied_commands = 0;
+  uint64_t denied_keys = 0;
+  uint64_t denied_channels = 0;
   uint64_t rejected_contexts = 0;
   uint64_t keyspace_hits = 0;  // Key lookups by read commands that found the key.
   uint64_t keyspace_misses = 0;

@@ -2,6 +2,7 @@
 
 #include "replication/types/data_type.h"
 #include "replication/types/element_request.h"
+#include "replication/types/hash/field_requests.h"
 #include "replication/types/mutation.h"
 
 namespace kindred::session {
@@ -21,6 +22,20 @@ Event of_elements(const Operation& operation) {
   const types::DataType& type = types::data_type(request.type);
   return {type.event_name(request), type.traits().events};
 }
+
+bool reports_field_changes(const Operation& operation) {
+  using What = types::ElementRequest::What;
+  const auto write = types::element_write_of(operation);
+  return write && (write->what == What::kExpireFields || write->what == What::kGetAndExpireFields ||
+                   write->what == What::kSetFields);
+}
+
+constexpr std::pair<int64_t, std::string_view> kFieldChangeEvents[] = {
+    {types::field_change::kValueSet, "hset"},
+    {types::field_change::kDeleted, "hdel"},
+    {types::field_change::kTtlSet, "hexpire"},
+    {types::field_change::kTtlRemoved, "hpersist"},
+};
 
 Event of_modification(const Operation& operation, uint64_t now_ms) {
   switch (operation.modification) {
@@ -49,6 +64,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
     case Modification::kProcedure:
     case Modification::kMigrate:
     case Modification::kSplitString:
+    case Modification::kEvict:
     case Modification::kNone:
       break;
   }
@@ -144,6 +160,7 @@ KeyEvents::KeyEvents(const commands::CommandSpec& spec, const Operation& operati
   class_ = event.event_class;
   sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
   is_of_elements_ = operation.modification == Modification::kElements;
+  reports_field_changes_ = reports_field_changes(operation);
   is_deferred_event_ = name_ == "rename_to" || name_ == "move_to";
 }
 
@@ -175,6 +192,9 @@ void KeyEvents::add_to(std::vector<notifications::KeyEvent>* events, const Outco
   const bool did_more = (outcome.effects & effect::kSecondaryChange) != 0;
   add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);
   add_if(!name_.empty(), name_, class_);
+  for (const auto& [change, name] : kFieldChangeEvents) {
+    add_if(reports_field_changes_ && (outcome.integer & change) != 0, name, event_class::kHash);
+  }
   add_if(sets_expiry_, "expire", event_class::kGeneric);
   add_if(did_more && name_ == "xadd", "xtrim", event_class::kStream);
   add_if(did_more && name_.empty(), "xgroup-createconsumer", event_class::kStream);

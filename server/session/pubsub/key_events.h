@@ -37,6 +37,7 @@ class KeyEvents {
   bool may_miss_ = false;
   bool sets_expiry_ = false;
   bool is_of_elements_ = false;
+  bool reports_field_changes_ = false;  // Whether Outcome::integer has field_change bits.
   bool is_deferred_event_ = false;
 };
 

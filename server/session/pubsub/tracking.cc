@@ -137,11 +137,7 @@ void Tracking::note_command(Tracker& tracker, const commands::CommandSpec& spec,
       !last->name.starts_with("client|")) {
     tracker.caching = false;
   }
-  tracker.script_keys.clear();
-  if (spec.group == "scripting") {
-    commands::for_each_key(spec, args,
-                           [&](size_t index) { tracker.script_keys.emplace_back(args[index]); });
-  } else {
+  if (spec.group != "scripting") {  // Only the keys that a script reads are tracked.
     note_reads(tracker, spec, args, is_queued);
   }
 }
@@ -152,11 +148,6 @@ void Tracking::note_reads(Tracker& tracker, const commands::CommandSpec& spec,
   if (!spec.has(commands::CommandFlag::kReadonly) || !is_on_keys(spec) || options.broadcasts ||
       (tracker.caching ? options.opts_out : options.opts_in)) {
     return;
-  }
-  for (const std::string& key : std::exchange(tracker.script_keys, {})) {
-    // As in Redis 7.0, all of a script's declared keys are tracked, even those that it does not
-    // read.
-    remember(tracker.session->info().id, key);
   }
   commands::for_each_key(spec, args, [&](size_t index) {
     // The reads of transactions and scripts are recorded only after they have run. If the key

@@ -50,9 +50,6 @@ struct Tracker {
   /// The value of the counter `Tracking::changes_` when the client's EXEC or script began. It
   /// reveals which keys have changed since then.
   uint64_t reads_since = 0;
-  /// The KEYS of the client's current script. They all become tracked when the script first reads
-  /// any key.
-  std::vector<std::string> script_keys;
   std::deque<Invalidation> waiting;
   size_t waiting_bytes = 0;
   uint64_t waits_since_ms = 0;  // All invalidations from before this time have been sent.

@@ -7,6 +7,7 @@
 #include "replication/ports/large_ports.h"
 #include "server/scripting/runtime/call_site.h"
 #include "server/scripting/runtime/runner.h"
+#include "server/session/admission.h"
 #include "server/session/call.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/key_traffic.h"
@@ -29,17 +30,6 @@ constexpr uint64_t kVerdictTimeoutMs = 5000;
 constexpr size_t kTraceBytesMax = size_t{16} << 20;
 /// All replies of a transaction travel in one message, whatever request-memory-limit allows.
 constexpr size_t kTransactionReplyBytesMax = kRecordBytesMax - (size_t{64} << 20);
-
-std::string_view denial_text(access::Denial denial) {
-  switch (denial) {
-    case access::Denial::kKey:
-      return "can't access at least one of the keys mentioned in the command arguments";
-    case access::Denial::kChannel:
-      return "can't publish to the channel mentioned in the command";
-    default:
-      return "can't run this command or subcommand";
-  }
-}
 
 /// Returns whether the script ignores the result of the PUBLISH that it is calling, as most scripts
 /// do. The subscribers then need not be counted, which saves a round trip to all nodes while the
@@ -161,7 +151,8 @@ bool CommandRunner::start_command() {
       return false;
     }
     session_->begin({scripts.user_with(request_.user_rules), is_atomic() ? 0 : client_->info().id,
-                     is_atomic() ? &keys_ : nullptr, wake_});
+                     is_atomic() ? &keys_ : nullptr, wake_, request_.databases});
+    session_->session().info().no_touch = request_.no_touch;
   }
   const ProcedureCommand& next = command();
   session_->select(next.database, next.script.has_value());
@@ -176,6 +167,9 @@ bool CommandRunner::start_command() {
   scripts.note_running(this);
   began_ms_ = asked_ms_ = verdict_ms_ = hub_.service().mono_ms();
   has_visible_writes_ = false;
+  is_out_of_memory_ =
+      !next.script->declares_flags() &&
+      hub_.counters().cluster_pressure(hub_.settings().cache) == health::MemoryPressure::kFull;
   start_lua();
   return true;
 }
@@ -319,7 +313,7 @@ void CommandRunner::release_lua() {
 /// invalid or not permitted, passes an error to the script and returns null.
 const commands::CommandSpec* CommandRunner::check_call() {
   const std::span<const std::string_view> args = lua_->arguments();
-  const commands::CommandSpec* const spec = commands::find_requested(args);
+  const commands::CommandSpec* const spec = request_.renames.find_requested(args);
   const access::User& user = is_atomic() ? session_->session().user() : client_->user();
   if (spec == nullptr || (spec->run == nullptr && args.size() > 1)) {
     lua_->refuse("Unknown Redis command called from script");
@@ -331,18 +325,23 @@ const commands::CommandSpec* CommandRunner::check_call() {
                  user.may_do_everything() ? access::Denial::kNone : user.check(*spec, args).denial;
              denial != access::Denial::kNone) {
     trace(*spec, /*is_denied=*/true);
-    lua_->refuse("The user executing the script " + std::string(denial_text(denial)));
+    lua_->refuse(
+        "ACL failure in script: " +
+        denial_text(denial, *spec, request_.user_name.empty() ? user.name() : request_.user_name));
   } else if (command().script->reads_only &&
              (spec->has(commands::CommandFlag::kWrite) || publishes(*spec))) {
     lua_->refuse("Write commands are not allowed from read-only scripts.");
+  } else if (is_out_of_memory_ && spec->has(commands::CommandFlag::kDenyoom)) {
+    lua_->answer(encode_error(kOutOfMemory).bytes());
   } else {
+    is_out_of_memory_ &= !spec->has(commands::CommandFlag::kWrite);
     return spec;
   }
   return nullptr;
 }
 
 void CommandRunner::check_access() {
-  const commands::CommandSpec* const spec = commands::find_requested(lua_->arguments());
+  const commands::CommandSpec* const spec = request_.renames.find_requested(lua_->arguments());
   if (spec == nullptr || !spec->accepts_arg_count(lua_->arguments().size())) {
     return lua_->refuse("Invalid command passed to redis.acl_check_cmd()");
   }

@@ -111,6 +111,8 @@ class CommandRunner {
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
   bool has_visible_writes_ = false;
+  /// Whether the script's commands may fail with OOM. As in Redis, its first write ends that.
+  bool is_out_of_memory_ = false;
 };
 
 }  // namespace kindred::session

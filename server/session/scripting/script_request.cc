@@ -103,6 +103,7 @@ std::optional<ScriptRequest> parse_script_request(WorkerScripts& scripts,
     return std::nullopt;
   }
   request.reads_only = is_ro_command || flags.no_writes;
+  request.needs_memory = request.declares_flags() && !request.reads_only && !flags.allow_oom;
   return request;
 }
 

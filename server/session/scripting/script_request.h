@@ -26,6 +26,11 @@ struct ScriptRequest {
   bool reads_only = false;
   std::shared_ptr<const catalog::Script> script = {};
   std::shared_ptr<const catalog::Library> library = {};
+  /// Whether the code's flags forbid starting it above `maxmemory`. This is not sent to the leader.
+  bool needs_memory = false;
+
+  /// Returns false for a script without a shebang line. Requires `script` or `library`.
+  bool declares_flags() const { return script == nullptr || script->flags.are_given; }
 };
 
 /// Compiles a script and adds it to the node's cache. Returns null and sets `error` on failure.

@@ -25,6 +25,7 @@ class ScriptSession {
     /// are submitted as ordinary, independent requests.
     KeyAccess* keys = nullptr;
     std::function<void()> wake = {};  // Called when a reply arrives after run() has returned.
+    uint32_t databases = 0;           // See InternalMode::databases.
   };
 
   /// `session` must be a new session without a connection.

@@ -64,6 +64,8 @@ class NodeService {
   /// Registers, renews or cancels a client's wait for a key (see Shard::await()). There is no
   /// completion, but ServiceClient::wake() may be called with the token any number of times.
   virtual void await(ClientToken token, const Await& wait) = 0;
+  /// Records the use of a key for the eviction policy. There is no completion.
+  virtual void note_use(uint16_t partition, const KeyUse& use) = 0;
   /// Counts a database's live keys across the cluster, for DBSIZE. Completes with number_done(), or
   /// with status_done() if some partitions could not be counted.
   virtual void count_keys(ClientToken token, DatabaseId database) = 0;

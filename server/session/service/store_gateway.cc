@@ -69,6 +69,15 @@ void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands:
   }
 }
 
+void StoreGateway::note_use(const KeyRef& key, KeyUse::Kind kind, uint32_t amount) {
+  if (layout().is_plain() && !key.is_routed) {
+    return service_->note_use(key.partition, {key.hash, kind, amount});
+  }
+  const std::string name = layout().full_key(layout().id_of(key.database), key.key);
+  const KeyRef stored = layout().make_key(name);
+  service_->note_use(stored.partition, {stored.hash, kind, amount});
+}
+
 bool StoreGateway::overlaps_read_quorum(const Operation& write) const {
   if (cluster_ == nullptr || !is_write(write.kind)) {
     return true;

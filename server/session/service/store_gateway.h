@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -35,8 +36,17 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Returns the cluster configuration as of the last refresh(), or null if the node has not joined
   /// a cluster.
   const membership::ClusterConfig* cluster() const { return cluster_.get(); }
+  /// Returns false if some member may still run a release that lacks protocol `version`.
+  bool supports(membership::ProtocolVersion version) const {
+    return cluster_ == nullptr || cluster_->supports(version);
+  }
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
+  /// Returns the number of databases that this node's clients can select.
+  uint32_t database_count() const {
+    return std::min(settings_.databases,
+                    cluster_ ? cluster_->supported_databases() : kBasicDatabases);
+  }
   bool ready() const { return ready_; }
   /// Returns the cluster time in Unix milliseconds as of the last refresh().
   uint64_t now_ms() const { return now_ms_; }
@@ -55,6 +65,8 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Submits a command's operation. Its key must come from KeyLayout::client_key().
   void submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
               const Operation& operation);
+  /// Reports the use of a key from KeyLayout::client_key() to the eviction policy.
+  void note_use(const KeyRef& key, KeyUse::Kind kind, uint32_t amount = 1);
   void operation_done(ClientToken token, Outcome&& outcome);
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;

@@ -11,7 +11,7 @@ namespace {
 
 /// The longest usable prefix. It leaves room for the database marker and the trailing '*' that are
 /// added to make it a keyspace pattern.
-constexpr size_t kCommonPrefixBytesMax = kPatternBytesMax - kKeyPrefixBytes - 1;
+constexpr size_t kCommonPrefixBytesMax = kPatternBytesMax - kLongKeyPrefixBytes - 1;
 
 bool has_letter_at(std::string_view text, size_t index) {
   return index < text.size() && std::isalpha(static_cast<unsigned char>(text[index])) != 0;

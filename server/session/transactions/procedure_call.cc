@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "protocol/command/comparison.h"
 #include "replication/ports/large_ports.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
@@ -33,6 +34,18 @@ void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, boo
       (!scripts.is_confined(*command.script) && !repeats_key_as_argument(command))) {
     scripts.note_confined(*command.script, was_confined);
   }
+}
+
+/// Makes the request's scripts use this node's command names wherever they run. Returns false if
+/// other nodes might not understand them.
+bool attach_renames(SessionHub& hub, ProcedureRequest* request) {
+  const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
+  if (hub.settings().renames.empty() || std::ranges::none_of(request->commands, is_script)) {
+    return true;
+  }
+  request->renames = hub.settings().renames;
+  const membership::ClusterConfig* const cluster = hub.gateway().cluster();
+  return cluster != nullptr && cluster->supports(membership::kProtocolVersion8);
 }
 
 bool only_reads(const ProcedureCommand& command) {
@@ -98,6 +111,11 @@ void ProcedureCall::start(Call& call) {
                           ? KeyAccess::kTooManyKeys
                           : "ERR too large to run atomically: the arguments exceed the size limit "
                             "for one script or transaction; nothing was applied");
+  }
+  if (!attach_renames(hub_, &request)) {
+    return fail(call,
+                "ERR a node with rename-command cannot run scripts until every node of the cluster "
+                "has been upgraded; finish the rolling upgrade first");
   }
   stamp_request(call, &request);
   const bool has_computed_keys =
@@ -221,7 +239,11 @@ void ProcedureCall::number_done(Call& call, uint64_t) {
 
 bool ProcedureCall::is_bare_per_key() const {
   const ProcedureRequest& request = input_->request;
-  return !request.is_transaction && is_per_key(*request.commands.front().spec);
+  if (request.is_transaction) {
+    return false;
+  }
+  const ProcedureCommand& command = request.commands.front();
+  return is_per_key(*command.spec) && !commands::is_compare_and_set(*command.spec, command.args);
 }
 
 /// Returns whether the commands may run non-atomically, key by key, if a majority of a partition's

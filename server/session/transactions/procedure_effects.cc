@@ -17,9 +17,17 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   if (hub.gateway().has_several_sites()) {
     request->wanted_changes |= notifications::kWantChangedKeys;  // WAIT needs all written keys.
   }
+  if (const membership::ClusterConfig* cluster = hub.gateway().cluster();
+      cluster != nullptr && cluster->supports(membership::kProtocolVersion8)) {
+    request->databases = static_cast<uint16_t>(call.session().database_count());
+  }
   request->is_first = call.session().replies().is_first(call.sequence());
   request->is_ordered = request->is_first;
   request->traces |= is_observed(call.session());
+  request->no_touch = call.session().info().no_touch;
+  if (!call.session().auth().may_do_everything()) {
+    request->user_name = call.session().user().name();
+  }
 }
 
 Operation procedure_operation(const KeyRef& key, Value encoded) {

@@ -14,14 +14,6 @@ namespace {
 /// repeating the request if the leader does not have the script.
 constexpr size_t kInlineScriptBytesMax = 256;
 
-uint8_t read_database_number(record::ByteReader& reader) {
-  const uint8_t database = reader.u8();
-  if (database >= kDatabases) {
-    reader.fail();
-  }
-  return database;
-}
-
 void write_key_names(record::ByteWriter& writer, const std::vector<KeyName>& keys) {
   writer.varint(keys.size());
   for (const KeyName& key : keys) {
@@ -32,7 +24,7 @@ void write_key_names(record::ByteWriter& writer, const std::vector<KeyName>& key
 
 void read_key_names(record::ByteReader& reader, std::vector<KeyName>* keys) {
   for (size_t left = reader.count(2); left > 0 && reader.ok(); --left) {
-    keys->push_back({read_database_number(reader), std::string(reader.sized())});
+    keys->push_back({reader.u8(), std::string(reader.sized())});
   }
 }
 
@@ -46,7 +38,8 @@ void write_procedure_command(record::ByteWriter& writer, const ProcedureCommand&
                              bool with_texts) {
   const std::optional<ScriptRequest>& script = command.script;
   writer.varint(command.args.size());
-  for (size_t i = 0; i < command.args.size(); ++i) {
+  writer.sized(commands::original_name(*command.spec, command.args[0]));
+  for (size_t i = 1; i < command.args.size(); ++i) {
     const bool names_script = i == 1 && script && script->function.empty();
     writer.sized(names_script ? std::string_view() : command.args[i]);
   }
@@ -75,7 +68,7 @@ ProcedureCommand read_procedure_command(record::ByteReader& reader,
     arg = reader.sized();
   }
   ProcedureCommand command{
-      find_runnable(args), args, read_database_number(reader),
+      find_runnable(args), args, reader.u8(),
       reader.boolean() ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2};
   if (command.spec == nullptr || !(is_on_keys(*command.spec) || reads_whole_store(*command.spec)) ||
       command.spec->id == commands::CommandId::kWatch) {
@@ -90,11 +83,28 @@ ProcedureCommand read_procedure_command(record::ByteReader& reader,
   return command;
 }
 
+/// Renames fill the rest of a request, so they must be written last.
+void write_renames(record::ByteWriter& writer, const commands::CommandRenames& renames) {
+  for (const auto& [original, name] : renames.entries()) {
+    writer.sized(original);
+    writer.sized(name);
+  }
+}
+
+commands::CommandRenames read_renames(record::ByteReader& reader) {
+  std::vector<commands::CommandRenames::Entry> entries;
+  while (reader.ok() && reader.remaining() > 0 && entries.size() < commands::kCommandIdsMax) {
+    entries.push_back({std::string(reader.sized()), std::string(reader.sized())});
+  }
+  return commands::CommandRenames(std::move(entries));
+}
+
 void write_trace(record::ByteWriter& writer, const std::vector<TracedCommand>& trace) {
   writer.varint(trace.size());
   for (const TracedCommand& traced : trace) {
     writer.varint(traced.args.size());
-    for (const std::string& arg : traced.args) {
+    writer.sized(commands::original_name(*traced.spec, traced.args[0]));
+    for (const std::string& arg : std::span(traced.args).subspan(1)) {
       writer.sized(arg);
     }
     writer.u8(traced.database);
@@ -109,10 +119,8 @@ std::vector<TracedCommand> read_trace(record::ByteReader& reader) {
     for (std::string_view& arg : args) {
       arg = reader.sized();
     }
-    trace.push_back({find_runnable(args),
-                     read_database_number(reader),
-                     reader.boolean(),
-                     {args.begin(), args.end()}});
+    trace.push_back(
+        {find_runnable(args), reader.u8(), reader.boolean(), {args.begin(), args.end()}});
     if (trace.back().spec == nullptr) {
       reader.fail();
     }
@@ -212,6 +220,12 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   for (const ProcedureCommand& command : request.commands) {
     write_procedure_command(writer, command, with_texts);
   }
+  if (request.databases != 0) {
+    writer.u8(static_cast<uint8_t>(request.databases - 1));
+    writer.boolean(request.no_touch);
+    writer.sized(request.user_name);
+    write_renames(writer, request.renames);
+  }
   return bytes;
 }
 
@@ -230,14 +244,19 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
   request->traces = reader.boolean();
   request->user_rules = reader.sized();
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    request->watched.push_back(
-        {read_database_number(reader), std::string(reader.sized()), reader.u64()});
+    request->watched.push_back({reader.u8(), std::string(reader.sized()), reader.u64()});
   }
   read_key_names(reader, &request->migrated);
   args->resize(reader.count(1));
   std::span<std::string_view> space = *args;
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     request->commands.push_back(read_procedure_command(reader, &space));
+  }
+  request->databases = static_cast<uint16_t>(reader.remaining() != 0 ? reader.u8() + 1 : 0);
+  if (request->databases != 0) {
+    request->no_touch = reader.boolean();
+    request->user_name = reader.sized();
+    request->renames = read_renames(reader);
   }
   return reader.complete();
 }
@@ -290,8 +309,8 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   read_call_counts(reader, &result->calls);
   read_key_names(reader, &result->keys);
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    result->events.push_back({read_database_number(reader), std::string(reader.sized()),
-                              std::string(reader.sized()), reader.u32()});
+    result->events.push_back(
+        {reader.u8(), std::string(reader.sized()), std::string(reader.sized()), reader.u32()});
   }
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     result->commands.push_back({bytes.slice(reader.sized()), read_trace(reader)});

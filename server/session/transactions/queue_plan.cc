@@ -17,6 +17,7 @@ class SegmentPlanner {
       : layout_(session.hub().gateway().layout()),
         queue_(session.transaction()),
         database_(session.database()),
+        database_count_(session.database_count()),
         version_(session.resp_version()) {
     plan_.end = start;
     if (start == 0) {
@@ -68,7 +69,7 @@ class SegmentPlanner {
     } else if (reads_whole_store(spec)) {
       plan_.uses_whole_store = true;
       plan_.commands.emplace_back(position, command);
-    } else if (spec.id == commands::CommandId::kSelect && number >= 0 && number < kDatabases) {
+    } else if (spec.id == commands::CommandId::kSelect && number >= 0 && number < database_count_) {
       database_ = static_cast<uint8_t>(number);
     } else if (spec.id == commands::CommandId::kHello && (number == 2 || number == 3)) {
       version_ = static_cast<resp::RespVersion>(number);
@@ -96,6 +97,7 @@ class SegmentPlanner {
   const colocation::KeyLayout& layout_;
   const Transaction& queue_;
   uint8_t database_;
+  uint32_t database_count_;
   resp::RespVersion version_;
   QueuePlan plan_;
   size_t writes_end_ = 0;

@@ -76,8 +76,12 @@ void StoreOverlay::correct_page(uint64_t cursor, ScanPage* page) const {
 }
 
 uint64_t StoreOverlay::corrected_count(DatabaseId database, uint64_t committed) const {
+  const auto added = added_.find(database);
+  if (added == added_.end()) {
+    return committed;
+  }
   return static_cast<uint64_t>(
-      std::max<int64_t>(static_cast<int64_t>(committed) + added_[database], 0));
+      std::max<int64_t>(static_cast<int64_t>(committed) + added->second, 0));
 }
 
 }  // namespace kindred::session

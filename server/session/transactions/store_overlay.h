@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <map>
 #include <optional>
 #include <string>
@@ -42,7 +41,7 @@ class StoreOverlay {
   /// Ordered by scan position and key name.
   std::map<std::pair<uint64_t, std::string>, Written> written_;
   std::vector<Written*> stale_;
-  std::array<int32_t, kDatabases> added_{};
+  std::map<DatabaseId, int32_t> added_;
 };
 
 /// The cursor at which a scan reaches a key.

@@ -289,7 +289,8 @@ std::optional<uint64_t> ShardDriver::count_live_keys(DatabaseId database,
       if (!shard_.replicas().at(partition).is_counted) {
         return std::nullopt;
       }
-      keys += shard_.replicas().at(partition).count.of(database).live(worker_.now.cluster_ms);
+      core::ReplicaKeyCounts& counts = shard_.replicas().at(partition).count;
+      keys += counts.has(database) ? counts.of(database).live(worker_.now.cluster_ms) : 0;
     }
   }
   return keys;

@@ -134,6 +134,9 @@ void ShardHost::schedule_timers() {
   if (driver_ && !tick_.active() && driver_->shard().needs_tick()) {
     tick_.start(shard::Shard::kTickMs, shard::Shard::kTickMs);
   }
+  if (driver_ && driver_->shard().needs_slow_tick() && !slow_tick_.active()) {
+    slow_tick_.start(shard::Shard::kSlowTickMs);
+  }
   if (driver_ && !driver_->large_work().empty() && !large_work_timer_.active()) {
     constexpr uint64_t kIntervalMs = LargeRequests::kReportIntervalUs / 1000;
     large_work_timer_.start(kIntervalMs, kIntervalMs);

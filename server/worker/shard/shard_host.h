@@ -10,6 +10,7 @@
 #include "server/io/thread_pool.h"
 #include "server/storage/range_scan.h"
 #include "server/worker/shard/busy_reporter.h"
+#include "server/worker/shard/eviction_driver.h"
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
 #include "server/worker/worker_mail.h"
@@ -46,6 +47,7 @@ class ShardHost final : private ShardOutlet {
   /// Starts the background jobs and timers that pending work needs. Call this at the end of each
   /// event loop iteration.
   void schedule_timers();
+  EvictionDriver& eviction() { return eviction_; }
   void close_storage();
   /// Returns a replica's Merkle tree and key counts to save for the next startup
   /// (Shard::saved_replica()). Any thread may call this after close_storage().
@@ -95,7 +97,9 @@ class ShardHost final : private ShardOutlet {
   const plugins::Capabilities engine_capabilities_ = engine_.capabilities();
   std::optional<ShardDriver> driver_;
   BusyReporter busy_reporter_{state_, mail_, store_};
+  EvictionDriver eviction_{state_};
   io::Timer tick_{state_.loop, [this] { tick(); }};
+  io::Timer slow_tick_{state_.loop, [this] { tick(); }};
   io::Timer cycle_timer_{state_.loop, [this] { start_cycle(); }};
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_timer_`.
   io::Timer deferred_writes_timer_{state_.loop, [this] { store_.release_deferred_writes(); }};

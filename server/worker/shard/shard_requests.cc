@@ -54,6 +54,15 @@ void ShardRequests::await(ClientToken token, const Await& wait) {
   }
 }
 
+void ShardRequests::note_use(uint16_t partition, const KeyUse& use) {
+  const uint8_t owner = state_.worker_of(partition);
+  if (owner != state_.index) {
+    mail_.send_to(owner, ForwardedUse{partition, use});
+  } else if (state_.driver) {
+    state_.driver->shard().evictor().note_use(partition, use, state_.now);
+  }
+}
+
 void ShardRequests::deliver_outcome(ClientToken token, Outcome&& outcome) {
   const uint8_t origin = origin_of(token);
   if (origin == state_.index) {

@@ -21,6 +21,7 @@ class ShardRequests {
   void submit(ClientToken token, const Operation& operation);
   void submit_scan(ClientToken token, const ScanRequest& request);
   void await(ClientToken token, const Await& wait);
+  void note_use(uint16_t partition, const KeyUse& use);
 
   // Results from this worker's shard. These methods never call back into the shard.
   void deliver_outcome(ClientToken token, Outcome&& outcome);
@@ -32,6 +33,7 @@ class ShardRequests {
   void handle(ForwardedOperation& request);
   void handle(ForwardedScan& request);
   void handle(ForwardedWait& request);
+  void handle(ForwardedUse& forwarded) { note_use(forwarded.partition, forwarded.use); }
   void handle(ForwardedOutcome& answer) {
     hub_.operation_done(answer.token, std::move(answer.outcome));
   }

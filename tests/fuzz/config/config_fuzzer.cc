@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/config/config_reader.h"
 #include "server/config/directives.h"
-#include "server/config/load.h"
 
 namespace kindred {
 namespace {
@@ -20,7 +20,11 @@ void require(bool holds) {
 
 void check(std::string_view text) {
   config::Config config;
-  const std::string error = config::apply_config_text("file", text, &config);
+  config::Problems problems;
+  config::ConfigReader reader(config, problems, /*follows_includes=*/false);
+  reader.read_text("file", text);
+  reader.check_ignored();
+  const std::string& error = problems.text();
   require(error.empty() || error.starts_with("file, line "));
   for (const config::Directive& directive : config::directives()) {
     if (directive.value.print == nullptr || directive.repeatable() ||

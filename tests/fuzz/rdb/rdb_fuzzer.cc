@@ -30,9 +30,9 @@ std::string_view contents_of(const Contents& read) {
   return read.unpacked.empty() ? read.string : read.unpacked;
 }
 
-void check_payload(std::string_view value) {
+void check_payload(std::string_view value, uint16_t version) {
   std::string payload(value);
-  end_payload(10, &payload);
+  end_payload(version, &payload);
   require(is_payload(payload));
   Contents read;
   if (decode_payload(payload, kLimits, &read) != DecodeError::kNone) {
@@ -70,7 +70,8 @@ void check_file(std::string_view bytes) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   if (!bytes.empty()) {
-    kindred::rdb::check_payload(bytes);
+    kindred::rdb::check_payload(bytes, kindred::rdb::kVersionOfFieldTtls);
+    kindred::rdb::check_payload(bytes, kindred::rdb::kValkeyVersionMin);
   }
   kindred::rdb::check_file(bytes);
   return 0;

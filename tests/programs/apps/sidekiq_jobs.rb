@@ -3,6 +3,10 @@ require "sidekiq"
 require_relative "rounds"
 
 Redis.silence_deprecations = true
+if ENV["SENTINEL_PORTS"]
+  sentinels = ENV["SENTINEL_PORTS"].split(",").map { |port| { host: "127.0.0.1", port: port.to_i } }
+  Sidekiq.redis = { url: "redis://jobs", sentinels: sentinels, role: :master }
+end
 Sidekiq.configure_server do |config|
   config.options[:poll_interval_average] = 0.5
   config.on(:startup) { puts "working" }

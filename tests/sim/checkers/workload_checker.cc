@@ -241,6 +241,9 @@ void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& stat
     if (workload.kind == Workload::Kind::kBank) {
       return histories_[i].bank.found(key - first_key, state);
     }
+    if (workload.kind == Workload::Kind::kCaches) {
+      return;  // Its clients check their own keys.
+    }
     if (workload.kind == Workload::Kind::kSessions) {
       return histories_[i].sessions.check_final(key - first_key, state, cluster_.oracle());
     }
@@ -251,6 +254,8 @@ void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& stat
       histories_[i].left[key - first_key] = number_in(state, now_ms);
     } else if (workload.kind == Workload::Kind::kCart) {
       histories_[i].cart.found(state, workload.type, now_ms);
+    } else if (workload.kind == Workload::Kind::kTokens) {
+      histories_[i].tokens.found(state, now_ms);
     } else if (workload.kind == Workload::Kind::kVisitors) {
       check_counted(i, state, now_ms);
     } else if (workload.kind != Workload::Kind::kBoard) {
@@ -285,6 +290,9 @@ std::string WorkloadChecker::violation_in(size_t workload) {
   if (plan.workloads[workload].kind == Workload::Kind::kCart) {
     const bool is_local = plan.is_local(plan.workloads[workload].first_key);
     return histories_[workload].cart.check(plan.quorum.is_sloppy || is_local, cluster_.oracle());
+  }
+  if (plan.workloads[workload].kind == Workload::Kind::kTokens) {
+    return histories_[workload].tokens.check(error_ms);
   }
   const bool is_sure = plan.is_strict(plan.workloads[workload].first_key) && !plan.quorum.is_sloppy;
   const bool has_order =

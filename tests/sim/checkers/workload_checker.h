@@ -13,6 +13,7 @@
 #include "tests/sim/checkers/queue_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
 #include "tests/sim/checkers/session_checker.h"
+#include "tests/sim/checkers/token_checker.h"
 
 namespace kindred::sim {
 
@@ -51,6 +52,7 @@ class WorkloadChecker {
   SerialChecker& serial(size_t workload) { return histories_[workload].serial; }
   BankChecker& bank(size_t workload) { return histories_[workload].bank; }
   SessionChecker& sessions(size_t workload) { return histories_[workload].sessions; }
+  TokenChecker& tokens(size_t workload) { return histories_[workload].tokens; }
 
   /// Records the state that all replicas of a key hold once the cluster has settled, after
   /// `migrations` key migrations.
@@ -83,6 +85,7 @@ class WorkloadChecker {
     SerialChecker serial;
     BankChecker bank;
     SessionChecker sessions;
+    TokenChecker tokens;
   };
 
   /// Returns the time until a lock expires.

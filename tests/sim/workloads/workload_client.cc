@@ -34,8 +34,12 @@ ClientMaker* maker_of(Workload::Kind kind) {
       return make_serial_client;
     case Workload::Kind::kSessions:
       return make_session_client;
+    case Workload::Kind::kTokens:
+      return make_token_client;
     case Workload::Kind::kBank:
       return make_bank_client;
+    case Workload::Kind::kCaches:
+      return make_cache_client;
     case Workload::Kind::kVisitors:
       break;
   }
@@ -167,7 +171,8 @@ bool WorkloadClient::avoids(const SimNode& node) const {
          std::ranges::any_of(workloads_, [&](size_t workload) {
            const Workload::Kind kind = plan.workloads[workload].kind;
            return (kind == Workload::Kind::kCart || kind == Workload::Kind::kQueue ||
-                   kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors) &&
+                   kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors ||
+                   kind == Workload::Kind::kTokens) &&
                   plan.is_local(key_of(workload, 0));
          });
 }

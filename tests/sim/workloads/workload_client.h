@@ -24,7 +24,7 @@ class WorkloadClient {
 
   static constexpr uint32_t kFinalReadMs = 2000;
   /// Reads the lists and sorted sets by rank for the checker. Called once the cluster has settled.
-  void read_final_state();
+  virtual void read_final_state();
 
  protected:
   /// Sends the next request, and calls think() when it completes.
@@ -82,9 +82,9 @@ class WorkloadClient {
 
 using ClientMaker = std::unique_ptr<WorkloadClient>(Workload::Kind kind, SimCluster& cluster,
                                                     WorkloadChecker& judge, uint32_t number);
-ClientMaker make_bank_client, make_board_client, make_cart_client, make_counter_client,
-    make_lock_client, make_queue_client, make_serial_client, make_session_client,
-    make_transfer_client, make_visitor_client;
+ClientMaker make_bank_client, make_board_client, make_cache_client, make_cart_client,
+    make_counter_client, make_lock_client, make_queue_client, make_serial_client,
+    make_session_client, make_token_client, make_transfer_client, make_visitor_client;
 
 /// Decodes the items in the reply to a collection command.
 [[nodiscard]] std::vector<std::string> items_of(const Outcome& outcome);

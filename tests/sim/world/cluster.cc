@@ -295,6 +295,7 @@ void SimCluster::collect_probes(shard::Shard& shard) {
   probes_.add("quorum_failed", metrics.quorum_failures);
   probes_.add("fallback_coordinated", metrics.fallback_coordinated);
   const core::HintCounts& hints = shard.hints().counts();
+  probes_.add("evicted_key", metrics.evicted_keys);
   probes_.add("reap_round", metrics.reap_rounds);
   probes_.add("reaped_key", metrics.reaped_keys);
   probes_.add("pruned_key", metrics.pruned_keys);
@@ -687,21 +688,32 @@ void SimCluster::check_counts(const membership::ClusterConfig& cluster_config) {
   for (SimNode* node : members()) {
     uint64_t counted = 0;
     uint64_t live = 0;
+    uint64_t counted_bytes = 0;
+    uint64_t live_bytes = 0;
     const uint64_t now_ms = node->now().cluster_ms;
     for (ShardHost* host : node->shards()) {
       for (uint32_t p = 0; p < cluster_config.ring.partition_count(); ++p) {
         counted += host->shard().replicas().at(static_cast<uint16_t>(p)).count.live(now_ms);
       }
+      counted_bytes += host->shard().live_bytes(node->now());
     }
     for (uint32_t i = 0; i < key_refs_.size(); ++i) {
       State state;
       (void)record::decode_record(key_refs_[i], node->disk().at(i).visible.bytes, &state);
       apply_flush(state, cluster_config.flush_stamp);
-      live += state.has_live_sibling(now_ms) ? 1 : 0;
+      if (state.has_live_sibling(now_ms)) {
+        ++live;
+        live_bytes += core::live_bytes_of(key_refs_[i].key, core::key_stats(state));
+      }
     }
     if (counted != live && node->count_is_exact && !oracle_.failed()) {
       oracle_.fail("node " + std::to_string(node->number()) + " counts " + std::to_string(counted) +
                    " keys and holds " + std::to_string(live));
+    }
+    if (counted_bytes != live_bytes && node->count_is_exact && !oracle_.failed()) {
+      oracle_.fail("node " + std::to_string(node->number()) + " counts " +
+                   std::to_string(counted_bytes) + " bytes and holds " +
+                   std::to_string(live_bytes));
     }
   }
 }

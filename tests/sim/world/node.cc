@@ -32,6 +32,7 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
         } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
                              std::is_same_v<Type, KeyDigestsFetch> ||
                              std::is_same_v<Type, RoundCall> ||
+                             std::is_same_v<Type, AccessReport> ||
                              std::is_same_v<Type, LeaderMessage>) {
           return one.partition % slot_partitions % shards;
         } else {
@@ -699,6 +700,10 @@ void SimNode::install_in_shard(uint8_t shard,
     config.shard_count = static_cast<uint8_t>(shard_count_);
     config.id_seed = random();
     config.quorum = plan.quorum;
+    config.cache = plan.cache;
+    if (plan.seed % 3 == 0) {
+      config.eviction_bytes_max = 400;  // Most keys do not fit in the index of evictable keys.
+    }
     config.hint_ttl_ms = plan.hint_ttl_ms;
     config.tombstone_grace_ms = plan.tombstone_grace_ms;
     config.durability = plan.durability;

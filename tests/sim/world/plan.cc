@@ -161,6 +161,7 @@ uint8_t choose_type(Workload::Kind kind, Prng& prng) {
   switch (kind) {
     case Workload::Kind::kFieldCounter:
     case Workload::Kind::kSessions:
+    case Workload::Kind::kTokens:
       return kTypeHash;
     case Workload::Kind::kCart:
       return prng.one_in(2) ? kTypeHash : kTypeSet;
@@ -276,6 +277,24 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
   // of the run time.
   plan.tree_bytes_max = seed % 32 == 0 ? size_t{64} << 20 : size_t{256} << 10;
   return plan;
+}
+
+void add_caches(Plan& plan) {
+  constexpr std::array kPolicies = {EvictionPolicy::kAllkeysLru, EvictionPolicy::kAllkeysLfu,
+                                    EvictionPolicy::kAllkeysRandom};
+  Prng prng(plan.seed * 2 + 0xcac4e);
+  plan.cache = {prng.between(500, 1'000), kPolicies[prng.below(kPolicies.size())]};
+  plan.clients = plan.flush_every_ms = 0;
+  plan.workload_clients = 4;
+  plan.workload_think_us_max = prng.between(20'000, 150'000);
+  const uint32_t keys = plan.workload_clients * kCacheRoles;
+  plan.workloads = {{Workload::Kind::kCaches, 0, keys, kTypeHash}};
+  plan.keys.assign(keys, KeyClass::kMigrated);
+  plan.rules.assign(keys, {});
+  for (uint32_t key = 0; key < keys; ++key) {
+    plan.rules[key].read = plan.rules[key].write = plan.n_change_every_ms != 0 ? 3 : 0;
+    plan.rules[key].evict = cache_role(key) != CacheRole::kOptedOut;
+  }
 }
 
 void add_ring_changes(Plan& plan) {

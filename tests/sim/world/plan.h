@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/core/quorum.h"
+#include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/messages.h"
 
@@ -21,7 +22,7 @@ enum class KeyClass : uint8_t {
   kShortLived,  // SET and SET NX with a time to live of seconds, GET
   kContested,   // A string of a contention workload, checked by its replies
   kElements,    // A collection of a contention workload, whose versions coexist by design
-  kMigrated,    // A workload key that migrates, which the oracle does not track
+  kMigrated,    // A workload key that migrates or is evicted, which the oracle does not track
 };
 
 /// A contention workload: a few keys on which clients run competing atomic commands.
@@ -40,7 +41,10 @@ struct Workload {
     kVisitors,  // a HyperLogLog
     kSerial,    // numbers and a list in one partition, checked for strict serializability
     kBank,      // strings and lists in several partitions, checked likewise
+    // The following workloads are not part of `all`.
     kSessions,  // strings and hash fields that each have one writer, who mixes all kinds of command
+    kTokens,    // a hash whose fields have short TTLs
+    kCaches,    // strings and hashes that each have one writer, and exceed maxmemory
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
@@ -48,9 +52,16 @@ struct Workload {
   uint8_t type = kTypeString;  // The data type of the keys.
 
   bool shares_partition() const {
-    return keys > 1 && kind != Kind::kBank && kind != Kind::kSessions;
+    return keys > 1 && kind != Kind::kBank && kind != Kind::kSessions && kind != Kind::kCaches;
   }
 };
+
+/// Each client of the `caches` workload owns one key of each role.
+enum class CacheRole : uint8_t { kString, kHash, kOptedOut };
+inline constexpr uint32_t kCacheRoles = 3;
+constexpr CacheRole cache_role(uint32_t key) {
+  return static_cast<CacheRole>(key % kCacheRoles);
+}
 
 /// The conditions under which the cluster forms.
 enum class Formation : uint8_t {
@@ -95,6 +106,7 @@ struct Plan {
   uint32_t partitions = 16;
   std::vector<uint32_t> shards;  // The number of shards of each node.
   core::QuorumDefaults quorum;
+  CacheSettings cache;
   Durability durability = Durability::kSynced;
   uint32_t request_timeout_ms = 500;
   std::vector<KeyClass> keys;
@@ -257,6 +269,8 @@ struct Plan {
 /// Adds contention workloads, which usually replace the default clients. Uses a separate random
 /// stream.
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds);
+/// Replaces all clients by the `caches` workload.
+void add_caches(Plan& plan);
 /// Makes nodes join, leave, be removed and be replaced during the run.
 void add_ring_changes(Plan& plan);
 /// Removes all faults and long delays, so that every request must succeed promptly.

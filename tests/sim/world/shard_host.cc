@@ -31,6 +31,23 @@ ShardHost::ShardHost(SimNode& node, const ShardConfig& config)
       shard_(config, node.id(), *this) {
   repeat(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
   repeat(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
+  if (config.cache.evicts()) {
+    node_.later(0, [this] { poll_evictor(); });
+  }
+}
+
+void ShardHost::poll_evictor() {
+  constexpr uint64_t kIntervalUs = 25'000;
+  if (node_.is_ready()) {
+    eviction::MemoryStatus others;
+    for (const ShardHost* host : node_.shards()) {
+      others.add(host != this ? host->memory_ : eviction::MemoryStatus());
+    }
+    begin(Step{});
+    memory_ = shard_.evictor().poll(others, node_.now());
+    end();
+  }
+  node_.later(kIntervalUs, [this] { poll_evictor(); });
 }
 
 void ShardHost::start_reaping() {
@@ -74,6 +91,14 @@ void ShardHost::end() {
   if (!tick_due_ && shard_.needs_tick()) {
     tick_due_ = true;
     node_.later(shard::Shard::kTickMs * 1000, [this] { tick(); });
+  }
+  if (shard_.needs_slow_tick() && !std::exchange(slow_tick_due_, true)) {
+    node_.later(shard::Shard::kSlowTickMs * 1000, [this] {
+      slow_tick_due_ = false;
+      if (!tick_due_) {
+        tick();
+      }
+    });
   }
   const uint32_t before = bootstrapping_replicas_;
   bootstrapping_replicas_ = shard_.replicas().count(ReplicaState::kBootstrapping);
@@ -123,6 +148,7 @@ void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t w
   step.write = write;
   step.key = cluster_.key_index(operation.key);
   asked_[token] = write;
+  shard_.evictor().note_use(operation.key.partition, {.key_hash = operation.key.hash}, node_.now());
   begin(step);
   shard_.submit(token, operation, node_.now(), connection);
   if (!shares_iteration) {
@@ -687,7 +713,7 @@ SeenWrites ShardHost::read_by_step(uint32_t key) const {
 uint32_t ShardHost::write_of(uint64_t id) {
   const IdKind kind = TableId::kind_of(id);
   const coordinator::Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
-  if (origin == nullptr) {
+  if (origin == nullptr || origin->is_internal) {
     return kNone;
   }
   if (origin->forwarded()) {

@@ -96,6 +96,7 @@ class ShardHost final : public ShardPorts {
  private:
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
   uint64_t load_left_us(const KeyRef& key);
+  void poll_evictor();
   void repeat(uint32_t every_ms, void (ShardHost::*start)());
   StoreStatus store_record(const KeyRef& key, DiskRecord next, Durability durability,
                            StoreToken token);
@@ -152,7 +153,9 @@ class ShardHost final : public ShardPorts {
   shard::Shard shard_;
   Step step_;
   peer::FrameBuilder builder_;
+  eviction::MemoryStatus memory_;
   bool tick_due_ = false;
+  bool slow_tick_due_ = false;
   bool is_storage_failing_ = false;
   uint32_t bootstrapping_replicas_ = 0;
   uint64_t config_epoch_ = 0;

@@ -82,7 +82,7 @@ TEST(ConfigText, KeyspacesAreReadAndShownInTheSameWords) {
 
 TEST(ConfigText, ErrorsNameFileLineAndDirective) {
   EXPECT_EQ(error_of_text("port 7001\nprot 7002\n"),
-            "k.conf, line 2: unknown directive 'prot' (kindred-server --help lists them)");
+            "k.conf, line 2: unknown directive 'prot'; did you mean 'port'?");
   EXPECT_EQ(error_of_text("\n\nport abc"),
             "k.conf, line 3: directive 'port' must be a number from 0 to 65535, not 'abc'");
   EXPECT_EQ(error_of_text("port"), "k.conf, line 1: directive 'port' needs a value: PORT");
@@ -102,7 +102,7 @@ TEST(ConfigText, EveryKindOfValueIsChecked) {
       {"ring-partitions 100", "must be a power of two from 16 to 16384, not '100'"},
       {"ring-partitions 8", "must be a power of two from 16 to 16384, not '8'"},
       {"durability always", "must be one of none, async, group, not 'always'"},
-      {"loglevel loud", "must be one of debug, verbose, notice, warning, not 'loud'"},
+      {"loglevel loud", "must be one of debug, verbose, notice, warning, nothing, not 'loud'"},
       {"seed localhost", "must be HOST:PEERPORT, not 'localhost'"},
       {"seed localhost:0", "must be HOST:PEERPORT, not 'localhost:0'"},
       {"node-name a,b", "must be up to 64 letters, digits, '.', '_' or '-', not 'a,b'"},
@@ -172,7 +172,7 @@ TEST(CommandLine, FlagsReplaceTheFilesKeyspacesAndEngineSettings) {
 
 TEST(CommandLine, ErrorsAreOneLineThatNamesTheFlag) {
   EXPECT_EQ(error_of_flags({"--prot", "1"}),
-            "command line, --prot: unknown directive 'prot' (kindred-server --help lists them)");
+            "command line, --prot: unknown directive 'prot'; did you mean 'port'?");
   EXPECT_EQ(error_of_flags({"--port"}),
             "command line, --port: directive 'port' needs a value: PORT");
   EXPECT_THAT(error_of_flags({"--port", "7001", "/no/such/file"}), HasSubstr("not '7001 /no/such"));
@@ -181,10 +181,10 @@ TEST(CommandLine, ErrorsAreOneLineThatNamesTheFlag) {
 }
 
 TEST(CommandLine, ValidatesCombinationsOfDirectives) {
-  EXPECT_THAT(error_of_flags({"--bind", "0.0.0.0"}),
-              HasSubstr("directive 'bind' beyond loopback ('0.0.0.0') needs a cluster-secret"));
+  EXPECT_THAT(error_of_flags({"--bind", "0.0.0.0", "--seed", "a:1"}),
+              HasSubstr("'bind' beyond loopback needs a cluster-secret"));
   EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--tls-peers", "yes"}), "");
-  EXPECT_THAT(error_of_flags({"--port", "0"}), HasSubstr("only if tls-port is set"));
+  EXPECT_THAT(error_of_flags({"--port", "0"}), HasSubstr("only if tls-port or unixsocket is set"));
   EXPECT_EQ(error_of_flags({"--port", "0", "--tls-port", "7001"}), "");
   EXPECT_THAT(error_of_flags({"--port", "7001", "--tls-port", "7001"}), HasSubstr("must differ"));
   EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--cluster-secret", "sixteen letters."}), "");
@@ -204,7 +204,7 @@ TEST(CommandLine, ValidatesCombinationsOfDirectives) {
   EXPECT_THAT(error_of_flags({"--replicas", "2", "--keyspace", "a*", "w", "3"}),
               HasSubstr("directive 'keyspace' asks for 3 replicas of 'a*', more than the 2"));
   EXPECT_THAT(error_of_flags({"--port", "7001", "--admin-port", "17001"}),
-              HasSubstr("directive 'admin-port' must differ from port, tls-port and peer-port"));
+              HasSubstr("directive 'admin-port' must differ from peer-port"));
   EXPECT_EQ(error_of_flags({"--bind", "127.0.0.2", "--admin-port", "8080"}), "");
   EXPECT_THAT(error_of_flags({"--admin-port", "8080", "--admin-tls-port", "8080"}),
               HasSubstr("directive 'admin-tls-port' must differ"));
@@ -296,10 +296,10 @@ TEST(ConfigGet, SupportsCommonRedisDirectives) {
 
 TEST(ConfigAtRuntime, FixedDirectiveAcceptsItsCurrentValue) {
   Config config;
-  EXPECT_EQ(set_at_runtime(config, {{"save", ""}, {"Maxmemory-Policy", "NoEviction"}}), "");
-  EXPECT_EQ(set_at_runtime(config, {{"timeout", "5"}, {"maxmemory-policy", "allkeys-lru"}}),
-            "ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - it is "
-            "always 'noeviction': no key is evicted");
+  EXPECT_EQ(set_at_runtime(config, {{"save", ""}, {"AppendOnly", "No"}}), "");
+  EXPECT_EQ(set_at_runtime(config, {{"timeout", "5"}, {"enable-debug-command", "yes"}}),
+            "ERR CONFIG SET failed (possibly related to argument 'enable-debug-command') - it is "
+            "always 'no': there is no DEBUG");
   EXPECT_EQ(config.timeout_s, 0U) << "all or none";
 }
 

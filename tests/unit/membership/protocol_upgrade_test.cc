@@ -13,9 +13,9 @@ class ProtocolUpgrades : public testing::Test {
 
   ~ProtocolUpgrades() override { EXPECT_EQ(world_.config_violation(), ""); }
 
-  void form(const std::vector<std::size_t>& nodes = {0, 1, 2}) {
+  void form(const std::vector<std::size_t>& nodes = {0, 1, 2}, membership::ProtocolRange release = kOld) {
     for (std::size_t i = 0; i < nodes.size(); ++i) {
-      world_.config(world_.add(nodes)).protocols = kOld;
+      world_.config(world_.add(nodes)).protocols = release;
     }
     for (const std::size_t node : nodes) {
       world_.start(node);
@@ -43,6 +43,12 @@ TEST_F(ProtocolUpgrades, TheVersionRisesWithTheLastMember) {
   EXPECT_EQ(version(), 7);
   install({2}, kNew);
   EXPECT_THAT((std::vector{version(0), version(1), version(2)}), testing::Each(8));
+}
+
+TEST_F(ProtocolUpgrades, ANewClusterStartsAtTheNewestVersion) {
+  form({0, 1, 2}, kNew);
+  EXPECT_EQ(version(), 8);
+  EXPECT_EQ(world_.driver(0).installed->epoch, 1U);
 }
 
 TEST_F(ProtocolUpgrades, ASingleMemberUpgrades) {

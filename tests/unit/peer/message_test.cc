@@ -176,6 +176,17 @@ TEST_F(MessageTest, MatchesTheRecording) {
   expect_recorded_wire("data", samples);
 }
 
+TEST_F(MessageTest, AccessReportRoundTrips) {
+  const std::vector<KeyUse> uses(kReportedUsesMax, {7, KeyUse::Kind::kSetIdleTime, UINT32_MAX});
+  messages_.emplace_back(AccessReport{.partition = 3, .uses = uses});
+  const auto report = passed<AccessReport>(messages_.size() - 1);
+  EXPECT_EQ(report.partition, 3);
+  ASSERT_EQ(report.uses.size(), uses.size());
+  EXPECT_EQ(report.uses.back().key_hash, 7U);
+  EXPECT_EQ(report.uses.back().kind, KeyUse::Kind::kSetIdleTime);
+  EXPECT_EQ(report.uses.back().amount, UINT32_MAX);
+}
+
 TEST_F(MessageTest, ReplicateAndItsAckRoundTrip) {
   const auto replicate = passed<Replicate>(0);
   EXPECT_EQ(replicate.id, 1U);

@@ -128,6 +128,21 @@ TEST(FileReaderTest, CorruptionIsReportedWithItsOffset) {
             "a value of type 99 of RDB version 12 is unsupported and cannot be skipped at byte 14");
 }
 
+TEST(FileReaderTest, ArraysAndKeyMetadataAreLeftForRestoreToJudge) {
+  const Read found = read(ended(
+      "REDIS0014" + from_hex("1c 0161 03 0101 00030161 01010500000000000000 0202000000000000f83f") +
+      from_hex("f3 01 01aabbcc 0205 00 00 016b 0176")));
+  ASSERT_EQ(found.last, FileReader::Next::kEnd) << found.defect;
+  ASSERT_EQ(found.keys.size(), 2U);
+  EXPECT_EQ(found.keys[1].name, "k");
+  EXPECT_TRUE(found.keys[1].payload.starts_with(from_hex("f3 01 01aabbcc 0205 00 00 0176 0e00")));
+}
+
+TEST(FileReaderTest, AnUnfinishedSlotMigrationIsRefused) {
+  EXPECT_TRUE(
+      read(ended("VALKEY080\xf3")).defect.starts_with("finish or cancel the slot migration"));
+}
+
 TEST(FileReaderTest, FilesOfOtherVersions) {
   // Early RDB versions have no checksum, and later ones may set it to zero.
   const std::string key("\x00\x01k\x01v", 5);

@@ -112,6 +112,17 @@ def fill_streams(client):
     return [("stream", "stream", []), ("emptied", "stream", [])]
 
 
+def fill_released(client):
+    """Creates a stream with a pending entry that has no consumer, if the server has XNACK."""
+    if tuple(map(int, client.info("server")["redis_version"].split("."))) < (8, 8):
+        return []
+    client.xadd("released", {"a": "b"}, "1-0")
+    client.xgroup_create("released", "g", "0")
+    client.xreadgroup("g", "c", {"released": ">"})
+    client.execute_command("XNACK", "released", "g", "FAIL", "IDS", 1, "1-0")
+    return [("released", "stream", [])]
+
+
 def run(program):
     with tempfile.TemporaryDirectory() as folder:
         server = subprocess.Popen([program, "--port", "0", "--unixsocket", f"{folder}/s", "--save", "", "--dir", folder],
@@ -120,7 +131,7 @@ def run(program):
             wait_until(lambda: pathlib.Path(folder, "s").exists(), 10, f"{program} to listen")
             client = redis.Redis(unix_socket_path=f"{folder}/s")
             version = client.info("server")["redis_version"]
-            for key, kind, items in fill(client) + fill_streams(client):
+            for key, kind, items in fill(client) + fill_streams(client) + fill_released(client):
                 print(version, key, kind, *(item or '""' for item in items), "=", client.dump(key).hex())
         finally:
             server.terminate()

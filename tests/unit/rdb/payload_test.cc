@@ -11,6 +11,7 @@
 #include "protocol/record/dump.h"
 #include "protocol/resp/number.h"
 #include "replication/types/collections/elements.h"
+#include "replication/types/hash/field_requests.h"
 #include "replication/types/stream/stream.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/unit/rdb/samples.h"
@@ -57,8 +58,8 @@ Items in_order(const std::string& type, const Items& items) {
 
 std::string describe(const StreamGroup& group) {
   std::string text = text_of(group.last_id) + " read " + std::to_string(group.entries_read);
-  for (const auto& [name, seen_ms] : group.consumers) {
-    text += " " + std::string(name) + (seen_ms > 1'600'000'000'000 ? "" : " never");
+  for (const auto& [name, times] : group.consumers) {
+    text += " " + std::string(name) + (times.seen_ms > 1'600'000'000'000 ? "" : " never");
   }
   for (const PendingEntry& entry : group.pending) {
     text += " " + text_of(entry.id) + ":" + std::string(entry.consumer) + "x" +
@@ -121,6 +122,9 @@ TEST(PayloadTest, EveryEncodingOfEveryVersionIsRead) {
     } else if (sample.name.ends_with(" emptied")) {
       EXPECT_TRUE(describe_stream(contents).starts_with("last 7-7 added "))
           << describe_stream(contents);
+    } else if (sample.name.ends_with(" released")) {
+      EXPECT_EQ(describe_stream(contents),
+                "last 1-0 added 1\n1-0 a b\ng: 1-0 read 1  never c 1-0:x1\n");
     } else if (!sample.name.starts_with("6.")) {  // Redis 6 dumps fewer stream counters.
       EXPECT_EQ(describe_stream(contents), kStream);
     }
@@ -163,16 +167,51 @@ TEST(PayloadTest, ScoresOfTheFirstVersionsAreText) {
   EXPECT_EQ(decode(sealed(from_hex("03 01 0161 fd")), &contents), DecodeError::kMalformed);
 }
 
+/// The same hash in each encoding that has field TTLs.
+std::vector<Sample> samples_with_field_ttls() {
+  const Items items = {"a", "1", "b", "2",
+                       encode_field_numbers(std::vector<int64_t>{9'000'000'000'500, kNoFieldTtl})};
+  const auto sample = [&items](const char* name, uint16_t version, const char* hex) {
+    return Sample{name, "hash", items, sealed(from_hex(hex), version)};
+  };
+  return {sample("table", 12, "18 f491cd792f080000 02 01 0161 0131 00 0162 0132"),
+          sample("listpack", 14,
+                 "19 f491cd792f080000 1d 1d0000000600 816102 0101 f4f491cd792f08000009 816202 0201 "
+                 "0001 ff"),
+          sample("Valkey", 80, "16 02 0161 c001 f491cd792f080000 0162 c002 ffffffffffffffff")};
+}
+
+TEST(PayloadTest, FieldTtlsAreReadInEveryEncodingAndWrittenAsATable) {
+  const std::vector<Sample> all = samples_with_field_ttls();
+  for (const Sample& sample : all) {
+    SCOPED_TRACE(sample.name);
+    Contents contents;
+    ASSERT_EQ(decode(sample.payload, &contents), DecodeError::kNone);
+    EXPECT_EQ(items_of(contents), sample.items);
+    EXPECT_EQ(encode_payload(kTypeHash, contents.items.bytes()), all.front().payload);
+  }
+}
+
+TEST(PayloadTest, OnlyOptionalKeyMetadataIsDiscarded) {
+  Contents contents;
+  const std::string optional = sealed(from_hex("f3 01 01aabbcc 0205 05027879 00 00 0176"), 13);
+  ASSERT_EQ(decode(optional, &contents), DecodeError::kNone);
+  EXPECT_EQ(items_of(contents), Items{"v"});
+  const std::string required = sealed(from_hex("f3 01 00aabbcc 0205 00 00 0176"), 13);
+  EXPECT_EQ(decode(required, &contents), DecodeError::kUnknownType);
+  EXPECT_EQ(describe_unsupported_value(required), "a key with metadata of a Redis module");
+}
+
 TEST(PayloadTest, UnknownEncodingsAreNamed) {
   Contents contents;
-  for (const uint8_t type : {6, 7, 8, 22, 24, 25, 28, 99}) {
+  for (const uint8_t type : {6, 7, 8, 22, 28, 99}) {
     const std::string payload = sealed(std::string(1, static_cast<char>(type)) + "xyz", 12);
     EXPECT_EQ(decode(payload, &contents), DecodeError::kUnknownType);
     EXPECT_FALSE(describe_unsupported_value(payload).empty());
   }
   EXPECT_EQ(describe_unsupported_value(sealed("\x07xyz")), "a Redis module value");
-  EXPECT_EQ(describe_unsupported_value(sealed("\x19xyz", 12)), "a hash with per-field TTLs");
-  EXPECT_EQ(describe_unsupported_value(sealed("\x16xyz", 80)), "a hash with per-field TTLs");
+  EXPECT_EQ(describe_unsupported_value(sealed("\x1cxyz", 14)), "a Redis array");
+  EXPECT_EQ(decode(sealed("\x19xyz", 80), &contents), DecodeError::kUnknownType);
   EXPECT_EQ(describe_unsupported_value(sealed("\x63xyz", 12)),
             "a value of type 99 of RDB version 12");
 }
@@ -200,7 +239,10 @@ TEST(PayloadTest, LimitsHoldHoweverSmallThePayloadIs) {
 
 TEST(PayloadTest, DamagedBytesAreRefusedOrReadWithinLimits) {
   const ContentLimits limits{.bytes_max = 100'000, .elements_max = 1000};
-  for (const Sample& sample : samples()) {
+  std::vector<Sample> all = samples();
+  std::ranges::copy(samples_with_field_ttls(), std::back_inserter(all));
+  for (const Sample& sample : all) {
+    const uint16_t version = version_of(sample.payload);
     SCOPED_TRACE(sample.name);
     const std::string value = sample.payload.substr(0, sample.payload.size() - 10);
     for (size_t i = 0; i < value.size(); ++i) {
@@ -210,12 +252,12 @@ TEST(PayloadTest, DamagedBytesAreRefusedOrReadWithinLimits) {
       EXPECT_FALSE(is_payload(flipped));
       EXPECT_FALSE(is_payload(sample.payload.substr(0, i)));
       // The checksum is valid, so the corrupt bytes reach the decoder.
-      static_cast<void>(decode(sealed(value.substr(0, i + 1)), &contents, limits));
+      static_cast<void>(decode(sealed(value.substr(0, i + 1), version), &contents, limits));
       for (const int byte : {0, 1, 0x3f, 0x7f, 0x80, 0x81, 0xc3, 0xf0, 0xf4, 0xfe, 0xff}) {
         std::string altered = value;
         altered[i] = static_cast<char>(byte);
         Contents of_altered;
-        static_cast<void>(decode(sealed(altered), &of_altered, limits));
+        static_cast<void>(decode(sealed(altered, version), &of_altered, limits));
         EXPECT_LE(of_altered.items.size(), limits.bytes_max + 8 * limits.elements_max);
       }
     }

@@ -189,12 +189,26 @@ TEST(NodeFileTest, DataCentresRoundTrip) {
   EXPECT_TRUE(decoded == cluster);
 }
 
+TEST(NodeFileTest, OnlySettingsAndEvictionRulesNeedFormatSeven) {
+  EXPECT_LT(encode(small_cluster())[8], 7);
+  ClusterConfig limited = small_cluster();
+  limited.settings = {{"maxmemory", "1000"}};
+  ClusterConfig exempt = small_cluster();
+  exempt.keyspaces = {{.pattern = "a*", .evict = false}, {.pattern = "ab*", .evict = true}};
+  for (const ClusterConfig& cluster : {limited, exempt}) {
+    ClusterConfig decoded;
+    EXPECT_EQ(encode(cluster)[8], 7);
+    ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
+    EXPECT_TRUE(decoded == cluster);
+  }
+}
+
 TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   const std::string bytes = encode(small_cluster());
   ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
-  newer[8] = 7;
+  newer[8] = 8;
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
   uint64_t valid = 0;
   for (size_t bit = 80; bit < (bytes.size() - 8) * 8; ++bit) {

@@ -28,7 +28,8 @@ SavedReplica small_copy() {
   copy.count.written = 3;
   copy.count.expiring = 2;
   copy.count.passed_tick = 300;
-  copy.count.dying = {{301, 1}, {500, 1}};
+  copy.count.dying = {{301, 1, 70}, {500, 1, 50}};
+  copy.count.live_bytes = 120;
   return copy;
 }
 
@@ -49,7 +50,7 @@ TEST(SavedReplica, GoldenBytes) {
   SavedReplica copy;
   encode_saved_replica(kId, 0x0102, copy, &bytes);
   EXPECT_EQ(hex(bytes),
-            "038877665544332211020100000000000000000000000000000000000000000000c2065de091ebe56d");
+            "048877665544332211020100000000000000000000000000000000000000000000008e93f00a7a098b0d");
   encode_shutdown_marker({kId, 256, 5}, &bytes);
   EXPECT_EQ(hex(bytes), "03887766554433221100010000050000000000000018983e7dde3a8383");
   EXPECT_EQ(hex(shutdown_marker_key()), "04");
@@ -98,7 +99,7 @@ TEST(SavedReplica, NumbersThatContradictEachOtherAreRefused) {
   EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.crowded = 4; }));
   EXPECT_FALSE(is_taken([](SavedReplica& copy) { ++copy.count.by_clock[3]; }));
   EXPECT_FALSE(is_taken([](SavedReplica& copy) { --copy.count.by_siblings[1]; }));
-  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.dying[0].first = 300; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.dying[0].tick = 300; }));
   EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.dying.pop_back(); }));
 }
 

@@ -91,6 +91,7 @@ TEST_F(DiagnosisTest, EachConditionOfANodeRaisesExactlyItsProblem) {
       {"disk-low", [](NodeReport& node) { node.disk_total_bytes = 1000; }},
       {"memory-high", [](NodeReport& node) { node.memory_bytes = node.memory_limit_bytes = 100; }},
       {"clients-high", [](NodeReport& node) { node.clients = node.clients_max = 100; }},
+      {"maxmemory-reached", [](NodeReport& node) { node.cache = CacheState{.is_full = true}; }},
       {"clock-skew", [](NodeReport& node) { node.clock_offset_ms = -2000; }},
       {"transactions-in-doubt", [](NodeReport& node) { node.in_doubt_transactions = 1; }},
       {"node-bootstrapping", [](NodeReport& node) { node.condition.bootstrapping = {3}; }},

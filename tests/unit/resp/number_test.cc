@@ -39,7 +39,13 @@ TEST(Number, ReadsFloats) {
 
 TEST(Number, PrintsFloatsAsRedisDoes) {
   EXPECT_EQ(format_double(3.0), "3");
-  EXPECT_EQ(format_double(3.1), "3.1000000000000001");
+  EXPECT_EQ(format_double(3.1), "3.1");
+  for (const char* text :
+       {"0", "-0", "0.000001", "1e-7", "0.0012345678", "1.2345678e-4", "1234.1234567",
+        "1.23451234567e+4", "-0.30000000000000004", "4611686018427387904", "9223372036854776000",
+        "1e+19", "5e-324", "1.7976931348623157e+308"}) {
+    EXPECT_EQ(format_double(*parse_double(text)), text);
+  }
   EXPECT_EQ(format_double(INFINITY), "inf");
 }
 

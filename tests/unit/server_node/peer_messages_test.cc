@@ -28,6 +28,7 @@ TEST(PeerMessages, RoundTrip) {
       snapshot::Reply{13, snapshot::Step::kStore, snapshot::StepResult::from_error("no")},
       snapshot::History{14, 15},
       ProgressNotice{14},
+      MemoryNotice{health::MemoryPressure::kFull},
       catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 15},
       catalog::CatalogInventory{true, 16, {}},
       catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {17, 18}}};

@@ -241,6 +241,21 @@ TEST_F(AclTest, RulesForUnsupportedCommandsAreKept) {
             "ACL\r\n");
 }
 
+/// Rewords a denial from Redis 7.0 as Redis 7.4 words it. Other replies are unchanged.
+std::string in_current_wording(const std::string& reply, const std::string& user) {
+  if (reply.starts_with("-NOPERM this user has no permissions to access one of the keys")) {
+    return "-NOPERM No permissions to access a key\r\n";
+  }
+  if (reply.starts_with("-NOPERM this user")) {
+    return "-NOPERM User " + user + reply.substr(reply.find(" has no"));
+  }
+  if (reply.find("\nThis user has no") != std::string::npos) {
+    const std::string text = "User " + user + reply.substr(reply.find(" has no"));
+    return std::string("$") + std::to_string(text.size() - 2) + "\r\n" + text;
+  }
+  return reply;
+}
+
 TEST_F(AclTest, RepliesMatchRedis) {
   const std::unique_ptr<RedisProcess> redis = RedisProcess::start();
   if (redis == nullptr) {
@@ -260,7 +275,13 @@ TEST_F(AclTest, RepliesMatchRedis) {
     const bool is_bob = text.starts_with("bob: ");
     text.remove_prefix(is_bob ? 5 : 0);
     const std::string there = redis->talk(is_bob ? bob_there : operator_there, line(text));
-    EXPECT_EQ(say(is_bob ? bob : session_, text), there) << text;
+    constexpr std::string_view kDryRun = "ACL DRYRUN ";
+    Session& client = is_bob ? bob : session_;
+    const std::string user(
+        text.starts_with(kDryRun)
+            ? text.substr(0, text.find(' ', kDryRun.size())).substr(kDryRun.size())
+            : client.user().name());
+    EXPECT_EQ(say(client, text), in_current_wording(there, user)) << text;
     ++compared;
   }
   EXPECT_GT(compared, 150U);

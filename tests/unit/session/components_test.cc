@@ -27,7 +27,7 @@ TEST(RequestReaderTest, QueuesInputWhileStalled) {
   reader.commit(input.size(), true);
   EXPECT_EQ(reader.waiting_bytes(), input.size());
   ASSERT_TRUE(reader.take_waiting_input());
-  reader.parse(layout, 0, false);
+  reader.parse(layout, 0, false, {});
   ASSERT_EQ(reader.batch().size(), 1U);
   EXPECT_EQ(reader.args_of(reader.current())[0], "PING");
 }

@@ -15,7 +15,7 @@ class ConnectionTest : public OkTest {};
 
 TEST_F(ConnectionTest, HelloReportsWhatClientsLookFor) {
   EXPECT_EQ(say(session_, "HELLO"),
-            "*14\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n"
+            "*14\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.7\r\n"
             "$5\r\nproto\r\n:2\r\n$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$7\r\ncluster\r\n"
             "$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n");
   const std::string three = say(session_, "HELLO 3 SETNAME me");
@@ -74,8 +74,11 @@ TEST_F(ConnectionTest, TheListNamesEveryConnectionWithRedisFields) {
   const std::string list = parsed(say(session_, "CLIENT LIST")).text;
   EXPECT_EQ(std::count(list.begin(), list.end(), '\n'), 2);
   EXPECT_THAT(list, StartsWith("id=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=9 name= "));
-  EXPECT_THAT(list, HasSubstr(" age=7 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf="));
-  EXPECT_THAT(list, HasSubstr(" events=r cmd=client|list user=default redir=-1 resp=2\n"));
+  EXPECT_THAT(list,
+              HasSubstr(" age=7 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf="));
+  EXPECT_THAT(
+      list,
+      HasSubstr(" events=r cmd=client|list user=default redir=-1 resp=2 lib-name= lib-ver=\n"));
   const std::string info = parsed(say(session_, "CLIENT INFO")).text;
   EXPECT_THAT(info, StartsWith("id=1 "));
   EXPECT_THAT(parsed(say(session_, "CLIENT LIST ID 2")).text, StartsWith("id=2 "));

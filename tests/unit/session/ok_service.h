@@ -32,6 +32,7 @@ class OkService final : public session::NodeService {
   void submit(ClientToken token, const Operation& operation) override;
   void submit_scan(ClientToken token, const ScanRequest& request) override;
   /// Does nothing, because blocked clients also poll their keys.
+  void note_use(uint16_t, const KeyUse&) override {}
   void await(ClientToken, const Await&) override {}
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;

@@ -12,7 +12,7 @@ namespace kindred {
 class RedisProcess {
  public:
   /// Returns null if redis-server is not installed, fails to start, or is not version 7.0, whose
-  /// replies Kindred reproduces.
+  /// replies the tests expect.
   static std::unique_ptr<RedisProcess> start();
   ~RedisProcess();
   RedisProcess(const RedisProcess&) = delete;

@@ -64,6 +64,7 @@ class ScriptedService final : public session::NodeService {
   std::vector<std::pair<ClientToken, ScanRequest>>& scans() { return scans_; }
   session::ServiceClient& client() { return client_; }
 
+  void note_use(uint16_t, const KeyUse&) override {}
   void await(ClientToken token, const Await& wait) override {
     awaits_.emplace_back(token, wait);
     awaits_.back().second.key.key = {};

@@ -90,13 +90,21 @@ class RandomRequests {
       const types::StreamId id{1000 + writes_++, 0};
       const types::StreamId old = entry_id();
       const std::string trimming = types::encode(trim);
-      switch (below(4)) {
+      constexpr uint64_t kPolicies[] = {0, 0, types::stream_flag::kDropsReferences,
+                                        types::stream_flag::kOnlyAcknowledged};
+      const uint64_t policy = kPolicies[below(4)];
+      switch (below(6)) {
         case 0:
-          return bytes_of(type_, What::kTrimEntries, {trimming});
+          return bytes_of(type_, What::kTrimEntries, {trimming}, 0, policy);
+        case 2:
+          return bytes_of(type_, What::kDeleteEntries,
+                          {"k", group_name(), kindred::types::bytes_of(old)}, 0,
+                          policy | below(2) * types::stream_flag::kAcknowledges);
         case 1:
           return bytes_of(type_, What::kRemoveEntries, {kindred::types::bytes_of(old)});
         default:
-          return bytes_of(type_, What::kAddEntry, {kindred::types::bytes_of(id), trimming, "more"});
+          return bytes_of(type_, What::kAddEntry, {kindred::types::bytes_of(id), trimming, "more"},
+                          0, policy);
       }
     }
     if (type_ == kTypeSortedSet) {

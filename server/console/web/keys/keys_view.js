@@ -1,16 +1,14 @@
 // The Keys view. Its URL holds the search (db, match, type) and the selection (key, field).
-import { batch } from '../api.js';
+import { batch, databaseCount } from '../api.js';
 import { navigate, route } from '../router.js';
 import KeyDetails from './key_details.js';
 import KeyList, { isPattern } from './key_list.js';
 import { Loading, TYPE_NAMES } from './widgets.js';
 
-const DATABASES = 16;
-
 export default {
   components: { KeyDetails, KeyList },
   mixins: [Loading],
-  data: () => ({ form: null, searches: 0, TYPE_NAMES, DATABASES }),
+  data: () => ({ form: null, searches: 0, databases: 16, TYPE_NAMES }),
   computed: {
     params: () => route.params,
     search: ({ params }) => ({ db: Number(params.db ?? 0), match: params.match, type: params.type }),
@@ -25,6 +23,9 @@ export default {
         this.form = { db, match, type };
       },
     },
+  },
+  created() {
+    this.load(databaseCount().then((count) => { this.databases = count; }));
   },
   methods: {
     submit() {
@@ -53,7 +54,7 @@ export default {
           <option v-for="(name, type) in TYPE_NAMES" :value="type">{{ name }}</option>
         </select>
         <select v-model="form.db" class="form-select" aria-label="Database" @change="submit">
-          <option v-for="(_, db) in DATABASES" :value="db">Database {{ db }}</option>
+          <option v-for="(_, db) in Math.max(databases, search.db + 1)" :value="db">Database {{ db }}</option>
         </select>
         <button class="btn btn-primary">Search</button>
       </form>

@@ -38,7 +38,7 @@ export default {
       <div role="status">
         <strong v-if="!edits">Keep version {{ index + 1 }} and discard {{ $fmt.plural(others, 'other version') }}?</strong>
         <strong v-else-if="others">The new value replaces the {{ others + 1 }} versions.</strong>
-        The key will {{ version.expires_ms ? 'expire on ' + $fmt.dateTime(version.expires_ms) : 'not expire' }}.
+        The {{ target.field == null ? 'key' : 'field' }} will {{ version.expires_ms ? 'expire on ' + $fmt.dateTime(version.expires_ms) : 'not expire' }}.
         Versions that you have not seen are kept.
       </div>
       <ui-error :error="error"/>

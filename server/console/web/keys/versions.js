@@ -64,6 +64,14 @@ export async function wholeValue(target, seen, version) {
   return fromBytes(bytes);
 }
 
+/** Returns the commands that give a hash field its TTL back after DPUT has cleared it. */
+async function fieldTtlCommands({ db, key, field }) {
+  const [reply] = await batch([['HPEXPIRETIME', key, 'FIELDS', 1, field]], { db });
+  // During an upgrade from a release without field TTLs, the command fails with ERR.
+  if (reply instanceof CommandError && reply.code !== 'ERR') throw reply;
+  return reply[0] > 0 ? [['HPEXPIREAT', key, reply[0], 'FIELDS', 1, field]] : [];
+}
+
 /**
  * Replaces the versions in the reply `seen` with `value`, which gets the expiry time of `version`.
  * The write carries the context of that reply, so any later version survives.
@@ -77,7 +85,9 @@ export async function replaceVersions(target, seen, version, value) {
   const write = ['DPUT', key, seen.context, value, ...fieldOption(target), ...expiry];
   // DPUT applies the keyspace's default TTL, which this version did not have.
   const persists = field == null && !expiresMs && current.default_ttl_ms;
-  const replies = await batch(persists ? [['MULTI'], write, ['PERSIST', key], ['EXEC']] : [write], { db });
+  const ttlCommands = persists ? [['PERSIST', key]] : [];
+  if (field != null && expiresMs && current.type === 'hash') ttlCommands.push(...await fieldTtlCommands(target));
+  const replies = await batch(ttlCommands.length ? [['MULTI'], write, ...ttlCommands, ['EXEC']] : [write], { db });
   const error = replies.flat().find((reply) => reply instanceof CommandError);
   if (error) throw error;
 }

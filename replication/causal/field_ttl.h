@@ -1,0 +1,85 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "replication/causal/state.h"
+
+namespace kindred {
+
+// The TTL of a hash field is stored in a separate element of the hash, a *TTL record*, which
+// clients never see. See docs/design/field-ttls.md.
+
+/// The expiry time of a *retired* field: one whose expiry has been announced, but which is kept in
+/// case an unreachable replica has extended its TTL. All real expiry times are later.
+inline constexpr uint64_t kRetiredFieldMs = 2;
+
+/// The contents of a TTL record. A stored timestamp of 0 stands for that of the record's own dot.
+struct FieldTtl {
+  uint64_t expire_at_ms = 0;  // Unix milliseconds on the cluster clock, or 0 after HPERSIST.
+  Stamp set_at = 0;           // When a client set this TTL. The latest of a field's records wins.
+  Stamp applies_through = 0;  // A version of the field that is newer than this has no TTL.
+};
+
+/// A record consists of these bytes, the FieldTtl and the field's name. No field starts with them,
+/// because they would announce a name of 4 GB.
+inline constexpr std::string_view kTtlRecordPrefix = "\xffKtt\xf4";
+inline constexpr size_t kTtlRecordHeaderBytes = kTtlRecordPrefix.size() + sizeof(FieldTtl);
+
+inline bool is_ttl_record(const Sibling& sibling) {
+  return sibling.type == kTypeHash && sibling.value.size() >= kTtlRecordHeaderBytes &&
+         sibling.value.bytes().starts_with(kTtlRecordPrefix);
+}
+
+/// Encodes a record. The caller assigns its dot later, which must be higher than the field's.
+[[nodiscard]] Sibling new_ttl_record(std::string_view name, const FieldTtl& ttl);
+/// Returns the field's name from one of its versions or TTL records.
+[[nodiscard]] std::string_view field_name_of(const Sibling& sibling);
+
+/// Determines the TTL of one field from its versions and TTL records, in any order.
+class ResolvedField {
+ public:
+  void add(const Sibling& sibling);
+
+  /// Returns the TTL that is in effect, or nullopt if there is no record or the field was
+  /// overwritten since. It applies to all of the field's concurrent versions.
+  [[nodiscard]] std::optional<FieldTtl> ttl() const;
+  /// Returns the expiry time, or 0 for none. Records whose field is gone count as retired.
+  [[nodiscard]] uint64_t expire_at_ms() const;
+  bool has_versions() const { return newest_version_ != 0; }
+  bool is_alive(uint64_t now_ms) const {
+    return has_versions() && (expire_at_ms() == 0 || expire_at_ms() > now_ms);
+  }
+  /// Returns the dot of the record that wins.
+  const Dot& record() const { return record_; }
+
+ private:
+  Stamp newest_version_ = 0;
+  FieldTtl ttl_;
+  Dot record_;
+};
+
+/// Resolves each field of a state that has a TTL record, in O(N log N). The names point into the
+/// values of those records.
+class ResolvedFields {
+ public:
+  using Entry = std::pair<std::string_view, ResolvedField>;
+
+  explicit ResolvedFields(const State& state);
+
+  /// Returns null if the field has no TTL record.
+  [[nodiscard]] const ResolvedField* find(std::string_view name) const;
+  /// Returns the field's expiry time, or 0 for none.
+  [[nodiscard]] uint64_t expire_at_ms(std::string_view name) const;
+  const std::vector<Entry>& all() const { return fields_; }
+
+ private:
+  size_t index_of(std::string_view name) const;
+
+  std::vector<Entry> fields_;  // Sorted by name.
+};
+
+}  // namespace kindred

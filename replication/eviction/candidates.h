@@ -1,0 +1,83 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <span>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "replication/colocation/key_layout.h"
+#include "replication/core/shard_core.h"
+#include "replication/eviction/random_sequence.h"
+#include "replication/ports/key_cursor.h"
+
+namespace kindred::eviction {
+
+/// A key that the policy allows to evict, as the local replica holds it.
+struct Candidate {
+  std::string name;
+  uint64_t hash = 0;
+  Digest digest = 0;
+  uint64_t bytes = 0;           // What the key counts towards `maxmemory`.
+  uint64_t expiry_time_ms = 0;  // 0 if the key has no TTL.
+  uint64_t written_ms = 0;
+  uint16_t slot = 0;
+  uint16_t partition = 0;
+  bool is_string = true;
+
+  KeyRef key() const { return {.key = name, .hash = hash, .slot = slot, .partition = partition}; }
+  bool is_expired(uint64_t now_ms) const { return expiry_time_ms != 0 && expiry_time_ms <= now_ms; }
+};
+
+/// An index of a shard's evictable keys, so that choosing a victim needs no disk. Writes update it,
+/// and a scan adds the keys that were already stored. If they do not all fit, the scan continues at
+/// the pace of the evictions, and its keys replace random entries.
+class Candidates {
+ public:
+  /// The shard must have a cluster configuration. Create a new index when keys have disappeared
+  /// without a write, or when the rules for which keys are evictable have changed.
+  explicit Candidates(core::ShardCore& core);
+
+  /// Adds, updates or removes the key according to its new state.
+  void note(const KeyRef& key, const core::KeyStats& stats, uint64_t now_ms);
+  void erase(uint64_t key_hash);
+  /// Removes a key that is about to be evicted, and lets the scan find some more.
+  Candidate take(uint64_t key_hash);
+  /// Lets the scan find more keys, because the indexed ones cannot be evicted at present.
+  void want_more();
+
+  /// The results of these functions are valid until the index changes.
+  const std::deque<Candidate>& all() const { return entries_; }
+  const Candidate* find(uint64_t key_hash) const;
+  /// Returns true until the index is either complete or full. It is not a fair sample before then.
+  bool is_filling() const { return is_filling_; }
+  bool is_complete() const { return !has_omitted_ && unscanned_.empty(); }
+
+  /// Continues the scan if more keys are needed.
+  void scan(Now now);
+  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+
+ private:
+  size_t bytes_max() const { return core_.config.eviction_bytes_max / core_.config.shard_count; }
+  bool qualifies(const KeyRef& key, const core::KeyStats& stats, uint64_t now_ms) const;
+  void put(const KeyRef& key, const core::KeyStats& stats, uint64_t written_ms);
+  void begin_pass(Now now);
+  void add_scanned(const RangeEntry& entry, Now now);
+
+  core::ShardCore& core_;
+  RandomSequence random_;
+  const colocation::KeyLayout layout_;
+  std::deque<Candidate> entries_;
+  std::unordered_map<uint64_t, size_t> positions_;  // Maps key hashes to indexes of `entries_`.
+  size_t bytes_ = 0;
+  bool is_filling_ = true;
+  bool has_omitted_ = true;  // True if a key was left out since the scan's current pass began.
+
+  std::vector<uint16_t> unscanned_;  // The pass's remaining partitions. The last is being read.
+  KeyCursor cursor_;
+  uint64_t request_ = 0;
+  int64_t keys_wanted_ = 0;  // How many keys the scan should still find. It may overshoot.
+};
+
+}  // namespace kindred::eviction

@@ -1,0 +1,71 @@
+#include "server/session/pubsub/sentinel.h"
+
+#include <algorithm>
+
+namespace kindred::session {
+namespace {
+
+constexpr std::string_view kSwitchChannel = "+switch-master";
+constexpr size_t kServiceNameBytesMax = 128;
+constexpr uint64_t kServiceNameRenewalMs = 10'000;
+
+/// Names appear in space-separated messages and in INFO lines.
+bool is_plain_service_name(std::string_view name) {
+  return !name.empty() && name.size() <= kServiceNameBytesMax &&
+         std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
+}
+
+}  // namespace
+
+void Sentinel::set_view(SentinelView view) {
+  view_ = std::move(view);
+  if (view_.entry && view_.entry->address != last_entry_) {
+    publish_switch(last_entry_.value_or(view_.entry->address), view_.entry->address);
+    last_entry_ = view_.entry->address;
+  }
+}
+
+std::vector<std::string> Sentinel::names() const {
+  std::vector<std::string> all = configured_;
+  for (const auto& [name, renewed_ms] : learned_) {
+    if (std::ranges::count(configured_, name) == 0) {
+      all.push_back(name);
+    }
+  }
+  return all;
+}
+
+bool Sentinel::learn(std::string_view name, uint64_t mono_ms) {
+  if (!is_plain_service_name(name)) {
+    return false;
+  }
+  auto replaced = learned_.find(name);
+  if (replaced == learned_.end() && learned_.size() == kLearnedNamesMax) {
+    replaced = std::ranges::min_element(learned_, {}, [](const auto& one) { return one.second; });
+  }
+  if (replaced != learned_.end()) {
+    if (mono_ms < replaced->second + kServiceNameRenewalMs) {
+      return false;
+    }
+    learned_.erase(replaced);
+  }
+  learned_.emplace(name, mono_ms);
+  return true;
+}
+
+void Sentinel::publish_switch(const membership::Address& from, const membership::Address& to) {
+  // An application that uses PSUBSCRIBE * without Sentinel does not expect these messages.
+  const bool has_sentinel_clients =
+      !learned_.empty() ||
+      data_pubsub_.channels().listeners(SubscriptionKind::kChannel, kSwitchChannel) != nullptr;
+  for (const std::string& name : names()) {
+    const std::string message = name + ' ' + from.host + ' ' + std::to_string(from.port) + ' ' +
+                                to.host + ' ' + std::to_string(to.port);
+    pubsub_.publish({false, kSwitchChannel, message});
+    if (has_sentinel_clients) {
+      data_pubsub_.publish({false, kSwitchChannel, message});
+    }
+  }
+}
+
+}  // namespace kindred::session

@@ -1,0 +1,190 @@
+#include "server/transfer/follow/replica_link.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "protocol/resp/number.h"
+#include "server/transfer/command_sender.h"
+
+namespace kindred::transfer {
+
+namespace {
+
+void send_without_reply(client::Socket& socket, const std::vector<std::string_view>& words) {
+  std::string bytes;
+  client::append_command(words, &bytes);
+  socket.send(bytes);
+}
+
+}  // namespace
+
+ReplicaLink::ReplicaLink(client::Endpoint source, StreamPosition from, std::string directory)
+    : source_(std::move(source)),
+      directory_(std::move(directory)),
+      received_(std::move(from)),
+      thread_([this] { run(); }) {}
+
+ReplicaLink::~ReplicaLink() {
+  is_stopping_ = true;
+  thread_.join();
+}
+
+ReplicaLink::State ReplicaLink::state() const {
+  const std::lock_guard lock(mutex_);
+  return state_;
+}
+
+void ReplicaLink::publish(State state) {
+  const std::lock_guard lock(mutex_);
+  state_ = std::move(state);
+}
+
+void ReplicaLink::wait_for_input() {
+  std::unique_lock lock(mutex_);
+  input_arrived_.wait_for(lock, std::chrono::milliseconds(100), [this] { return has_input_; });
+  has_input_ = false;
+}
+
+void ReplicaLink::run() {
+  constexpr std::chrono::milliseconds kShortPause(250);
+  constexpr std::chrono::milliseconds kLongPause(30'000);
+  for (auto pause = kShortPause; !is_stopping_;) {
+    client::Connection connection(source_);
+    if (handshake(connection.socket())) {
+      receive_stream(connection.socket(), *state().feed);
+    }
+    State down = state();
+    (connection.is_denied() ? down.refusal : down.outage) = connection.error();
+    publish(down);
+    if (!down.refusal.empty()) {
+      return;
+    }
+    // Each request for a snapshot makes the source fork, so those back off.
+    pause = received_.replication_id.empty() ? std::min(2 * pause, kLongPause) : kShortPause;
+    for (auto left = pause; left.count() > 0 && !is_stopping_; left -= kShortPause) {
+      std::this_thread::sleep_for(kShortPause);
+    }
+  }
+}
+
+std::string ReplicaLink::request_stream(client::Socket& socket) {
+  last_input_ = std::chrono::steady_clock::now();
+  // No listening port is announced, so Sentinel cannot reach this replica or promote it.
+  send_without_reply(socket, {"REPLCONF", "capa", "eof", "capa", "psync2"});
+  if (std::string reply = receive_line(socket); reply != "+OK") {
+    return reply;
+  }
+  // Valkey sends field TTLs only to replicas of this version. Redis rejects the option.
+  send_without_reply(socket, {"REPLCONF", "version", "9.0.0"});
+  receive_line(socket);
+  const bool resumes = !received_.replication_id.empty();
+  send_without_reply(socket, {"PSYNC", resumes ? received_.replication_id : "?",
+                              resumes ? std::to_string(received_.offset + 1) : "-1"});
+  return receive_line(socket);
+}
+
+bool ReplicaLink::handshake(client::Socket& socket) {
+  const std::string line = request_stream(socket);
+  std::string verdict;
+  std::string id = received_.replication_id;
+  uint64_t offset = 0;
+  std::istringstream(line) >> verdict >> id >> offset;
+  State next = state();
+  if (verdict == "+FULLRESYNC") {
+    received_ = {"", offset};
+    next.feed = std::make_shared<Feed>(directory_, offset, true);
+    publish({next.feed, "", "", ""});
+    if (!receive_snapshot(socket, next.feed->snapshot)) {
+      return false;
+    }
+  } else if (verdict != "+CONTINUE") {
+    socket.fail(line);
+    if (!line.empty() && !is_transient_error(line.substr(1))) {
+      next.refusal = source_.address() + " refused replication: " + line.substr(1);
+      publish(next);
+    }
+    return false;
+  } else if (next.feed == nullptr) {
+    next.feed = std::make_shared<Feed>(directory_, received_.offset, false);
+  }
+  // After a failover the id is new, but it also names the history that was already received.
+  received_.replication_id = id;
+  publish({next.feed, id, "", ""});
+  return true;
+}
+
+bool ReplicaLink::receive_snapshot(client::Socket& socket, Spool& spool) {
+  constexpr std::string_view kDiskless = "$EOF:";
+  const std::string header = receive_line(socket);
+  if (header.starts_with(kDiskless)) {
+    // The source sends nothing after the end mark until it gets an acknowledgement.
+    const std::string mark = header.substr(kDiskless.size());
+    for (std::string tail; tail != mark && socket.error().empty();) {
+      const std::string_view bytes = receive(socket, UINT64_MAX);
+      spool.append(bytes);
+      tail += bytes;
+      tail.erase(0, tail.size() - std::min(tail.size(), mark.size()));
+    }
+  } else if (const auto size = resp::parse_int64(header.starts_with('$') ? header.substr(1) : "")) {
+    for (auto left = static_cast<uint64_t>(*size); left > 0 && socket.error().empty();) {
+      const std::string_view bytes = receive(socket, left);
+      spool.append(bytes);
+      left -= bytes.size();
+    }
+  } else {
+    socket.fail("expected a snapshot, but received " + header);
+  }
+  return socket.error().empty();
+}
+
+/// Each new applied offset is acknowledged at once, which also answers REPLCONF GETACK.
+void ReplicaLink::receive_stream(client::Socket& socket, Feed& feed) {
+  uint64_t acknowledged = 0;
+  std::chrono::steady_clock::time_point heartbeat_due;
+  while (socket.error().empty()) {
+    const auto now = std::chrono::steady_clock::now();
+    if (feed.applied_offset != acknowledged || now >= heartbeat_due) {
+      acknowledged = feed.applied_offset;
+      heartbeat_due = now + std::chrono::milliseconds(250);
+      send_without_reply(socket, {"REPLCONF", "ACK", std::to_string(acknowledged)});
+    }
+    if (const std::string_view bytes = receive(socket, UINT64_MAX); !bytes.empty()) {
+      feed.stream.append(bytes);
+      received_.offset += bytes.size();
+      const std::lock_guard lock(mutex_);
+      has_input_ = true;
+      input_arrived_.notify_one();
+    }
+  }
+}
+
+std::string ReplicaLink::receive_line(client::Socket& socket) {
+  constexpr size_t kLineBytesMax = 1000;
+  std::string line;
+  while (socket.error().empty()) {
+    const std::string_view byte = receive(socket, 1);
+    if (byte == "\n" && !line.empty()) {
+      return line;
+    }
+    if (byte != "\r" && byte != "\n" && line.size() < kLineBytesMax) {
+      line += byte;
+    }
+  }
+  return "";
+}
+
+std::string_view ReplicaLink::receive(client::Socket& socket, uint64_t bytes_max) {
+  const auto now = std::chrono::steady_clock::now();
+  if (is_stopping_) {
+    socket.fail("the import has ended");
+  } else if (socket.wait_for_input(std::chrono::milliseconds(10))) {
+    last_input_ = now;
+    return {buffer_.data(),
+            socket.receive({buffer_.data(), std::min<uint64_t>(bytes_max, buffer_.size())})};
+  } else if (now > last_input_ + source_.timeout) {
+    socket.fail("nothing arrived within the timeout");
+  }
+  return {};
+}
+
+}  // namespace kindred::transfer

@@ -1,0 +1,155 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "server/config/config_reader.h"
+#include "server/config/directives.h"
+#include "server/config/listening.h"
+#include "server/config/load.h"
+#include "server/config/rewrite.h"
+
+namespace kindred::config {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+class RedisConf : public testing::Test {
+ protected:
+  RedisConf() { std::filesystem::create_directories(folder_); }
+  ~RedisConf() override { std::filesystem::remove_all(folder_); }
+
+  std::string write(const std::string& name, const std::string& text) {
+    std::ofstream(folder_ + name) << text;
+    return folder_ + name;
+  }
+  LoadedConfig load(const std::string& text, std::vector<std::string> flags = {}) {
+    flags.insert(flags.begin(), write("redis.conf", text));
+    return load_config(flags);
+  }
+  Config valid(const std::string& text, const std::vector<std::string>& flags = {}) {
+    const LoadedConfig loaded = load(text, flags);
+    EXPECT_EQ(loaded.error, "") << text;
+    return loaded.config;
+  }
+  /// Returns the file after CONFIG SET and CONFIG REWRITE, or the error.
+  std::string after_setting(const std::string& text, const std::string& name,
+                            const std::string& value) {
+    Config config = valid(text);
+    EXPECT_EQ(set_at_runtime(config, {{name, value}}), "");
+    std::string result;
+    const std::string error = rewrite_config("f", text, config, &result);
+    return error.empty() ? result : error;
+  }
+
+  const std::string folder_ =
+      testing::TempDir() + "kindred-redis-conf-" + std::to_string(::getpid()) + "/";
+};
+
+TEST_F(RedisConf, EachDirectiveIsInOneTableAndAcceptsItsFixedValue) {
+  for (const Directive& directive : directives()) {
+    EXPECT_EQ(find_redis_directive(directive.name), nullptr) << directive.name;
+  }
+  for (const RedisDirective& directive : redis_directives()) {
+    EXPECT_EQ(find_redis_directive(directive.name), &directive) << directive.name;
+    if (directive.fixed_value) {
+      valid("tls-port 7001",
+            {"--" + std::string(directive.name), std::string(*directive.fixed_value)});
+    }
+  }
+}
+
+TEST_F(RedisConf, IgnoredDirectivesChangeNoSetting) {
+  Config config = valid("save \"\"\nappendonly no\nappendfsync no\nhz 50", {"--save"});
+  EXPECT_EQ(set_at_runtime(config, {{"hz", "20"}}), "");
+  EXPECT_EQ(matching_directives(config, {"*"}), matching_directives(Config(), {"*"}));
+  EXPECT_THAT(set_at_runtime(config, {{"replicaof", "a 1"}}), HasSubstr("never a replica"));
+}
+
+TEST_F(RedisConf, AllProblemsAreReported) {
+  const std::string error = load(
+                                "apendonly yes\nport x\nloadmodule a\nloadmodule b\nslaveof a "
+                                "1\nsentinel monitor m\nbootstrap-expect 3")
+                                .error;
+  EXPECT_THAT(
+      lines_of(error),
+      ElementsAre(HasSubstr("line 1: unknown directive 'apendonly'; did you mean 'appendonly'?"),
+                  HasSubstr("line 2"), HasSubstr("line 3"), HasSubstr("line 4"),
+                  HasSubstr("line 5"), HasSubstr("line 6"), HasSubstr("needs a seed")));
+}
+
+TEST_F(RedisConf, SafetyDependsOnTheLastValueAndOnOtherDirectives) {
+  const std::pair<std::string, std::string> unsafe_and_remedy[] = {
+      {"replicaof a 1", "replicaof NO ONE"},
+      {"min-replicas-to-write 1", "min-replicas-to-write 0"},
+      {"tls-replication yes", "tls-peers yes"},
+      {"tls-ciphers HIGH\ntls-port 7001", "tls-port 0"},
+      {"tls-protocols TLSv1.3\ntls-port 7001", "tls-protocols \"TLSv1.2 TLSv1.3\""},
+      {"acl-pubsub-default allchannels\naclfile f", "aclfile \"\""}};
+  for (const auto& [unsafe, remedy] : unsafe_and_remedy) {
+    EXPECT_THAT(load(unsafe).error, HasSubstr("unsafe")) << unsafe;
+    valid(unsafe + "\n" + remedy);
+  }
+}
+
+TEST_F(RedisConf, IncludesAreReadInOrder) {
+  write("2.part", "port 2\ninclude nested");
+  write("1.part", "port 1\nmaxclients 1\ninclude nested");
+  write("nested", "timeout 3");
+  const Config config =
+      valid("dir " + folder_ + "\nport 9\ninclude *.part\ninclude none/*\nmaxclients 9");
+  EXPECT_EQ(config.port, 2);
+  EXPECT_EQ(config.timeout_s, 3U);
+  EXPECT_EQ(config.maxclients, 9U);
+}
+
+TEST_F(RedisConf, BrokenIncludesNameTheirLine) {
+  EXPECT_THAT(load("include /no/such").error, HasSubstr("line 1: /no/such: can't be read"));
+  EXPECT_THAT(load("include " + folder_).error, HasSubstr("Is a directory"));
+  EXPECT_THAT(load("include " + write("a", "\nport x")).error, HasSubstr("/a, line 2"));
+  EXPECT_THAT(load("include " + write("a", "include " + folder_ + "./redis.conf")).error,
+              HasSubstr("includes itself"));
+}
+
+TEST_F(RedisConf, RewrittenSettingsAreNotOverridden) {
+  const std::string include = "include " + write("a", "timeout 2\nuser default on nopass") + "\n";
+  EXPECT_EQ(after_setting("timeout 1\nhz 5\n" + include, "timeout", "3"),
+            "hz 5\n" + include + "# Generated by CONFIG REWRITE\ntimeout 3\n");
+  EXPECT_THAT(after_setting(include, "requirepass", "pw"), HasSubstr("would override"));
+  EXPECT_THAT(after_setting("user default on nopass ~* alldbs +@all", "requirepass", "pw"),
+              HasSubstr("user default on ~* alldbs +@all >pw\n"));
+}
+
+TEST_F(RedisConf, BindTakesTheFormsOfRedis) {
+  EXPECT_THAT(valid("bind -192.0.2.7 127.0.0.1 127.0.0.1").bind, ElementsAre("127.0.0.1"));
+  EXPECT_THAT(valid("", {"--bind", "127.0.0.1 192.0.2.7"}).bind,
+              ElementsAre("192.0.2.7", "127.0.0.1"));
+  EXPECT_THAT(load("bind -192.0.2.7").error, HasSubstr("no address"));
+  EXPECT_EQ(valid("bind \"\"\nunixsocket /s").port, 0);
+  const Config all = valid("bind * -::*");
+  EXPECT_EQ(all.bind.front(), "0.0.0.0");
+  EXPECT_TRUE(all.ipv6_only);
+  EXPECT_NE(why_peer_port_is_closed(all), "");
+}
+
+TEST_F(RedisConf, RenamesApplyInOrder) {
+  const commands::CommandRenames renames =
+      valid(
+          "rename-command GET t\nrename-command set get\nrename-command T set\nrename-command "
+          "DEBUG \"\"",
+          {"--rename-command", "keys", ""})
+          .renames;
+  EXPECT_EQ(renames.original("GET"), "set");
+  EXPECT_EQ(renames.original("SET"), "get");
+  for (const char* unknown : {"t", "KEYS", ""}) {
+    EXPECT_EQ(renames.find_by_full_name(unknown), nullptr) << unknown;
+  }
+  EXPECT_THAT(load("rename-command flushal \"\"").error, HasSubstr("not a command"));
+  EXPECT_THAT(load("rename-command get set").error, HasSubstr("another command"));
+}
+
+}  // namespace
+}  // namespace kindred::config

@@ -1,0 +1,1 @@
+kindred_test(follow_test DEPENDS kindred_transfer)

@@ -1,0 +1,139 @@
+#include <gtest/gtest.h>
+
+#include <iterator>
+#include <sstream>
+
+#include "protocol/rdb/payload.h"
+#include "replication/types/hash/field_requests.h"
+#include "server/transfer/follow/batch_reader.h"
+#include "server/transfer/follow/held_expiry.h"
+#include "server/transfer/follow/source_info.h"
+
+namespace kindred::transfer {
+namespace {
+
+Command words_of(const std::string& line) {
+  std::istringstream in(line);
+  return {std::istream_iterator<std::string>(in), std::istream_iterator<std::string>()};
+}
+
+std::string stream_of(const std::vector<std::string>& lines) {
+  std::string bytes;
+  for (const std::string& line : lines) {
+    const Command words = words_of(line);
+    client::append_command({words.begin(), words.end()}, &bytes);
+  }
+  return bytes;
+}
+
+TEST(Spool, KeepsTheOrderAcrossFiles) {
+  Spool spool(testing::TempDir(), 7);
+  std::string written;
+  std::string read;
+  for (size_t length = 0; length < 30; ++length) {
+    const std::string piece(length, static_cast<char>('A' + length));
+    spool.append(piece);
+    written += piece;
+    for (char buffer[5]; const size_t size = spool.read(buffer);) {
+      read.append(buffer, size);
+    }
+    ASSERT_EQ(read, written);
+  }
+}
+
+TEST(Spool, ReportsAnUnusableDirectory) {
+  Spool spool("/dev/null");
+  spool.append("x");
+  EXPECT_EQ(spool.error(), "can't buffer data in /dev/null: Not a directory");
+}
+
+class Batches : public testing::Test {
+ protected:
+  ImportStatus status_{nullptr};
+  Spool spool_{testing::TempDir()};
+  BatchReader reader_{spool_, 100, 3, status_};
+};
+
+TEST_F(Batches, NeverEndInsideATransaction) {
+  const std::string stream = stream_of({"MULTI", "incr a", "SELECT 5", "INCR b", "exec"});
+  spool_.append(stream);
+  for (uint64_t limit = 100; limit < 100 + stream.size(); ++limit) {
+    ASSERT_TRUE(reader_.next(limit).changes.empty());
+    ASSERT_EQ(reader_.offset(), 100);
+    ASSERT_EQ(reader_.database(), 3);
+  }
+  const ChangeBatch batch = reader_.next(UINT64_MAX);
+  ASSERT_EQ(batch.changes.size(), 2);
+  EXPECT_EQ(batch.changes[0].words, words_of("INCR a"));
+  EXPECT_EQ(batch.changes[0].database, 3);
+  EXPECT_EQ(batch.changes[1].database, 5);
+  EXPECT_EQ(reader_.offset(), 100 + stream.size());
+}
+
+TEST_F(Batches, CountTheBytesOfLargeAndIgnoredCommands) {
+  const std::string before = stream_of({"PING", "SET a " + std::string(3 << 20, 'x'),
+                                        "REPLCONF GETACK *", "PUBLISH __sentinel__:hello x"});
+  spool_.append(before + stream_of({"DEL a"}));
+  const ChangeBatch batch = reader_.next(UINT64_MAX);
+  ASSERT_EQ(batch.changes.size(), 2);
+  EXPECT_EQ(batch.changes[1].offset, 100 + before.size());
+}
+
+TEST_F(Batches, ResolveIdempotentStreamEntries) {
+  spool_.append(stream_of({"XADD s MAXLEN = 5 IDMP p i 1-1 IDMP v", "XADD s IDMPAUTO p * f v"}));
+  const ChangeBatch batch = reader_.next(UINT64_MAX);
+  ASSERT_EQ(batch.changes.size(), 1);
+  EXPECT_EQ(batch.changes[0].words, words_of("XADD s MAXLEN = 5 1-1 IDMP v"));
+}
+
+TEST(HeldExpiry, ChangesOnlyExpiryTimes) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"SET PXAT 7 IFEQ PXAT pxat 7", "SET PXAT 7 IFEQ PXAT pxat 50000000000007"},
+      {"MSETEX 2 a 1 PXAT 7 NX EXAT 7", "MSETEX 2 a 1 PXAT 7 NX EXAT 50000000007"},
+      {"HSETEX h FIELDS 1 PXAT 7 PXAT 7", "HSETEX h FIELDS 1 PXAT 7 PXAT 50000000000007"},
+      {"HPEXPIREAT h 7 FIELDS 1 7", "HPEXPIREAT h 50000000000007 FIELDS 1 7"},
+      {"PEXPIREAT k 7 GT", "PEXPIREAT k 50000000000007"},
+      {"PEXPIREAT k 253402300799000", "PEXPIREAT k 253402300799000"},
+      {"RESTORE k 0 x", "RESTORE k 0 x"},
+  };
+  for (const auto& [original, held] : cases) {
+    Command command = words_of(original);
+    EXPECT_FALSE(hold_expiry_times(&command).is_ambiguous);
+    EXPECT_EQ(command, words_of(held));
+  }
+  Command ambiguous = words_of("PEXPIREAT k 50000000000007");
+  EXPECT_TRUE(hold_expiry_times(&ambiguous).is_ambiguous);
+}
+
+TEST(HeldExpiry, CoversTheFieldsOfAPayload) {
+  const auto restore_with = [](int64_t time) {
+    types::ItemWriter items;
+    for (const std::string& item : words_of("a 1 b 2")) {
+      items.add(item);
+    }
+    items.add(types::encode_field_numbers(std::vector{types::kNoFieldTtl, time}));
+    return restore_command("h", rdb::encode_payload(kTypeHash, items.bytes()), 0);
+  };
+  Command command = restore_with(7);
+  EXPECT_TRUE(hold_expiry_times(&command).has_field_ttls);
+  EXPECT_EQ(command, restore_with(kHoldMs + 7));
+}
+
+TEST(Checkpoint, SurvivesEncoding) {
+  const Checkpoint full{9, {"abc", 12, 3}, "[::1]:6379", "0-5 9", {0, 3}, {"a", "b"}, true, false};
+  EXPECT_EQ(Checkpoint::decode(full.encode()), full);
+  EXPECT_EQ(Checkpoint::decode(Checkpoint().encode()), Checkpoint());
+  EXPECT_EQ(Checkpoint::decode("something else"), std::nullopt);
+}
+
+TEST(SourceSlots, AreThoseOfTheAnsweringNode) {
+  const SourceSlots slots(
+      SourceSlots::listed_in("a h:1@2 master - 0 0 1 connected 6000-12181\nb h:3@4 myself,master - "
+                             "0 0 2 connected 0-5999 12182\n"));
+  EXPECT_TRUE(slots.contains("bar"));  // Slot 5061.
+  EXPECT_TRUE(slots.contains("foo"));  // Slot 12182.
+  EXPECT_FALSE(slots.contains("c"));   // Slot 7365.
+}
+
+}  // namespace
+}  // namespace kindred::transfer
