@@ -72,8 +72,8 @@ void Evictor::on_key_changed(const KeyRef& key, const core::KeyStats& before,
   }
   if (before.live && !after.live) {
     accesses_->forget(key.hash);
-    core_.metrics.evicted_keys += after.is_evicted ? 1 : 0;
   }
+  core_.metrics.evicted_keys += before.live && after.evicted_up_to > before.evicted_up_to ? 1 : 0;
   evictions_.on_key_changed(key.hash);
   note_candidate(key, after, now_ms);
 }

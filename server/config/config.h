@@ -164,6 +164,10 @@ struct Config {
   Secret tls_key_file_pass;
   std::string tls_ca_cert_file;
   std::string tls_ca_cert_dir;
+  bool tls_allows_1_2 = true;
+  bool tls_allows_1_3 = true;
+  std::string tls_ciphers;
+  std::string tls_ciphersuites;
   TlsClients tls_auth_clients = TlsClients::kYes;
   bool tls_peers = false;
   LogVerbosity loglevel = LogVerbosity::kNotice;

@@ -101,6 +101,30 @@ std::string set_admin_hosts(Config& config, Words words) {
   return "";
 }
 
+std::string set_tls_protocols(Config& config, Words words) {
+  const std::string text =
+      resp::lower_case(boost::algorithm::join(std::vector(words.begin(), words.end()), " "));
+  std::vector<std::string_view> names = access::words_of(text, " ");
+  const bool is_default = names.empty();
+  const bool allows_1_2 = is_default || std::erase(names, "tlsv1.2") != 0;
+  const bool allows_1_3 = is_default || std::erase(names, "tlsv1.3") != 0;
+  std::erase(names, "tlsv1");
+  std::erase(names, "tlsv1.1");
+  if (!names.empty() || (!allows_1_2 && !allows_1_3)) {
+    return must_be("TLSv1.2, TLSv1.3 or both", words);
+  }
+  config.tls_allows_1_2 = allows_1_2;
+  config.tls_allows_1_3 = allows_1_3;
+  return "";
+}
+
+std::string print_tls_protocols(const Config& config) {
+  if (!config.tls_allows_1_2) {
+    return "TLSv1.3";
+  }
+  return config.tls_allows_1_3 ? "TLSv1.2 TLSv1.3" : "TLSv1.2";
+}
+
 std::string set_sentinel_names(Config& config, Words words) {
   const std::string text = boost::algorithm::join(std::vector(words.begin(), words.end()), " ");
   if (std::ranges::any_of(text, [](unsigned char byte) { return byte < ' '; })) {
@@ -578,6 +602,15 @@ constexpr Directive kDirectives[] = {
      kText<&Config::tls_ca_cert_dir>},
     {"tls-auth-clients", "yes|no|optional", "yes", kRuntime, kOnce,
      "Whether TLS clients must present a certificate.", kChoice<&Config::tls_auth_clients, kTlsClients>},
+    {"tls-protocols", "VERSION...", "TLSv1.2 TLSv1.3", kRuntime, kOnce,
+     "TLS versions that clients and peers may use. TLSv1 and TLSv1.1 may be listed, but are never enabled.",
+     {set_tls_protocols, print_tls_protocols}},
+    {"tls-ciphers", "LIST", "", kRuntime, kOnce,
+     "Ciphers for TLS 1.2, in OpenSSL's syntax. If it is empty, OpenSSL's default applies.",
+     kText<&Config::tls_ciphers>},
+    {"tls-ciphersuites", "LIST", "", kRuntime, kOnce,
+     "Cipher suites for TLS 1.3, separated by colons. If it is empty, OpenSSL's default applies.",
+     kText<&Config::tls_ciphersuites>},
     {"tls-peers", "yes|no", "no", kStart, kOnce,
      "Whether connections between nodes use mutual TLS. It must be the same on all nodes.",
      kChoice<&Config::tls_peers, kYesOrNo>},
@@ -606,9 +639,9 @@ constexpr Directive kDirectives[] = {
      "Maximum number of entries in ACL LOG.", kNumber<&Config::acllog_max_len, 0, 1'000'000>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
      "Running time after which a script can be stopped by SCRIPT KILL or FUNCTION KILL, and atomic commands on its "
-     "partition fail with BUSY.", kNumber<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>},
+     "partition fail with BUSY. Use 0 for no limit.", kNumber<&Config::busy_reply_threshold_ms, 0, 2'000'000'000>},
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
-     kNumber<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>,
+     kNumber<&Config::busy_reply_threshold_ms, 0, 2'000'000'000>,
      "busy-reply-threshold"},
     {"loglevel", "debug|verbose|notice|warning|nothing", "notice", kRuntime, kOnce,
      "Minimum severity of the messages to log.", kChoice<&Config::loglevel, kLogLevels>},

@@ -100,7 +100,7 @@ void check_ports(const Config& config, const std::string& where, Problems* probl
 
 void check_across_directives(const Config& config, const std::string& where, Problems* problems) {
   check_ports(config, where, problems);
-  if (!config.seeds.empty()) {
+  if (!config.seeds.empty() || config.peer_port != 0) {
     problems->add(why_peer_port_is_closed(config), where);
   }
   if (!config.users.empty() && !config.aclfile.empty()) {

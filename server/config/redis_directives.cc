@@ -48,10 +48,6 @@ bool affects_peer_tls(std::string_view value, const Config& config) {
   return is_enabled(value, config) && config.tls_peers;
 }
 
-bool excludes_tls_1_2(std::string_view value, const Config& config) {
-  return affects_tls(value, config) && value.find("tlsv1.2") == std::string_view::npos;
-}
-
 constexpr std::string_view kNoModules =
     "Redis modules are not supported; remove it if no client uses the module's commands";
 constexpr std::string_view kDurabilityAdvice =
@@ -83,14 +79,6 @@ constexpr RedisDirective kRedisDirectiveGroups[] = {
      "resetchannels", grants_channels},
     {"tls-cluster tls-replication", "set 'tls-peers yes' to encrypt the traffic between nodes",
      std::nullopt, leaves_peers_unencrypted},
-    {"tls-protocols",
-     "TLS 1.2 and later are accepted; restrict them with 'Protocol' in OpenSSL's configuration "
-     "file instead",
-     "TLSv1.2 TLSv1.3", excludes_tls_1_2},
-    {"tls-ciphers tls-ciphersuites",
-     "restrict the ciphers with 'CipherString' and 'Ciphersuites' in OpenSSL's configuration file "
-     "instead",
-     "", affects_tls},
     {"tls-auth-clients-user",
      "a certificate does not log a client in; give the users passwords instead", "off",
      affects_tls},

@@ -2,7 +2,6 @@
 
 #include <fmt/core.h>
 #include <poll.h>
-#include <termios.h>
 #include <unistd.h>
 
 #include <array>

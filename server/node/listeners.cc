@@ -72,6 +72,10 @@ std::string load_tls_contexts(const config::Config& config, TlsContexts* context
   files.key_password = config.tls_key_file_pass.value;
   files.authorities = config.tls_ca_cert_file;
   files.authorities_folder = config.tls_ca_cert_dir;
+  files.allows_1_2 = config.tls_allows_1_2;
+  files.allows_1_3 = config.tls_allows_1_3;
+  files.ciphers = config.tls_ciphers;
+  files.ciphersuites = config.tls_ciphersuites;
   const bool asks_for_certificates =
       config.tls_peers || config.tls_auth_clients != config::TlsClients::kNo;
   if (asks_for_certificates && files.authorities.empty() && files.authorities_folder.empty()) {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include <algorithm>
+#include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
 #include "server/session/command_traits.h"
@@ -28,6 +29,20 @@ bool is_allowed_on_sentinel_port(const commands::CommandSpec& spec) {
       "client|setname", "hello",  "info",           "ping",      "psubscribe",
       "punsubscribe",   "quit",   "role",           "subscribe", "unsubscribe"};
   return spec.group == "sentinel" || std::ranges::count(kNames, spec.name) != 0;
+}
+
+/// Without this limit, anonymous clients could fill maxmemory-clients and get others disconnected.
+bool exceeds_sentinel_subscriptions(Session& session, const commands::CommandSpec& spec,
+                                    std::span<const std::string_view> args) {
+  constexpr size_t kSubscriptionBytesMax = size_t{16} << 10;
+  if (spec.id != commands::CommandId::kSubscribe && spec.id != commands::CommandId::kPsubscribe) {
+    return false;
+  }
+  size_t bytes = session.subscriber().subscriptions().memory_bytes();
+  for (const std::string_view name : args) {
+    bytes += name.size();
+  }
+  return bytes > kSubscriptionBytesMax;
 }
 
 std::string_view denied_at_exec(access::Denial denial) {
@@ -149,6 +164,9 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
   if (!spec->accepts_arg_count(args.size())) {
     return commands::arity_error(*spec);
   }
+  if (is_sentinel && exceeds_sentinel_subscriptions(session, *spec, args)) {
+    return "ERR too many subscriptions on the Sentinel port; only +switch-master is published";
+  }
   if (session.login_needed() && !is_sentinel && !spec->has(commands::CommandFlag::kNoAuth)) {
     return std::string(commands::error_text::kNoAuth);
   }
@@ -175,7 +193,8 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
   if (!session.hub().gateway().ready() && spec->needs_cluster) {
     return "LOADING Kindred is forming or joining a cluster";
   }
-  if (spec->needs_protocol8 && !session.hub().gateway().supports(membership::kProtocolVersion8)) {
+  if (!session.hub().gateway().supports(membership::kProtocolVersion8) &&
+      (spec->needs_protocol8 || commands::is_compare_and_set(*spec, args))) {
     return std::string(commands::error_text::kUpgradeUnfinished);
   }
   if (session.hub().is_stopping() &&

@@ -18,8 +18,7 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
       pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)),
-      sentinel_(settings.sentinel_names, pubsub_,
-                std::bind_front(&SessionHub::push_to, this)),
+      sentinel_(settings.sentinel_names, pubsub_, std::bind_front(&SessionHub::push_to, this)),
       hot_keys_(prng_seed) {
   share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});
 }

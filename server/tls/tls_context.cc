@@ -44,6 +44,24 @@ int verify_node(X509_STORE_CTX* chain, void* own) {
   return 0;
 }
 
+std::string restrict_handshakes(SSL_CTX* context, const TlsFiles& files) {
+  SSL_CTX_set_min_proto_version(context, files.allows_1_2 ? TLS1_2_VERSION : TLS1_3_VERSION);
+  if (!files.allows_1_3) {
+    SSL_CTX_set_max_proto_version(context, TLS1_2_VERSION);
+  }
+  if (!files.ciphers.empty()) {
+    SSL_CTX_set_dh_auto(context, 1);  // The list may have DHE ciphers, which need parameters.
+    if (SSL_CTX_set_cipher_list(context, files.ciphers.c_str()) != 1) {
+      return tls_failure("tls-ciphers '" + files.ciphers + "'");
+    }
+  }
+  if (!files.ciphersuites.empty() &&
+      SSL_CTX_set_ciphersuites(context, files.ciphersuites.c_str()) != 1) {
+    return tls_failure("tls-ciphersuites '" + files.ciphersuites + "'");
+  }
+  return "";
+}
+
 std::string load_all(SSL_CTX* context, const TlsFiles& files) {
   std::string password = files.key_password;
   SSL_CTX_set_default_passwd_cb(context, give_password);
@@ -76,7 +94,10 @@ std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::s
     return nullptr;
   }
   const std::shared_ptr<const TlsContext> context(new TlsContext(raw));
-  SSL_CTX_set_min_proto_version(raw, TLS1_2_VERSION);
+  *error = restrict_handshakes(raw, files);
+  if (!error->empty()) {
+    return nullptr;
+  }
   SSL_CTX_set_options(raw, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
   SSL_CTX_set_mode(raw, SSL_MODE_RELEASE_BUFFERS);
   // Disable session resumption, which would let a peer bypass reloaded certificates.

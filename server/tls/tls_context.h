@@ -28,6 +28,10 @@ struct TlsFiles {
   bool asks_for_certificate = true;
   bool requires_certificate = true;  // Applies only if a certificate is asked for.
   Accepted accepted = Accepted::kAny;
+  bool allows_1_2 = true;  // At least one of the two versions must be allowed.
+  bool allows_1_3 = true;
+  std::string ciphers;       // For TLS 1.2. If it is empty, OpenSSL's default applies.
+  std::string ciphersuites;  // The same for TLS 1.3.
 };
 
 /// A loaded certificate, private key and set of trusted CAs, for TLS 1.2 or later. A connection

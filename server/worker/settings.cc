@@ -66,7 +66,8 @@ session::SessionSettings session_settings(const config::Config& config,
   settings.request_timeout_ms = config.request_timeout_ms;
   settings.sloppy_quorum = config.sloppy_quorum;
   settings.strict_pipeline_order = config.strict_pipeline_order;
-  settings.busy_script_ms = config.busy_reply_threshold_ms;
+  settings.busy_script_ms =
+      config.busy_reply_threshold_ms != 0 ? config.busy_reply_threshold_ms : UINT32_MAX;
   return settings;
 }
 
@@ -99,6 +100,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   const config::MemoryPlan memory = config::memory_plan(config);
   shard.tree_bytes_max = memory.merkle_trees;
   shard.expiry_bytes_max = memory.expiry_index / worker_count;
+  shard.eviction_bytes_max = std::min<uint64_t>(shard.eviction_bytes_max, memory.budget / 16);
   shard.loading_bytes_max = memory.storage_queue;
   shard.settling_bytes_max = memory.storage_queue / 2 / worker_count;
   return shard;

@@ -214,6 +214,11 @@ class FollowTest(unittest.TestCase):
         self.detach(self.follow("--overwrite"))
         self.assert_equal_contents()
 
+    def test_the_source_is_refused_as_the_target(self):
+        self.source.run("SET a 1")
+        self.assertIn("not a Kindred node", self.follow("--overwrite", target=self.source.port).result(1)["error"])
+        self.assertEqual(self.source.client.keys(), [b"a"])
+
     def test_each_shard_of_a_cluster_owns_its_slots(self):
         shards = {key: self.start_source("--cluster-enabled", "yes", "--cluster-port", free_port(), "--cluster-require-full-coverage", "no")
                   for key in ("bar", "foo")}

@@ -51,7 +51,7 @@ class RdbVersionsTest(unittest.TestCase):
     def test_restoring_a_backup_keeps_field_ttls_and_order(self):
         self.ctl("backup", "all")
         self.node.flushall()
-        self.ctl("restore", self.backups / "all", "--work-dir", self.cluster.nodes[0].folder)
+        self.ctl("restore", self.backups / "all", "--same-cluster", "--work-dir", self.cluster.nodes[0].folder)
         self.assertEqual(contents(self.node), self.expected)
 
     def test_keys_move_to_a_newer_redis_and_back(self):

@@ -126,11 +126,12 @@ class ListenersTest(ServerTestCase):
 
     @isolated
     def test_all_addresses_without_a_secret_leave_the_peer_port_closed(self):
-        self.launch(server_program(), *self.ports, "--bind", "*", "-::*", "--admin-port", free_port())
+        self.assertEqual(self.run_server(*self.ports, "--bind", "*").returncode, 1)
+        self.launch(server_program(), "--port", self.port, "--bind", "*", "-::*", "--admin-port", free_port())
         with redis.Redis(host="127.0.0.9", port=self.port) as client:
             self.assertEqual(client.incr("n"), 1)
             self.assertEqual(client.config_get("bind"), {"bind": "* -::*"})
-        self.assertRaises(ConnectionRefusedError, socket.create_connection, ("127.0.0.1", self.peer_port))
+        self.assertRaises(ConnectionRefusedError, socket.create_connection, ("127.0.0.1", self.port + 10000))
 
 
 class RenameCommandTest(unittest.TestCase):

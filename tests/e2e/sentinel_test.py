@@ -91,6 +91,11 @@ class SentinelTest(unittest.TestCase):
             client = client_of(Sentinel([(node.host, port)], sentinel_kwargs=login), "mymaster", password="secret")
             self.assertEqual(client.publish("private", "message"), 0)
 
+        with self.assertRaisesRegex(redis.ResponseError, "too many subscriptions"):
+            sentinel.execute_command("PSUBSCRIBE", "a" * 9000, "b" * 9000)
+        redis_cli(port, "SENTINEL", "MASTER", "mymaster,status=ok,address=forged:1")
+        self.assertNotIn("forged", redis_cli(port, "INFO"))
+
         for number in range(200):
             self.assertEqual(sentinel.execute_command("SENTINEL MASTER", f"name-{number}")["port"], node.port)
         self.assertLessEqual(len(listed_names(sentinel)), 65)

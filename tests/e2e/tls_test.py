@@ -80,6 +80,18 @@ class TlsTest(unittest.TestCase):
     def shown_name(self, link):
         return dict(pair[0] for pair in link.getpeercert()["subject"])["commonName"]
 
+    def test_versions_and_ciphers_can_be_restricted(self):
+        suite, cipher = "TLS_AES_128_GCM_SHA256", "CHACHA20"
+        node, port = self.node(tls_protocols="TLSv1.3", tls_ciphersuites=suite, tls_ciphers=cipher)
+        with self.connect(port) as link:
+            self.assertEqual(link.cipher()[0], suite)
+        self.assertRaises(OSError, self.connect, port, ssl.TLSVersion.TLSv1_2)
+        self.assertIn("Unable to update", redis_cli(node.port, "CONFIG", "SET", "tls-ciphers", "none"))
+        self.assertEqual(redis_cli(node.port, "CONFIG", "SET", "tls-protocols", "TLSv1.2"), "OK")
+        with self.connect(port, ssl.TLSVersion.TLSv1_2) as link:
+            self.assertIn(cipher, link.cipher()[0])
+        self.assertRaises(OSError, self.connect, port)
+
     def test_console_demands_what_the_client_port_demands(self):
         plain, secure = free_port(), free_port()
         cluster = Cluster(1, self.directives(port=0, tls_port=free_port(), admin_port=plain, admin_tls_port=secure))

@@ -34,7 +34,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred endure follow", description=__doc__)
     parser.add_argument("--source", default="redis-server", help="the source's server program")
     parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--rate", type=int, default=2000, help="writes per second (default 2000)")
+    parser.add_argument("--rate", type=int, default=1000, help="writes per second (default 1000)")
     parser.add_argument("--live-compare", action="store_true", help="also compare while the writes continue")
     options = parser.parse_args()
     with Cluster(3, {"storage-engine": "rocksdb"}) as cluster:

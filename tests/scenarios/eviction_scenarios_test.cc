@@ -133,6 +133,15 @@ TEST_F(Eviction, SparesAKeyWhoseTtlWasJustRemoved) {
   EXPECT_EQ(read(1), "v");
 }
 
+TEST_F(Eviction, DoesNotCountALaterDeletionOfTheKey) {
+  run(1, set("v"));
+  limit(1);
+  poll();
+  run(1, set_field("field", "v"));
+  run(1, modify(Modification::kDelete));
+  EXPECT_EQ(shard(1).metrics().evicted_keys, 1U);
+}
+
 TEST_F(Eviction, LeaderEnforcesAnOptOutThatTheRequesterHasMissed) {
   run(1, set("v"));
   opt_out(0);

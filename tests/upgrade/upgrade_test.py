@@ -28,7 +28,7 @@ REQUESTS_PER_SECOND = 60  # The rate of each writer.
 ROUNDS_PER_STAGE = 3
 # The baseline could not execute or store these.
 NEW_COMMANDS = ["HEXPIRE hash 3600 FIELDS 1 field:1", "SET lock b IFEQ a", "DELIFEQ lock b",
-                "CONFIG SET maxmemory 1gb"]
+                "CONFIG SET maxmemory 1gb", "ACL SETUSER newer +hexpire"]
 
 
 def as_map(fields):
@@ -143,6 +143,13 @@ class UpgradeTest(unittest.TestCase):
         cluster.nodes[0].use_program(BASELINE)
         cluster.start()
         self.assertFalse(any(map(uses_newest_protocol, cluster.nodes[1:])))
+        old, new = (redis.Redis(port=port) for port in cluster.ports[:2])
+        for key in range(32):  # Both releases lead some of these keys.
+            self.assertEqual(old.eval("return redis.call('STRLEN', KEYS[1])", 1, key), 0)
+            with self.assertRaisesRegex(redis.ResponseError, "upgrade|Unknown Redis command"):
+                old.eval("return redis.call('HSETEX', KEYS[1], 'EX', 99, 'FIELDS', 1, 'f', 1)", 1, key)
+            with self.assertRaisesRegex(redis.ResponseError, "upgrade"):
+                new.execute_command("SET", key, "b", "IFEQ", "a")
 
     def test_one_site(self):
         self.upgrade(Cluster(NODES, DIRECTIVES))

@@ -60,8 +60,9 @@ KeyStats key_stats_of_written(const State& state) {
     stats.expiry_time_ms = latest_expiry_ms(state, expiry);
     stats.field_expiry_ms =
         expiry.has_retired_fields() ? kRetiredFieldMs : expiry.next_field_expiry_ms();
-  } else {
-    stats.is_evicted = is_evicted(state);
+  }
+  if (state.floor.actor == kEvictionActor) {
+    stats.evicted_up_to = state.floor.stamp;
   }
   stats.written = true;
   stats.clock = state.context.vector().size() + state.context.dots().size();

@@ -21,8 +21,7 @@ struct KeyStats {
   bool live = false;
   /// The time at which the last sibling expires, or 0 if the key never expires.
   uint64_t expiry_time_ms = 0;
-  bool written = false;     // True for both live keys and tombstones.
-  bool is_evicted = false;  // True for the tombstone of an eviction.
+  bool written = false;  // True for both live keys and tombstones.
   /// The number of stored versions, including expired ones. A collection counts as one.
   size_t siblings = 0;
   /// True if the key's version vector has enough obsolete entries to be worth pruning.
@@ -31,7 +30,8 @@ struct KeyStats {
   size_t clock = 0;
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
   KeySize size = {};
-  pages::FileId file = 0;  // The pages that the stored record refers to, or 0.
+  pages::FileId file = 0;   // The pages that the stored record refers to, or 0.
+  Stamp evicted_up_to = 0;  // The timestamp of the key's floor if an eviction set it, or else 0.
   /// The earliest expiry time of a hash field, which may be kRetiredFieldMs, or 0 for none.
   uint64_t field_expiry_ms = 0;
 };

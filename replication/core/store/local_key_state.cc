@@ -109,7 +109,6 @@ KeyStats key_stats(const types::Collection& collection) {
   KeyStats stats = never_expires ? key_stats(collection.head()) : key_stats(collection.summary());
   if (never_expires) {
     stats.live = true;
-    stats.is_evicted = false;
     stats.siblings = 1;
   }
   stats.needs_pruning = needs_pruning(stats.clock, collection.size());

@@ -9,10 +9,11 @@ constexpr std::string_view kSwitchChannel = "+switch-master";
 constexpr size_t kServiceNameBytesMax = 128;
 constexpr uint64_t kServiceNameRenewalMs = 10'000;
 
-/// Names appear in space-separated messages and in INFO lines.
+/// Names appear in space-separated messages and in comma-separated INFO lines.
 bool is_plain_service_name(std::string_view name) {
   return !name.empty() && name.size() <= kServiceNameBytesMax &&
-         std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
+         std::ranges::all_of(name,
+                             [](char byte) { return byte >= '!' && byte <= '~' && byte != ','; });
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocol/command/command_table.h"
+#include "protocol/command/errors.h"
 #include "replication/ports/large_ports.h"
 #include "server/scripting/runtime/call_site.h"
 #include "server/scripting/runtime/runner.h"
@@ -180,6 +181,10 @@ void CommandRunner::run_pending(commands::CommandHandler handler) {
 }
 
 void CommandRunner::count_call(commands::CommandId id, std::string_view reply) {
+  // An older release numbers its commands differently, and rejects a result with a high number.
+  if (!hub_.gateway().supports(membership::kSupportedProtocols.newest)) {
+    return;
+  }
   const std::string_view prefix =
       reply.starts_with('-') ? reply.substr(1, reply.find_first_of(" \r") - 1) : "";
   for (CallCount& calls : result_.calls) {
@@ -321,6 +326,8 @@ const commands::CommandSpec* CommandRunner::check_call() {
     lua_->refuse("Wrong number of args calling Redis command from script");
   } else if (spec->has(commands::CommandFlag::kNoscript)) {
     lua_->refuse("This Redis command is not allowed from script");
+  } else if (spec->needs_protocol8 && !hub_.gateway().supports(membership::kProtocolVersion8)) {
+    lua_->answer(encode_error(commands::error_text::kUpgradeUnfinished).bytes());
   } else if (const access::Denial denial =
                  user.may_do_everything() ? access::Denial::kNone : user.check(*spec, args).denial;
              denial != access::Denial::kNone) {

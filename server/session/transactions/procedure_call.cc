@@ -317,6 +317,9 @@ void ProcedureCall::count(const ProcedureResult& result) {
   if (result.uses_whole_store && !std::exchange(input_->is_whole_store_counted, true)) {
     ++stats.whole_store_not_isolated;
   }
+  if (!hub_.gateway().supports(membership::kSupportedProtocols.newest)) {
+    return;  // The leader may number its commands differently.
+  }
   for (const CallCount& calls : result.calls) {
     stats.commands_processed += calls.count;
     stats.of(calls.command).calls += calls.count;

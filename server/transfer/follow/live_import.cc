@@ -11,6 +11,15 @@ namespace {
 /// How long the source must have been without writes before the import ends.
 constexpr std::chrono::seconds kQuietTime(2);
 
+/// The default target is Redis's port, so a forgotten option could make an import erase its source.
+void check_target_is_kindred(RetryingClient& target, const std::string& address,
+                             ImportStatus& status) {
+  if (info_field(target.call({"INFO", "server"}).text, "kindred_version").empty()) {
+    status.fail("the target " + address + " is not a Kindred node",
+                "Name a Kindred node with -h and -p, and the Redis to import from with --follow.");
+  }
+}
+
 /// Checks that the source can be followed, and returns its slots in the form of
 /// SourceSlots::text().
 std::string inspect_source(RetryingClient& source, ImportStatus& status) {
@@ -211,6 +220,7 @@ class LiveImport {
 
 void run_live_import(const FollowOptions& options, FollowOperator& user, ImportStatus& status) {
   RetryingClient server(options.target, status);
+  check_target_is_kindred(server, options.target.address(), status);
   if (options.detaches) {
     return detach_import(options, server, user, status);
   }

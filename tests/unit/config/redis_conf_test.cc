@@ -86,13 +86,19 @@ TEST_F(RedisConf, SafetyDependsOnTheLastValueAndOnOtherDirectives) {
       {"replicaof a 1", "replicaof NO ONE"},
       {"min-replicas-to-write 1", "min-replicas-to-write 0"},
       {"tls-replication yes", "tls-peers yes"},
-      {"tls-ciphers HIGH\ntls-port 7001", "tls-port 0"},
-      {"tls-protocols TLSv1.3\ntls-port 7001", "tls-protocols \"TLSv1.2 TLSv1.3\""},
+      {"tls-auth-clients-user CN\ntls-port 7001", "tls-port 0"},
       {"acl-pubsub-default allchannels\naclfile f", "aclfile \"\""}};
   for (const auto& [unsafe, remedy] : unsafe_and_remedy) {
     EXPECT_THAT(load(unsafe).error, HasSubstr("unsafe")) << unsafe;
     valid(unsafe + "\n" + remedy);
   }
+}
+
+TEST_F(RedisConf, TlsVersionsAndScriptLimitsTakeTheValuesOfRedis) {
+  EXPECT_FALSE(valid("tls-protocols \"TLSv1 TLSv1.1 TLSv1.2\"").tls_allows_1_3);
+  EXPECT_TRUE(valid("tls-protocols TLSv1.3\ntls-protocols \"\"").tls_allows_1_2);
+  EXPECT_THAT(load("tls-protocols TLSv1.1").error, HasSubstr("TLSv1.2, TLSv1.3 or both"));
+  EXPECT_EQ(valid("lua-time-limit 0").busy_reply_threshold_ms, 0U);
 }
 
 TEST_F(RedisConf, IncludesAreReadInOrder) {

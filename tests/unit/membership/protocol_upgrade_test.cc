@@ -13,7 +13,8 @@ class ProtocolUpgrades : public testing::Test {
 
   ~ProtocolUpgrades() override { EXPECT_EQ(world_.config_violation(), ""); }
 
-  void form(const std::vector<std::size_t>& nodes = {0, 1, 2}, membership::ProtocolRange release = kOld) {
+  void form(const std::vector<std::size_t>& nodes = {0, 1, 2},
+            membership::ProtocolRange release = kOld) {
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       world_.config(world_.add(nodes)).protocols = release;
     }
