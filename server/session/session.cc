@@ -278,7 +278,8 @@ bool Session::execute_next() {
   }
   const health::MemoryPressure pressure = hub_.counters().cluster_pressure(hub_.settings().cache);
   if (pressure != health::MemoryPressure::kNone && spec != nullptr &&
-      waits_for_memory(*this, *spec, pressure)) [[unlikely]] {
+      waits_for_memory(*this, *spec, args, pressure)) [[unlikely]] {
+    hub_.flow().revoke(flow_share_);  // Reads may use the room meanwhile.
     hub_.flow().hold_write(*this);
     return false;
   }

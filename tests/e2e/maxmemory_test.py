@@ -85,7 +85,7 @@ class MaxmemoryTest(unittest.TestCase):
         for client in self.clients:  # One of them is not a replica of these keys.
             self.fill_until_refused(client, "{tag}")
             self.assertLess(max(self.info("used_memory")), 2 * MB)
-            self.assertIn("maxmemory-reached", self.report())
+            wait_until(lambda: "maxmemory-reached" in self.report(), 10, "the report warns")
             client.flushall()
             wait_until(lambda: "maxmemory-reached" not in self.report(), 10, "all nodes have room")
             self.assertTrue(client.set("k", "v"))

@@ -30,12 +30,22 @@ bool may_make_room(const commands::CommandSpec& spec) {
   return spec.has(commands::CommandFlag::kWrite) || spec.has(commands::CommandFlag::kAdmin);
 }
 
+/// Returns how long a command waits for eviction before it runs anyway. The limit keeps clients
+/// from timing out. It grows with the command's size, so that little data gets through in this way.
+uint64_t eviction_wait_ms(Session& session, std::span<const std::string_view> args) {
+  constexpr uint64_t kBytesPerMs = 16;
+  constexpr uint64_t kTimeoutsMax = 10;
+  const uint64_t timeout_ms = session.hub().settings().request_timeout_ms;
+  const uint64_t bytes = Transaction::bytes_of(args) + session.transaction().queued_bytes();
+  return std::clamp(bytes / kBytesPerMs, timeout_ms / 2, timeout_ms * kTimeoutsMax);
+}
+
 }  // namespace
 
 bool waits_for_memory(Session& session, const commands::CommandSpec& spec,
-                      health::MemoryPressure pressure) {
+                      std::span<const std::string_view> args, health::MemoryPressure pressure) {
   MemoryWait& wait = session.flow_share().memory;
-  if (!holds_for_any_command(session, spec, {}, may_add_data)) {
+  if (!holds_for_any_command(session, spec, args, may_add_data)) {
     wait.found_full_ms = may_make_room(spec) ? 0 : wait.found_full_ms;
     return false;
   }
@@ -44,10 +54,9 @@ bool waits_for_memory(Session& session, const commands::CommandSpec& spec,
     wait.since_ms = now_ms;
   }
   if (pressure == health::MemoryPressure::kEvictionLags) {
-    // The wait is limited so that a long eviction slows clients down without timing them out.
     const bool is_queued =
         session.transaction().queueing() && spec.id != commands::CommandId::kExec;
-    return !is_queued && now_ms < wait.since_ms + session.hub().settings().request_timeout_ms / 2;
+    return !is_queued && now_ms < wait.since_ms + eviction_wait_ms(session, args);
   }
   // The client may just have made room. Only the first of a series of refusals waits to find out.
   if (now_ms >= wait.found_full_ms + kMemorySettleMs && now_ms < wait.since_ms + kMemorySettleMs) {

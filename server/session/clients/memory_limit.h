@@ -23,6 +23,7 @@ struct MemoryWait {
 
 /// Returns true if the session's next command must be retried later. `pressure` is not kNone.
 [[nodiscard]] bool waits_for_memory(Session& session, const commands::CommandSpec& spec,
+                                    std::span<const std::string_view> args,
                                     health::MemoryPressure pressure);
 /// Returns whether a valid request fails with kOutOfMemory if the cluster is full.
 [[nodiscard]] bool is_denied_when_full(Session& session, const commands::CommandSpec& spec,
