@@ -17,6 +17,16 @@ constexpr uint32_t kHandoffPageBytesMax = 1U << 20;
 constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
 constexpr uint64_t kRetryUs = 50'000;
 
+void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoch) {
+  Fetch fetch;
+  fetch.id = item.id;
+  fetch.epoch = epoch;
+  fetch.key = item.key.ref();
+  for (const NodeId node : item.waiting) {
+    core.ports.send(node, fetch);
+  }
+}
+
 }  // namespace
 
 OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
@@ -86,9 +96,22 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
     rewind(partition,
            handoff);  // The partition may have new replicas that lack the keys sent so far.
   }
-  const bool is_late = handoff.has_page && now.mono_us > handoff.page_deadline_us &&
-                       !is_transferring(partition, now);
-  if (is_late || handoff.page_failed) {
+  const auto is_late = [&] {
+    return handoff.has_page && now.mono_us > handoff.page_deadline_us &&
+           !is_transferring(partition, now);
+  };
+  if (is_late()) {
+    // A catch-up may outlast any deadline and reports its own failure, so keep waiting for paged
+    // keys. Ask for their digests again, in case a message was lost before it could start.
+    for (const uint64_t id : items_.ids()) {
+      const Item& item = *items_.find(id);
+      if (item.partition == partition && item.record.bytes() == kRecordOmitted) {
+        request_handoff_digests(core_, item, handoff.epoch);
+        handoff.page_deadline_us = now.mono_us + kHandoffPageTimeoutUs;
+      }
+    }
+  }
+  if (is_late() || handoff.page_failed) {
     drop_items(partition);
     handoff.has_page = false;
     handoff.page_failed = false;
@@ -202,14 +225,10 @@ void OwnershipHandoff::hand_over(Handoff& handoff, const RangeEntry& entry) {
   ++handoff.items_left;
   ++handoff.progress.keys;
   handoff.progress.bytes += item.record.size();
-  Fetch fetch;
-  fetch.id = item.id;
-  fetch.epoch = handoff.epoch;
-  fetch.key = item.key.ref();
   for (NodeId node : core_.topology.holders(item.partition)) {
     item.waiting.push_back(node);
-    core_.ports.send(node, fetch);
   }
+  request_handoff_digests(core_, item, handoff.epoch);
 }
 
 void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {

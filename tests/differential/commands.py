@@ -60,11 +60,11 @@ def without_early_expiry(words):
     return words
 
 
-def without_lowest_integer(words):
-    """Avoids the lowest integer where it overflows: in LPOS and LREM of Redis 7.0, and in LSET of later servers."""
+def without_extreme_integers(words):
+    """Avoids extreme integers where they overflow: in LPOS and LREM of Redis 7.0, and in LSET of later servers."""
     if words[0] not in (b"LPOS", b"LREM", b"LSET"):
         return words
-    return [b"-2000000000" if word == b"-9223372036854775808" else word for word in words]
+    return [word[:9] if word in (b"-9223372036854775808", b"9223372036854775807") else word for word in words]
 
 
 def may_be_corrupted(words):
@@ -102,9 +102,9 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def _generate(self):
         words, compared = self._random.choice(self._makers)()
         if self._random.random() < 0.02 and may_be_corrupted(words) and not self._is_unchecked_xsetid(words):
-            return (without_lowest_integer(without_early_expiry(self._corrupt(words))),
+            return (without_extreme_integers(without_early_expiry(self._corrupt(words))),
                     lambda reply: some_error(compared(reply)))
-        return without_lowest_integer(words), compared
+        return without_extreme_integers(words), compared
 
     def _corrupt(self, words):
         """Corrupts a command by adding, removing or replacing an argument."""

@@ -31,5 +31,7 @@ class Events:
                 events.append((channel, key))
         if words[0].upper() in OF_INDEPENDENT_KEYS:
             events.sort(key=lambda event: event[1])
+        if words[0] == b"MSETEX":  # Redis 8 sends "expire" before "set", although it does not for SET.
+            events.sort()
         # Join the events into one string, so that reply normalization cannot reorder them.
         return (b"+", b", ".join(b" ".join(event) for event in events))

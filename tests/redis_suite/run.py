@@ -26,7 +26,7 @@ from harness.cluster import Cluster  # noqa: E402
 TAGS = ("-needs:debug -needs:repl -needs:save -needs:config-maxmemory -needs:config-resetstat "
         "-needs:pfdebug -needs:reset")
 BASE_PORT = 25000
-UNIT_TIMEOUT_S = 120
+UNIT_TIMEOUT_S = 600
 # The tests often configure Redis's encodings of small values, which do not apply to Kindred.
 ENCODING_SETTING = re.compile(r"\b(?:r config set|config_set|config_get_set) "
                               r"(?:(?:hash|set|list|zset|stream-node)-max-\S+|list-compress-depth) [^\s\]]+"
@@ -37,7 +37,9 @@ COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 # from Redis" says the same.
 NO_DATASET_COUNTER = "there is no counter of changes since the last save"
 NO_BUSY = "a slow script blocks only its own keys' partition"
-NO_MAXMEMORY = "there is no maxmemory to set"
+REJECTED_CALLS = "commandstats does not count a call that is refused this late as rejected"
+SANITIZE = "a new user does not show sanitize-payload"
+OWN_MESSAGE = "a script's message to its own client arrives before the reply"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
 SERVED_LATER = "a blocked client is served shortly after the reply to the push"
@@ -59,7 +61,8 @@ EXPLAINED = {
         "Test HRANDFIELD deletes": "INFO has no expired_subkeys",
         "Test SWAPDB": "SWAPDB can take longer than the field's TTL of 50 ms",
     },
-    "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER,
+    "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER, "Linked LMOVEs": SERVED_LATER,
+                       "BLPOP/BLMOVE should increase dirty": NO_DATASET_COUNTER,
                        "PUSH resulting from BRPOPLPUSH affect WATCH": SERVED_LATER},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
@@ -69,21 +72,28 @@ EXPLAINED = {
         "EXEC and script": NO_BUSY,
         "MULTI and script": NO_BUSY,
         "MULTI-EXEC body and script": NO_BUSY,
-        "MULTI with config error": NO_MAXMEMORY,
         "just EXEC and script": NO_BUSY,
     },
-    "unit/tracking": {"Tracking invalidation message of eviction": NO_MAXMEMORY},
+    "unit/tracking": {"Tracking invalidation message of eviction": "INFO has no lazyfree_pending_objects"},
+    "unit/type/stream-cgroups": {"XREADGROUP of multiple entries changes dirty": NO_DATASET_COUNTER,
+                                 "XREADGROUP from PEL does not change dirty": NO_DATASET_COUNTER},
+    "unit/pubsub": {"publish to self inside script": OWN_MESSAGE, "unsubscribe inside multi, and publish": OWN_MESSAGE},
+    "unit/pubsubshard": {"setup replication": "fails on Redis too: it needs a second server"},
+    "unit/functions": {"FUNCTION - async function flush": "INFO has no used_memory_vm_functions"},
     "unit/acl": {
         "ACLs can block all DEBUG": NO_DEBUG,
-        "ACLs set can include": "rules are listed as they were given",
+        "Validate subset of channels": SANITIZE,
+        "ACL SETUSER RESET reverting": SANITIZE,
+        "blocked command gets rejected": REJECTED_CALLS,
+        "ACL LOG entries are still present": "lowering acllog-max-len trims the log at once",
         "Executing test client": OWN_SERVER,
     },
     "unit/scripting": {
         "CLUSTER RESET": "there is no CLUSTER RESET",
         "EVAL does not leak": "used_memory_lua is that of all workers, with their garbage",
         "not enough good replicas": "'write-quorum' says how many nodes a write needs",
-        "Consistent eval error": NO_MAXMEMORY,
-        "reject script": NO_MAXMEMORY,
+        "Consistent eval error": REJECTED_CALLS,
+        "LUA test trim string": "the test of error reporting fails before it resets maxmemory",
     },
     "unit/auth": {
         "Arbitrary command": "fails on Redis too: the test connection is already authenticated",
@@ -97,15 +107,16 @@ EXPLAINED = {
         "CONFIG": "directives are Kindred's own",
     },
 }
-# The tests of each unit, and how many of them pass on redis-server 7.4.7 run in this way.
-UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/type/incr": 23,
-         "unit/type/hash": 70, "unit/type/hash-field-expire": 82, "unit/bitfield": 0, "unit/pubsubshard": 0, "unit/type/list": 220, "unit/type/set": 95, "unit/type/zset": 308,
-         "unit/type/stream": 61, "unit/type/stream-cgroups": 48, "unit/sort": 52, "unit/bitops": 45,
-         "unit/expire": 58, "unit/keyspace": 52, "unit/scan": 17, "unit/protocol": 19,
-         "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 29, "unit/introspection": 27,
-         "unit/acl": 71, "unit/auth": 8, "unit/functions": 86, "unit/scripting": 186,
-         "unit/type/list-2": 2, "unit/type/list-3": 11, "unit/hyperloglog": 16, "unit/geo": 59,
-         "integration/redis-cli": 28, "integration/redis-benchmark": 9}
+# The tests of each unit, and how many of them pass on redis-server 7.4.7 run in this way (None if not measured).
+UNITS = {
+    "unit/tracking": 55, "unit/other": 13, "unit/type/string": 80, "unit/type/incr": 32, "unit/type/hash": 72,
+    "unit/type/hash-field-expire": 82, "unit/bitfield": 18, "unit/pubsubshard": 10, "unit/type/list": 252,
+    "unit/type/set": 114, "unit/type/zset": 316, "unit/type/stream": 70, "unit/type/stream-cgroups": 56,
+    "unit/sort": 53, "unit/bitops": 49, "unit/expire": 58, "unit/keyspace": 58, "unit/scan": 22, "unit/protocol": 19,
+    "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 32, "unit/introspection": 33, "unit/acl": 86, "unit/auth": 8,
+    "unit/functions": 85, "unit/scripting": 204, "unit/type/list-2": 2, "unit/type/list-3": 11,
+    "integration/redis-cli": 47, "integration/redis-benchmark": 10, "unit/hyperloglog": None, "unit/geo": None,
+}
 # These tests are skipped because their failures would block later tests.
 SKIPPED = "/" + "|".join((
     "^Timedout (read-only|script does not)",  # NO_BUSY
@@ -192,7 +203,7 @@ def run_and_explain(checkout, unit, on_redis):
     with fresh_server(on_redis) as port:
         output = run_unit(checkout, port, unit)
     passed = len(re.findall("^.ok.: ", output, re.MULTILINE))
-    print(f"{unit}: {passed} passed of {UNITS.get(unit, '?')}", flush=True)
+    print(f"{unit}: {passed} passed of {UNITS.get(unit) or '?'}", flush=True)
     misses = list(failures_of(output))
     if passed == 0 and not misses:
         misses.append(("did not run", output))

@@ -73,6 +73,16 @@ TEST_F(FieldExpiry, FieldsAreRemovedAndReportedOnce) {
   }
 }
 
+TEST_F(FieldExpiry, DoesNotWriteAtTheOldLocationOfAMigratingKey) {
+  add_expiring(2);
+  const Digest before = digest(stored(1));
+  world_.cluster_config.keyspaces = {{.pattern = "*", .together = 0}};
+  world_.cluster_config.key_migration.phase = membership::KeyMigration::Phase::kMigrating;
+  install();
+  pass_ms(kTtlMs + 3000);
+  EXPECT_EQ(digest(stored(1)), before);
+}
+
 TEST_F(FieldExpiry, SurvivesARestartOfAllReplicas) {
   add_expiring(300);
   for (const NodeId node : {1U, 2U, 3U}) {

@@ -38,14 +38,16 @@ StepResult StepResult::confirmed(StepReply::Status status) {
 
 std::function<bool(const KeyRef&)> keys_closed_for_migration(
     const membership::ClusterConfig& cluster) {
-  if (cluster.key_migration.phase != membership::KeyMigration::Phase::kClosing) {
+  if (!cluster.key_migration.is_under_way()) {
     return {};
   }
-  return [before = KeyGroups(cluster.keyspaces),
-          after = KeyGroups(cluster.key_migration.other)](const KeyRef& key) {
+  // Once copying has begun, only the old location stays closed.
+  return [is_closing = cluster.key_migration.phase == membership::KeyMigration::Phase::kClosing,
+          current = KeyGroups(cluster.keyspaces),
+          other = KeyGroups(cluster.key_migration.other)](const KeyRef& key) {
     const DatabaseId database = database_of(key.key);
-    return before.slot_of(database, key_name(key.key)) !=
-           after.slot_of(database, key_name(key.key));
+    const SlotIndex slot = current.slot_of(database, key_name(key.key));
+    return slot != other.slot_of(database, key_name(key.key)) && (is_closing || key.slot != slot);
   };
 }
 

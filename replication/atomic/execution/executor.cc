@@ -6,6 +6,7 @@
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
+#include "replication/types/hash/field_commands.h"
 #include "replication/types/outcome_bytes.h"
 
 namespace kindred::atomic {
@@ -39,6 +40,14 @@ bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, S
   return head.highest_stamp() <= fence && head.siblings.size() == 1 &&
          head.siblings.front().type == kTypeString && head.siblings.front().value == set.value &&
          head.siblings.front().expire_at_ms == set.expire_at_ms;
+}
+
+/// A migration drains the requests of clients, but a removal of expired fields can arrive later.
+/// Copying its result would supersede what the same writer has since written at the new location.
+bool expires_fields_of_closed_key(const Operation& operation,
+                                  const membership::ClusterConfig& cluster) {
+  return cluster.key_migration.is_under_way() && types::removes_expired_fields(operation) &&
+         keys_closed_for_migration(cluster)(operation.key);
 }
 
 }  // namespace
@@ -407,6 +416,9 @@ bool Executor::run_write(Request& request, const Operation& operation, WorkingKe
   if (operation.modification == Modification::kEvict &&
       !is_evictable(term_.core.topology.cluster().keyspaces, operation.key.key)) {
     return complete(request, Outcome{});  // The requester did not know of the opt-out yet.
+  }
+  if (expires_fields_of_closed_key(operation, term_.core.topology.cluster())) {
+    return complete(request, Outcome{});
   }
   types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);

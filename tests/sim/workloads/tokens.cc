@@ -22,12 +22,19 @@ class TokenClient final : public WorkloadClient {
   void act(size_t workload) override {
     switch (std::exchange(next_, Step::kCreate)) {
       case Step::kCreate:
-        return create(workload);
+        return may_create() ? create(workload) : think();
       case Step::kExpire:
         return set_ttl({.what = What::kExpireFields, .arguments = {field_}});
       case Step::kChange:
         return change();
     }
+  }
+
+  /// Limits the growth of the hashes, because the oracle examines every field at every store.
+  bool may_create() const {
+    constexpr uint64_t kInitialTokens = 10;
+    constexpr uint64_t kTokenIntervalUs = 400'000;
+    return count_ < kInitialTokens + cluster_.queue().now_us() / kTokenIntervalUs;
   }
 
   void create(size_t workload) {

@@ -45,7 +45,8 @@ TEST(Compatibility, ControlMessagesMatchTheRecording) {
       ProgressNotice{1},
       catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 2},
       catalog::CatalogInventory{true, 2, {}},
-      catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {1, 2}}};
+      catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {1, 2}},
+      MemoryNotice{health::MemoryPressure::kEvictionLags}};
   std::vector<std::string> samples = {
       encode_hello({1, {"host", 2}, 3, membership::kFirstProtocolVersion})};
   for (const ControlMessage& message : messages) {

@@ -173,6 +173,8 @@ TEST_F(MessageTest, MatchesTheRecording) {
   for (const Message& message : messages_) {
     samples.push_back(bytes_of(message));
   }
+  const KeyUse use{7, KeyUse::Kind::kWrite, 300};
+  samples.push_back(bytes_of(AccessReport{.partition = 3, .uses = {&use, 1}}));
   expect_recorded_wire("data", samples);
 }
 

@@ -11,8 +11,8 @@
 
 namespace kindred {
 
-/// Returns the samples in wire/NAME.hex, which Kindred 0.9 encoded. If KINDRED_RECORD_WIRE names a
-/// directory, it records `current` there instead. See docs/design/upgrades.md.
+/// Returns the samples in wire/NAME.hex, as they were first released. If KINDRED_RECORD_WIRE names
+/// a directory, it records `current` there instead. See docs/design/upgrades.md.
 inline std::vector<std::string> recorded_wire(const std::string& name,
                                               const std::vector<std::string>& current) {
   if (const char* directory = std::getenv("KINDRED_RECORD_WIRE")) {
