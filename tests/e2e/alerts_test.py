@@ -50,6 +50,13 @@ SERIES = {
     'kindred_datacenter_backlog_writes peer_datacenter="west"': ("500+0", "0+100000"),
     "kindred_in_doubt_transactions": ("0+0", "1+0"),
     "kindred_clock_offset_seconds": ("0.1+0", "-2+0"),
+    "kindred_maxmemory_bytes": ("100+0", "100+0"),
+    "kindred_live_data_bytes": ("101+0", "101+0"),
+    "kindred_evicted_keys_total": ("0+10", "0+0"),
+    # A node cannot have both cache problems at once, so a label stands for a second one.
+    'kindred_evicted_keys_total node="2"': ("0+10", "0+10"),
+    'kindred_tombstones node="2"': ("50+0", "50+10"),
+    'kindred_reap_waiting_partitions node="2"': ("0+0", "3+0"),
     "kindred_backup_failures_total": ("1+0", "1+1"),
     "kindred_backup_last_success_age_seconds": ("-1+0", "100000+60"),
 }

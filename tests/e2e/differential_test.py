@@ -34,8 +34,10 @@ class DifferentialTest(unittest.TestCase):
                 server.ask([[b"FLUSHALL"]])
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS), [])
             self.assertEqual(compare(first, theirs, seed, self.COMMANDS // 10, kind=FunctionCommands), [])
-            self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 3, kind=LargeCommands), [])
-            self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
+            for kind, count in ((LargeCommands, self.COMMANDS // 3), (DatabaseCommands, self.COMMANDS // 6)):
+                for server in (ours, theirs):
+                    server.ask([[b"FLUSHALL"]])  # Each generator starts with the lowest stream ids.
+                self.assertEqual(compare(ours, theirs, seed, count, kind=kind), [])
 
     @unittest.skipUnless("KINDRED_REDIS8" in os.environ, "needs Redis 8")
     def test_random_commands_have_the_replies_of_redis_8(self):

@@ -94,6 +94,7 @@ class FollowTest(unittest.TestCase):
                 tool.wait_for_writes(self.source)
             for process in (self.node, tool):
                 process.kill()
+                self.source.run("INCR while-down")
                 process.start()
                 tool.wait_for_writes(self.source)
             tool.compare()

@@ -26,6 +26,7 @@ def inject_faults(source, tool, node):
     tool.wait_for_writes(source)
     for process in (node, tool):
         process.kill()
+        source.run("INCR while-down")
         process.start()
         tool.wait_for_writes(source)
 

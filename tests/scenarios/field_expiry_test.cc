@@ -78,7 +78,7 @@ TEST_F(FieldExpiry, DoesNotWriteAtTheOldLocationOfAMigratingKey) {
   const Digest before = digest(stored(1));
   world_.cluster_config.keyspaces = {{.pattern = "*", .together = 0}};
   world_.cluster_config.key_migration.phase = membership::KeyMigration::Phase::kMigrating;
-  install();
+  advance_epoch();
   pass_ms(kTtlMs + 3000);
   EXPECT_EQ(digest(stored(1)), before);
 }

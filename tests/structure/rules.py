@@ -53,12 +53,13 @@ def search(tree, pattern, problem):
 
 
 def retired_words(tree):
-    """Rule: Redis's legacy replication terms appear only in quotes."""
+    """Rule: Redis's legacy replication terms appear only in quotes, or where Sentinel's commands are described."""
     for name in tree.named(*CPP, ".py", ".md", ".txt", ".conf"):
-        if not name.startswith(SELF):
+        if not name.startswith(SELF) and name != "docs/commands/sentinel.md":
             text = without_quotes(name, tree.text(name))
-            for number, _ in lines_matching(RETIRED_WORDS, text):
-                yield f"{name}:{number}: legacy replication terms are allowed only in quotes"
+            for number, line in lines_matching(RETIRED_WORDS, text):
+                if "SENTINEL " not in line:
+                    yield f"{name}:{number}: legacy replication terms are allowed only in quotes"
 
 
 def sleeping_tests(tree):

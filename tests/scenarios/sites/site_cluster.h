@@ -93,6 +93,7 @@ class SiteCluster : public leader_test::ShardCluster {
 
   /// The settings that nodes start with. R and W are majorities, and start() sets the scope.
   core::ShardConfig config_ = {.quorum = {.read = kMajorityQuorum, .write = kMajorityQuorum},
+                               .cache = {},
                                .paging = {},
                                .difference_limits = {}};
   /// Sees each message as it is sent, and returns whether to drop it. It replaces `world_.drops`,
