@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: 7884e71f9e41c30f066b67f0d7a6c5ec8c95578c1467f7571fceb896e7c34da8
+# Checksum: 4d1003a2ba1ee86f2852320165f71c1f590dc5371a4bdfbbab137208867b357f
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
