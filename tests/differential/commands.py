@@ -10,7 +10,7 @@ from differential.lists import ListCommands
 from differential.newer import NewerCommands
 from differential.order import ORDERED_KEYS, OrderCommands
 from differential.reference import Reference, needs
-from differential.replies import floats_by_value, in_order, in_order_by_pairs, some_error
+from differential.replies import coordinates_by_value, floats_by_value, in_order, in_order_by_pairs, some_error
 from differential.sorted_sets import EQUAL_SCORE_KEYS, SortedSetCommands
 from differential.streams import StreamCommands
 
@@ -93,11 +93,14 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def next(self):
         if not self._queued:
             words, compared = self._generate()
-            has_floats = words[0].upper().startswith((b"Z", b"BZ"))
-            has_floats |= words[0].startswith(b"GEO") and self._reference.is_at_least(redis=(8, 0))
-            self._queued = [*self._consumer_creations(words),
-                            (words, (lambda reply: compared(floats_by_value(reply))) if has_floats else compared)]
+            normalized = self._float_normalizer(words[0].upper())
+            self._queued = [*self._consumer_creations(words), (words, lambda reply: compared(normalized(reply)))]
         return self._queued.pop(0)
+
+    def _float_normalizer(self, name):
+        if name.startswith(b"GEO") and self._reference.is_at_least(redis=(8, 0)):
+            return coordinates_by_value
+        return floats_by_value if name.startswith((b"Z", b"BZ")) else exactly
 
     def _generate(self):
         words, compared = self._random.choice(self._makers)()

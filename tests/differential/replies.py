@@ -57,11 +57,16 @@ def some_error(reply):
     return (b"-", b"") if reply[0] == b"-" else reply
 
 
-def floats_by_value(reply):
+def floats_by_value(reply, spelling=b"%r"):
     """Gives each double one spelling. Redis 7.0 prints 17 digits, and later versions not always the fewest."""
     kind, content = reply
     if kind == b"*" and content:
-        return (kind, [floats_by_value(item) for item in content])
+        return (kind, [floats_by_value(item, spelling) for item in content])
     if kind in b"$," and content and FLOAT.fullmatch(content) and (len(content) > 16 or not content.isdigit()):
-        return (kind, b"%r" % float(content))
+        return (kind, spelling % float(content))
     return reply
+
+
+def coordinates_by_value(reply):
+    """Prints doubles with 17 decimal places, as Redis 7 prints coordinates. Redis 8 uses the fewest digits."""
+    return floats_by_value(reply, b"%.17f")

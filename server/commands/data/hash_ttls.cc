@@ -101,6 +101,9 @@ class FieldCommand {
     if (request_.arguments.empty()) {
       fail("ERR missing FIELDS argument");
     }
+    if (!deferred_error_.empty()) {
+      fail(deferred_error_);
+    }
   }
 
   void submit(session::OutcomeRenderer render) {
@@ -158,7 +161,11 @@ class FieldCommand {
       return false;
     }
     if ((request_.cursor & condition->excludes) != 0) {
-      fail(condition->conflict);
+      if (is_hexpire()) {
+        deferred_error_ = condition->conflict;
+      } else {
+        fail(condition->conflict);
+      }
     }
     request_.cursor |= condition->flag;
     return true;
@@ -186,6 +193,7 @@ class FieldCommand {
   types::ElementRequest request_;
   bool has_expiry_option_ = false;
   std::string error_;
+  std::string_view deferred_error_;  // Redis reports this only if the other arguments are valid.
 };
 
 /// Replies with `convert(number)` for the number that the outcome has for each field.

@@ -703,7 +703,12 @@ void SimCluster::check_counts(const membership::ClusterConfig& cluster_config) {
       apply_flush(state, cluster_config.flush_stamp);
       if (state.has_live_sibling(now_ms)) {
         ++live;
-        live_bytes += core::live_bytes_of(key_refs_[i].key, core::key_stats(state));
+        // A paged string counts without the headers of its chunks.
+        const bool is_split =
+            node->disk().at(i).visible.file != nullptr && key_size(state).type == kTypeChunk;
+        const core::KeyStats stats =
+            is_split ? core::key_stats(types::Collection(state)) : core::key_stats(state);
+        live_bytes += core::live_bytes_of(key_refs_[i].key, stats);
       }
     }
     if (counted != live && node->count_is_exact && !oracle_.failed()) {
