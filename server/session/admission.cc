@@ -1,8 +1,9 @@
 #include "server/session/admission.h"
 
+#include <algorithm>
 #include <utility>
 
-#include <algorithm>
+#include "protocol/command/command_table.h"
 #include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
@@ -213,7 +214,9 @@ std::string revoked_permission_error(access::Denial denial) {
 void log_denial(Session& session, const access::Refusal& refusal, const commands::CommandSpec& spec,
                 std::span<const std::string_view> args, bool is_from_script) {
   // The entry's description of the client names the command that the client sent.
-  if (!is_from_script) {
+  if (session.transaction().running()) {
+    session.info().last_command = commands::find_command("exec");
+  } else if (!is_from_script) {
     session.info().last_command = &spec;
   } else if (!session.replies().slots().empty()) {
     session.info().last_command = session.replies().first().spec;

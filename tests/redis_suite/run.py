@@ -122,6 +122,7 @@ SKIPPED = "/" + "|".join((
     "^Timedout (read-only|script does not)",  # NO_BUSY
     "^FUNCTION - test (function|script) kill($| not working)",  # NO_BUSY
     "^Blocking XREADGROUP for stream key that has clients blocked on list",  # INFO has no total_blocking_keys.
+    "^Verify Lua performs GC correctly",  # It loads 50,000 function libraries, and the limit is 10,000.
 ))
 # Redis excludes these units for external servers, although most of their tests work.
 INTERNAL_UNITS = ("unit/pubsubshard", "unit/acl", "unit/auth", "integration/redis-benchmark")
