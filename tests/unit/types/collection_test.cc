@@ -121,7 +121,9 @@ class CollectionTypeTest : public ::testing::TestWithParam<uint8_t> {};
 
 TEST_P(CollectionTypeTest, CollectionMatchesTheFullState) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
-    Twins twins(with_elements(GetParam(), 400));
+    // As in Redis, a scan of up to 512 named elements may return them all.
+    Twins twins(
+        with_elements(GetParam(), types::data_type(GetParam()).traits().has_fields ? 900 : 400));
     RandomRequests requests(GetParam(), seed);
     size_t done = 0;
     for (int i = 0; i < 400 && !HasFailure(); ++i) {

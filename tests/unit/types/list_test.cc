@@ -295,7 +295,8 @@ TEST(List, OverwrittenElementsDoNotReturn) {
 TEST(List, AnOversizedListCanOnlyShrink) {
   ListReplica a(1);
   const std::vector<std::string_view> elements(10, "x");
-  a.omitted = {.count = kElementsMax - elements.size(), .type = kTypeList};
+  const size_t omitted = kElementsMax - elements.size();
+  a.omitted = {.count = omitted, .siblings = omitted, .type = kTypeList};
   EXPECT_EQ(a.rpush(elements).integer, static_cast<int64_t>(kElementsMax));
   EXPECT_EQ(a.rpush({"y"}).code, OutcomeCode::kTooManyElements);
   EXPECT_TRUE(a.ask(What::kSetAt, {"y"}, 5).applied);
