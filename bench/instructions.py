@@ -37,11 +37,13 @@ METRICS = {  # figure: (set of servers, command)
     "three_nodes_set": ("kindred 3 memory", "set"),
     "three_nodes_get": ("kindred 3 memory", "get"),
 }
+# With more connections, reads under valgrind can wait so long that nodes repeat them at a third replica.
+CONNECTIONS_MAX = {METRICS["three_nodes_get"]: 4}
 REFERENCE = {"redis_set": ("redis", "set"), "redis_get": ("redis", "get")}
 
 
 class Callgrind:
-    """Counts instructions, with 50 connections and a pipeline depth of 16."""
+    """Counts instructions, with up to 50 connections and a pipeline depth of 16."""
 
     suffix = "instructions"
     connections, pipeline, requests = 50, 16, (16000, 48000)
@@ -98,12 +100,13 @@ def hedged_reads(port):
 def count_of_run(tool, subject_name, command, requests):
     """Returns the total count from server startup to shutdown for the given number of requests."""
     chosen = subject(subject_name)
+    connections = min(tool.connections, CONNECTIONS_MAX.get((subject_name, command), tool.connections))
     with tempfile.TemporaryDirectory(prefix="kindred-count-") as folder:
         running = chosen.servers(tool.prefix(folder), LONG_TIMEOUT_DIRECTIVES)
         try:
             running.start()
             found = measure.load(running, ONE, command, tool.pipeline, VALUE_BYTES, "--requests",
-                                 requests, connections=tool.connections)
+                                 requests, connections=connections)
             if found["errors"]:
                 raise RuntimeError(f"{subject_name}: {found['first_error']}")
             hedged = hedged_reads(running.ports[0])

@@ -59,7 +59,6 @@ EXPLAINED = {
         "Test HSCAN with mostly expired": LAZY_EXPIRY,
         "Test RENAME hash": LAZY_EXPIRY,
         "Test HRANDFIELD deletes": "INFO has no expired_subkeys",
-        "Test SWAPDB": "SWAPDB can take longer than the field's TTL of 50 ms",
     },
     "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER, "Linked LMOVEs": SERVED_LATER,
                        "BLPOP/BLMOVE should increase dirty": NO_DATASET_COUNTER,
@@ -99,8 +98,8 @@ EXPLAINED = {
         "Arbitrary command": "fails on Redis too: the test connection is already authenticated",
         "hentication required": OWN_SERVER,
     },
-    "integration/redis-benchmark": {
-        "benchmark: connecting using URI with authentication": "directives are Kindred's own",
+    "integration/redis-cli": {
+        "Non-interactive non-TTY CLI: Test command-line hinting - latest": "COMMAND DOCS has no multiple_token flag",
     },
     "unit/introspection": {
         "CLIENT": BUFFERS,
@@ -115,7 +114,7 @@ UNITS = {
     "unit/sort": 53, "unit/bitops": 49, "unit/expire": 58, "unit/keyspace": 58, "unit/scan": 22, "unit/protocol": 19,
     "unit/querybuf": 2, "unit/multi": 35, "unit/pubsub": 32, "unit/introspection": 33, "unit/acl": 86, "unit/auth": 8,
     "unit/functions": 85, "unit/scripting": 204, "unit/type/list-2": 2, "unit/type/list-3": 11,
-    "integration/redis-cli": 47, "integration/redis-benchmark": 10, "unit/hyperloglog": None, "unit/geo": None,
+    "integration/redis-cli": 47, "integration/redis-benchmark": 10, "unit/hyperloglog": None, "unit/geo": 64,
 }
 # These tests are skipped because their failures would block later tests.
 SKIPPED = "/" + "|".join((
