@@ -68,6 +68,8 @@ class FieldCommand {
     request_.integer = absolute_ms(*time, kind, call_.now_ms()).value_or(INT64_MAX);
     if (request_.integer > kFieldTimeArgumentMax) {
       fail("ERR invalid expire time in '" + std::string(call_.spec().name) + "' command");
+    } else if (static_cast<uint64_t>(request_.integer) <= call_.now_ms()) {
+      request_.integer = 0;  // The fields must be deleted even if the leader's clock is behind.
     }
   }
 
