@@ -88,8 +88,8 @@ class Participant {
 };
 
 /// Returns a predicate for the keys that accept no new writes because a change of colocation rules
-/// (TOGETHER) is about to move them to other hash slots. The function is empty if no such migration
-/// is starting.
+/// (TOGETHER) is about to move them to other hash slots. Once they are being copied, only their old
+/// locations stay closed. The function is empty if no such migration is under way.
 std::function<bool(const KeyRef&)> keys_closed_for_migration(
     const membership::ClusterConfig& cluster);
 
