@@ -41,6 +41,7 @@ if(KINDRED_SANITIZE)
   add_link_options(-fsanitize=${KINDRED_SANITIZE})
 endif()
 
+include(conf/hardening.cmake)
 include(conf/dependencies.cmake)
 include(conf/targets.cmake)
 foreach(folder replication protocol plugins server tests bench)
