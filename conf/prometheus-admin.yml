@@ -1,6 +1,6 @@
 # Scrapes three local nodes directly, on admin-port 9701 to 9703. No exporter is needed:
 #   prometheus --config.file=conf/prometheus-admin.yml --web.listen-address=127.0.0.1:9090
-# With a non-loopback bind address and a password, add the credentials of a user who may run INFO:
+# With a password, add the credentials of a user who may run INFO:
 #   basic_auth: {username: NAME, password_file: PATH}
 global:
   scrape_interval: 15s

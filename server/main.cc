@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include <sys/stat.h>
 #include <unistd.h>
 #include <iostream>
 #include "plugins/api/loader.h"
@@ -224,6 +225,7 @@ int run(const std::vector<std::string>& arguments, const config::Environment& en
 }  // namespace kindred
 
 int main(int argc, char** argv) {
+  ::umask(S_IRWXG | S_IRWXO);  // This also covers the files that libraries and plugins create.
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   kindred::config::hide_secret_arguments({argv + 1, argv + argc});
   return kindred::run(arguments, kindred::config::take_secret_variables(environ));

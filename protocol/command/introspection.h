@@ -63,8 +63,8 @@ size_t first_stream_key_index(const Args& args) {
   return args.size();
 }
 
-// Returns the index of the key after GEORADIUS's last STORE or STOREDIST option, or 0 if there is
-// none.
+// Returns the index of the key after the last STORE or STOREDIST option of SORT or GEORADIUS, or 0
+// if there is none.
 template <typename Args>
 size_t index_of_stored_key(const KeyPositions& keys, const Args& args) {
   size_t found = 0;
@@ -72,6 +72,9 @@ size_t index_of_stored_key(const KeyPositions& keys, const Args& args) {
     if (resp::equals_ignoring_case(args[i], "STORE") ||
         resp::equals_ignoring_case(args[i], "STOREDIST")) {
       found = ++i;
+    } else if (resp::equals_ignoring_case(args[i], "BY") ||
+               resp::equals_ignoring_case(args[i], "GET")) {
+      ++i;  // The pattern may be the word "store".
     }
   }
   return found;

@@ -256,6 +256,12 @@ Refusal Selector::check(const commands::CommandSpec& spec,
   return refusal;
 }
 
+bool Selector::may_read_all_keys() const {
+  return all_keys_ || std::ranges::any_of(keys_, [](const KeyPattern& pattern) {
+           return pattern.glob == "*" && (pattern.access & kRead) != 0;
+         });
+}
+
 bool Selector::allows_command(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const {
   // Commands such as AUTH are always allowed, or a client could never switch to another user.

@@ -51,14 +51,10 @@ class Selector {
   /// passed spec.accepts_arg_count().
   [[nodiscard]] Refusal check(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const;
-  /// Returns whether subscribing to the channel or channel pattern is allowed.
-  bool may_subscribe(std::string_view channel, bool is_pattern) const {
-    return all_channels_ || allows_channel(channel, is_pattern);
-  }
   /// Returns true if all commands, keys and channels are allowed.
   bool allows_everything() const { return all_commands_ && all_keys_ && all_channels_; }
 
-  bool allows_all_keys() const { return all_keys_; }
+  bool may_read_all_keys() const;
   bool may_read_key(std::string_view key) const {
     return all_keys_ || allows_key(key, {commands::KeyFlag::kAccess});
   }

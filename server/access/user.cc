@@ -132,6 +132,13 @@ bool User::accepts_password(std::string_view password) const {
   return is_enabled_ && (needs_no_password_ || is_known);
 }
 
+bool User::accepts_logins_of(const User& other) const {
+  const bool has_passwords = std::ranges::all_of(other.passwords_, [this](const auto& digest) {
+    return std::ranges::count(passwords_, digest) != 0;
+  });
+  return is_enabled_ && (needs_no_password_ || (!other.needs_no_password_ && has_passwords));
+}
+
 Refusal User::check(const commands::CommandSpec& spec,
                     std::span<const std::string_view> args) const {
   Refusal nearest;
@@ -147,9 +154,10 @@ Refusal User::check(const commands::CommandSpec& spec,
   return nearest;
 }
 
-bool User::may_subscribe(std::string_view channel, bool is_pattern) const {
+bool User::may_read_all_keys_in(const commands::CommandSpec& spec,
+                                std::span<const std::string_view> args) const {
   return std::ranges::any_of(selectors_, [&](const Selector& selector) {
-    return selector.may_subscribe(channel, is_pattern);
+    return selector.may_read_all_keys() && selector.check(spec, args).denial == Denial::kNone;
   });
 }
 

@@ -35,22 +35,25 @@ class User {
   /// Returns whether the user is enabled and the password is correct. The check takes the same time
   /// for correct and incorrect passwords.
   [[nodiscard]] bool accepts_password(std::string_view password) const;
+  /// Returns whether every password that `other` accepts is valid for this user too.
+  bool accepts_logins_of(const User& other) const;
   /// Checks whether the request is allowed. If all selectors deny it, returns the denial from the
   /// selector that came closest to allowing it.
   [[nodiscard]] Refusal check(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const;
-  /// Returns whether the user may access every key. SORT with patterns requires this, because its
-  /// keys are not known in advance.
+  /// Returns whether some selector allows reading every key, whatever the command.
   bool may_use_all_keys() const {
-    return std::ranges::any_of(selectors_,
-                               [](const Selector& selector) { return selector.allows_all_keys(); });
+    return std::ranges::any_of(selectors_, &Selector::may_read_all_keys);
   }
+  /// Returns whether one selector allows both the request and reading every key. SORT with patterns
+  /// requires this, because its keys are not known in advance.
+  bool may_read_all_keys_in(const commands::CommandSpec& spec,
+                            std::span<const std::string_view> args) const;
   /// Returns whether some selector allows reading the key, whatever the command.
   bool may_read_key(std::string_view key) const {
     return std::ranges::any_of(
         selectors_, [key](const Selector& selector) { return selector.may_read_key(key); });
   }
-  bool may_subscribe(std::string_view channel, bool is_pattern) const;
   const RateLimits& limits() const { return limits_; }
   /// Returns this node's rate meter for the user. The meter survives rule changes.
   RateMeter& meter() const { return *meter_.meter; }

@@ -26,6 +26,10 @@ class Users {
   const User& default_user() const { return *default_; }
   /// Whether clients have to log in before they may do anything.
   bool login_needed() const { return !default_->needs_no_password() || !default_->is_enabled(); }
+  /// Returns whether there is a password, a further user or a limit on the default user's rights.
+  bool is_restricted() const {
+    return users_.size() > 1 || login_needed() || !default_->may_do_everything();
+  }
 
   /// Adds the user, replacing any user with the same name.
   void put(User user);
@@ -39,6 +43,13 @@ class Users {
  private:
   std::map<std::string, std::shared_ptr<const User>, std::less<>> users_;
   std::shared_ptr<const User> default_;
+};
+
+/// Why a node's users were replaced, which determines what happens to open connections.
+enum class Replacement : uint8_t {
+  kEdit,  // Clients continue under the new rules.
+  kLoad,  // ACL LOAD also disconnects the clients of changed users.
+  kJoin,  // The node has joined a cluster. Logins that the cluster would have refused end.
 };
 
 /// Applies ACL SETUSER rules to the named user, creating it if necessary. On failure, changes

@@ -46,7 +46,8 @@ class AdminServer::Client final : public io::TcpHandler {
   /// which it could stay in that state forever.
   bool is_evictable() const { return state_ != State::kRendering || parser_.unread_bytes() > 0; }
   size_t buffered_bytes() const { return parser_.unread_bytes() + output_.size(); }
-  uint64_t since_us() const { return since_us_; }
+  /// The client with the lowest rank is disconnected first.
+  std::pair<bool, uint64_t> rank() const { return {is_logged_in_, since_us_}; }
 
   void respond(HttpResponse&& response) {
     if (state_ != State::kRendering) {
@@ -142,6 +143,7 @@ class AdminServer::Client final : public io::TcpHandler {
       state_ = State::kRendering;
       respond(std::move(*refusal));
     } else {
+      is_logged_in_ |= owner_.is_logged_in_ && owner_.is_logged_in_(request_);
       handler_ = std::get<Handler>(std::move(route));
       state_ = State::kReadingBody;
       deadline_.start(kIdleMs);
@@ -215,6 +217,7 @@ class AdminServer::Client final : public io::TcpHandler {
   Handler handler_;
   bool has_begun_ = false;  // True once part of the next request has arrived.
   bool has_input_ended_ = false;
+  bool is_logged_in_ = false;
   bool is_pumping_ = false;
   bool is_head_ = false;
   bool keeps_alive_ = false;
@@ -223,7 +226,8 @@ class AdminServer::Client final : public io::TcpHandler {
   std::array<char, kBufferBytes> buffer_{};
 };
 
-AdminServer::AdminServer(io::Loop& loop, Router router) : loop_(loop), router_(std::move(router)) {}
+AdminServer::AdminServer(io::Loop& loop, Router router, IsLoggedIn is_logged_in)
+    : loop_(loop), router_(std::move(router)), is_logged_in_(std::move(is_logged_in)) {}
 AdminServer::~AdminServer() = default;
 
 std::string AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls,
@@ -252,7 +256,7 @@ bool AdminServer::evict_slowest(size_t bytes_min) {
   auto longest = clients_.end();
   for (auto it = clients_.begin(); it != clients_.end(); ++it) {
     if (it->second->is_evictable() && it->second->buffered_bytes() >= bytes_min &&
-        (longest == clients_.end() || it->second->since_us() < longest->second->since_us())) {
+        (longest == clients_.end() || it->second->rank() < longest->second->rank())) {
       longest = it;
     }
   }

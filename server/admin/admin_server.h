@@ -24,7 +24,7 @@ using Route = std::variant<Handler, HttpResponse>;
 
 /// The HTTP/1.1 server of the admin ports. When it runs out of connections or memory, it
 /// disconnects the client for which it has waited longest, so slow clients cannot keep others out.
-/// It runs on worker 0's thread.
+/// Clients that have not logged in go first. It runs on worker 0's thread.
 class AdminServer {
  public:
   static constexpr size_t kConnectionsMax = 128;
@@ -40,8 +40,11 @@ class AdminServer {
   /// Returns the TLS context for a new connection.
   using CurrentTls = std::function<const tls::TlsContext*()>;
 
+  /// Returns whether a request belongs to a valid login.
+  using IsLoggedIn = std::function<bool(const HttpRequest& request)>;
+
   /// `loop` must outlive the server.
-  AdminServer(io::Loop& loop, Router router);
+  AdminServer(io::Loop& loop, Router router, IsLoggedIn is_logged_in = nullptr);
   ~AdminServer();
 
   /// Adds a listening address, which uses TLS unless `tls` is null. Returns an error message, or an
@@ -64,6 +67,7 @@ class AdminServer {
 
   io::Loop& loop_;
   const Router router_;
+  const IsLoggedIn is_logged_in_;
   std::vector<std::unique_ptr<io::TcpListener>> listeners_;
   std::map<uint64_t, std::unique_ptr<Client>> clients_;
   uint64_t last_client_ = 0;

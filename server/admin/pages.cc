@@ -57,9 +57,9 @@ std::optional<HttpResponse> check_access(const HttpRequest& request, const Admin
       return refusal;
     }
   }
-  const bool needs_login =
-      access.users.login_needed() && !std::ranges::all_of(access.config.bind, io::is_loopback);
-  return needs_login ? check_login(request, page.command, access) : std::nullopt;
+  const bool is_open =
+      !access.users.login_needed() && may_run(access.users.default_user(), page.command);
+  return is_open ? std::nullopt : check_login(request, page.command, access);
 }
 
 }  // namespace

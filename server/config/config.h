@@ -71,7 +71,7 @@ struct Config {
   std::vector<std::string> bind = {"127.0.0.1"};
   bool ipv6_only = false;        // Whether "::" excludes IPv4 connections.
   std::string unixsocket;        // load_config() makes this path absolute.
-  uint32_t unixsocket_mode = 0;  // With 0, the umask determines the permissions.
+  uint32_t unixsocket_mode = 0;  // With 0, only the server's user can connect.
   uint16_t port = 6379;
   uint16_t peer_port = 0;      // 0 means the client port + 10000.
   uint16_t sentinel_port = 0;  // 0 disables the port.

@@ -338,14 +338,14 @@ constexpr Directive kDirectives[] = {
     {"bind", "ADDRESS ...", "127.0.0.1", kStart, kOnce,
      "Addresses to listen on for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An "
      "address that starts with `-` is skipped if it is unavailable. With a non-loopback address, a cluster requires "
-     "cluster-secret or tls-peers, and outgoing peer connections use the first such address.", {set_bind, print_bind}},
+     "cluster-secret, and outgoing peer connections use the first such address.", {set_bind, print_bind}},
     {"port", "PORT", "6379", kStart, kOnce,
      "Port for clients without TLS. Use 0 to accept clients only on tls-port or unixsocket.",
      kNumber<&Config::port, 0, 65535>},
     {"unixsocket", "PATH", "", kStart, kOnce,
      "Unix socket to listen on for clients. A relative path starts at dir.", kText<&Config::unixsocket>},
     {"unixsocketperm", "MODE", "0", kStart, kOnce,
-     "Permissions of unixsocket in octal, such as 770. With 0, the umask determines them.",
+     "Permissions of unixsocket in octal, such as 770. With 0, only the server's user can connect.",
      {set_socket_mode, print_socket_mode}},
     {"peer-port", "PORT", "port + 10000", kStart, kOnce,
      "Port for connections from other nodes.",
@@ -424,7 +424,7 @@ constexpr Directive kDirectives[] = {
      "RING JOIN.", kChoice<&Config::auto_join, kYesOrNo>},
     {"cluster-secret", "SECRET", "", kRuntime, kOnce,
      "Secret of at least 16 characters, shared by all nodes, that authenticates traffic between them. Required for "
-     "non-loopback bind addresses unless tls-peers is enabled.", {set_cluster_secret, nullptr}},
+     "a cluster with a password, ACL users, tls-peers or non-loopback bind addresses.", {set_cluster_secret, nullptr}},
     {"cluster-secret-file", "PATH", "", kStart, kOnce,
      "File that contains cluster-secret. It is read at startup and on SIGHUP.",
      kSecretFile<&Config::cluster_secret>},
@@ -612,7 +612,7 @@ constexpr Directive kDirectives[] = {
      "Cipher suites for TLS 1.3, separated by colons. If it is empty, OpenSSL's default applies.",
      kText<&Config::tls_ciphersuites>},
     {"tls-peers", "yes|no", "no", kStart, kOnce,
-     "Whether connections between nodes use mutual TLS. It must be the same on all nodes.",
+     "Whether connections between nodes use mutual TLS. It must be the same on all nodes, and needs cluster-secret.",
      kChoice<&Config::tls_peers, kYesOrNo>},
     {"notify-keyspace-events", "CLASSES", "", kRuntime, kOnce,
      "Keyspace notifications to publish, using Redis's flags: K for keyspace and E for keyevent channels, A or any "

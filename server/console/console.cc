@@ -144,9 +144,9 @@ std::shared_ptr<const access::User> Console::user_of(std::string_view token) {
 }
 
 void Console::describe_session(const HttpRequest& request, const Respond& respond) {
-  const bool is_logged_in = !request.token.empty() && user_of(request.token) != nullptr;
-  nlohmann::json answer = {{"user", nullptr}, {"logged_in", is_logged_in}};
-  if (const auto user = user_of(is_logged_in ? request.token : "")) {
+  const bool has_login = is_logged_in(request);
+  nlohmann::json answer = {{"user", nullptr}, {"logged_in", has_login}};
+  if (const auto user = user_of(has_login ? request.token : "")) {
     answer["user"] = user->name();
     answer["databases"] = ports_.database_count();
   }

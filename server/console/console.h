@@ -49,6 +49,9 @@ class Console {
 
   /// Routes a request by its header. Returns nullopt if the path does not belong to the console.
   std::optional<admin::Route> route(const admin::HttpRequest& request);
+  bool is_logged_in(const admin::HttpRequest& request) {
+    return !request.token.empty() && user_of(request.token) != nullptr;
+  }
   void users_changed() { logins_.revoke_invalid(ports_.current_access().users); }
 
  private:

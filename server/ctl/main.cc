@@ -1,4 +1,6 @@
 // Defines the command line of kindred-ctl (docs/kindred-ctl.md), and runs the chosen subcommand.
+#include <sys/stat.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <clocale>
@@ -438,6 +440,7 @@ class CommandLine {
 }  // namespace kindred::ctl
 
 int main(int argc, char** argv) {
+  ::umask(S_IRWXG | S_IRWXO);
   std::signal(SIGPIPE, SIG_IGN);  // Report a closed connection as a write error.
   std::setlocale(LC_CTYPE, "");   // NOLINT(concurrency-mt-unsafe)
   const std::vector<std::string> words(argv + 1, argv + argc);

@@ -107,7 +107,6 @@ ExitCode run_export(const client::Endpoint& source, Output& out, const std::stri
   const bool is_direct =
       path.empty() || (::lstat(path.c_str(), &existing) == 0 && !S_ISREG(existing.st_mode));
   const std::string written = is_direct ? path : path + ".part";
-  ::umask(S_IRWXG | S_IRWXO);
   const File opened(path.empty() ? nullptr : std::fopen(written.c_str(), "wb"));
   std::FILE* file = path.empty() ? stdout : opened.get();
   if (file == nullptr) {

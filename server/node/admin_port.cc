@@ -34,7 +34,8 @@ AdminPort::AdminPort(const NodeContext& context, const Listeners& listeners,
       status_(status),
       passwords_(std::bind_front(&AdminPort::log_failed_login, this)),
       console_(context.workers.main_loop(), *this),
-      server_(context.workers.main_loop(), std::bind_front(&AdminPort::route, this)) {}
+      server_(context.workers.main_loop(), std::bind_front(&AdminPort::route, this),
+              std::bind_front(&console::Console::is_logged_in, &console_)) {}
 
 std::string AdminPort::open() {
   const config::Config& config = *context_.config;

@@ -46,9 +46,8 @@ void check_files_and_addresses(const config::Config& config, config::Problems* p
       problems->add("can't listen on " + host + ": " + std::strerror(error), "directive 'bind'");
     }
   }
-  if (access::Users users; !config.aclfile.empty()) {
-    problems->add(load_acl_file(config.aclfile, &users), "directive 'aclfile'");
-  }
+  access::Users users;
+  problems->add(load_local_users(config, &users));
   TlsContexts contexts;
   problems->add(load_tls_contexts(config, &contexts));
 }

@@ -21,16 +21,9 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-/// Without a cluster secret, the certificate alone makes a peer a member. If clients hold
-/// certificates from the same authorities, only the subject distinguishes them from nodes.
-tls::Accepted accepted_peers(const config::Config& config) {
-  if (!config.cluster_secret.value.empty()) {
-    return tls::Accepted::kAny;
-  }
-  const bool has_client_certificates =
-      config.has_tls_clients() && config.tls_auth_clients != config::TlsClients::kNo;
-  return has_client_certificates ? tls::Accepted::kOwnSubject : tls::Accepted::kServers;
-}
+/// The number of new clients that may exceed maxclients while they wait for their workers to make
+/// room.
+constexpr uint32_t kDisplacingClientsMax = 32;
 
 }  // namespace
 
@@ -84,9 +77,7 @@ std::string load_tls_contexts(const config::Config& config, TlsContexts* context
   }
   std::string error;
   if (config.tls_peers) {
-    tls::TlsFiles peer_files = files;
-    peer_files.accepted = accepted_peers(config);
-    contexts->for_peers = tls::TlsContext::load(peer_files, &error);
+    contexts->for_peers = tls::TlsContext::load(files, &error);
   }
   if (error.empty() && config.has_tls_clients()) {
     files.asks_for_certificate = config.tls_auth_clients != config::TlsClients::kNo;
@@ -121,25 +112,34 @@ bool Listeners::is_untrusted(const io::SocketAddress& client) const {
          !io::is_loopback(client.host) && !client.is_unix();
 }
 
-void Listeners::accept(int socket, bool with_tls, bool is_sentinel) {
-  if (context_.shared.client_count.load(std::memory_order_relaxed) >= context_.config->maxclients) {
-    ++rejected_connections_;
-    io::refuse_socket(socket, kTooManyClients);
-    return;
+worker::Worker* Listeners::next_worker(bool must_make_room) {
+  for (size_t i = 0; i < context_.workers.size(); ++i) {
+    worker::Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
+    if (!must_make_room || worker.clients().has_anonymous()) {
+      return &worker;
+    }
   }
-  if (is_untrusted(io::peer_of(socket))) {
+  return nullptr;
+}
+
+void Listeners::accept(int socket, bool with_tls, bool is_sentinel) {
+  const uint32_t count = context_.shared.client_count.load(std::memory_order_relaxed);
+  const bool is_full = count >= context_.config->maxclients;
+  worker::Worker* const worker =
+      count < context_.config->maxclients + kDisplacingClientsMax ? next_worker(is_full) : nullptr;
+  if (worker == nullptr || is_untrusted(io::peer_of(socket))) {
     ++rejected_connections_;
-    io::refuse_socket(socket, kProtected);
-    return;
+    return io::refuse_socket(socket, worker == nullptr ? kTooManyClients : kProtected);
   }
   context_.shared.client_count.fetch_add(1, std::memory_order_relaxed);
-  worker::Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
-  worker::NewClient client{socket, with_tls ? client_tls_ : nullptr, is_sentinel};
-  if (worker.index() == 0) {
-    worker.serve(client);
-  } else {
-    worker.mail().post(std::move(client));
-  }
+  const worker::NewClient client{socket, with_tls ? client_tls_ : nullptr, is_sentinel};
+  const auto serve = [worker, client, is_full] {
+    if (is_full) {
+      worker->clients().drop_anonymous("maxclients was reached");
+    }
+    worker->serve(client);
+  };
+  worker->index() == 0 ? serve() : worker->post_job(serve);
 }
 
 }  // namespace kindred::node

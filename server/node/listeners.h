@@ -40,6 +40,9 @@ class Listeners {
   uint64_t rejected_connections() const { return rejected_connections_; }
 
  private:
+  /// Returns the worker for a new client. With `must_make_room`, that is one with a client that has
+  /// not logged in, or null if there is none.
+  worker::Worker* next_worker(bool must_make_room);
   void accept(int socket, bool with_tls, bool is_sentinel = false);
 
   const NodeContext& context_;

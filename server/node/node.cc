@@ -87,12 +87,10 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
   *error = node->users_.load();
   if (error->empty()) {
-    *error = node->storage_.open(std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
+    *error = node->storage_.open(std::bind_front(&Node::start_users, node.get()),
+                                 std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
   }
   if (error->empty()) {
-    const membership::NodeRecord& record = node->storage_.loaded_record();
-    node->users_.start(
-        (record.restored_config ? record.restored_config : record.cluster_config).get());
     node->make_components();
     node->access_log_->set_entries_max(node->config_->acllog_max_len);
     node->catalog_->load();
@@ -126,6 +124,18 @@ int Node::run() {
     log_.notice("Kindred is now ready to exit, bye bye...");
   }
   return state_.has_failed ? 1 : 0;
+}
+
+/// Applies the stored users. Returns an error if the node may not connect to the other members.
+std::string Node::start_users(const membership::NodeRecord& record) {
+  users_.start((record.restored_config ? record.restored_config : record.cluster_config).get());
+  if (!has_other_members(record)) {
+    return "";
+  }
+  const bool is_exposed =
+      users_.current()->is_restricted() && config_->cluster_secret.value.empty();
+  return std::string(is_exposed ? config::kUsersNeedSecret
+                                : config::why_peer_port_is_closed(*config_));
 }
 
 // Creates the components that need the open data directory.
@@ -186,10 +196,7 @@ void Node::make_workers() {
 }
 
 std::string Node::listen() {
-  if (const std::string_view why = config::why_peer_port_is_closed(*config_);
-      !why.empty() && has_other_members(storage_.loaded_record())) {
-    return std::string(why);
-  }
+  channel_.require_secret(users_.current()->is_restricted());
   channel_.open(*dispatcher_);
   const std::string error = listeners_.listen();
   admin_.emplace(context_, listeners_, users_, *status_);
@@ -381,7 +388,7 @@ void Node::cluster_changed(const membership::ClusterConfig* before, bool replica
     }
   }
   if (is_first || before->users != channel_.cluster_config()->users) {
-    users_.refresh();
+    users_.refresh(is_first ? access::Replacement::kJoin : access::Replacement::kEdit);
   }
   const core::ReplicaState initial = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
                                                             : core::ReplicaState::kBootstrapped;
@@ -472,13 +479,19 @@ void Node::compare_catalogs() {
   }
 }
 
-void Node::publish_users(std::shared_ptr<const access::Users> users, bool disconnect_changed) {
+void Node::publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) {
   if (admin_) {
     admin_->users_changed();
   }
-  workers_.post_to_all([users, disconnect_changed](worker::Worker& worker) {
-    worker.hub().set_users(users, disconnect_changed);
-  });
+  // This can close links, so it must not happen while one of them is delivering a frame.
+  run_on_main([this, users] { channel_.require_secret(users->is_restricted()); });
+  workers_.post_to_all(
+      [users, why](worker::Worker& worker) { worker.hub().set_users(users, why); });
+}
+
+bool Node::has_peers() {
+  return !config_->seeds.empty() || has_other_members(membership_.state().record()) ||
+         !membership_.state().waiting_nodes().empty();
 }
 
 }  // namespace kindred::node

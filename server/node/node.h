@@ -66,6 +66,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   explicit Node(Setup setup);
 
   // Startup, in order.
+  std::string start_users(const membership::NodeRecord& record);
   void make_components();
   void make_workers();
   std::string listen();
@@ -111,9 +112,10 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
                            MembershipHost::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
-  void publish_users(std::shared_ptr<const access::Users> users, bool disconnect_changed) override;
-  void after_all_workers(const std::function<void()>& done) override {
-    workers_.after_queued_jobs(done);
+  void publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) override;
+  bool has_peers() override;
+  void once_known(uint64_t epoch, const std::function<void()>& done) override {
+    keyspaces_.once_known(epoch, done);
   }
 
   const std::string version_;

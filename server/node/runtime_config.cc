@@ -11,6 +11,7 @@
 #include "protocol/resp/ascii.h"
 #include "server/config/cluster_directives.h"
 #include "server/config/directives.h"
+#include "server/config/listening.h"
 #include "server/config/redis_directives.h"
 #include "server/config/resources.h"
 #include "server/config/rewrite.h"
@@ -98,7 +99,7 @@ void RuntimeConfig::set(worker::Requester requester, Settings settings) {
       worker::effective_durability(changed.durability, parts_.storage.capabilities());
   const bool weakens_durability = durability < parts_.storage.least_durability();
   if (error.empty()) {
-    error = find_conflict(settings, weakens_durability);
+    error = find_conflict(settings, changed, weakens_durability);
   }
   if (error.empty() && changed.maxclients > config_->maxclients) {
     error = make_room_for_clients(changed);
@@ -232,7 +233,17 @@ void RuntimeConfig::adopt_event_classes(uint32_t classes) {
   publish();
 }
 
-std::string RuntimeConfig::find_conflict(const Settings& settings, bool weakens_durability) const {
+std::string RuntimeConfig::find_conflict(const Settings& settings, const config::Config& changed,
+                                         bool weakens_durability) const {
+  // A client could otherwise give itself a way in, such as a second cluster secret.
+  if (parts_.channel.cluster_config() == nullptr && !config_->seeds.empty() &&
+      !config_->cluster_secret.value.empty() && !parts_.users.current()->login_needed()) {
+    return "LOADING this node does not know its cluster's users yet; retry when it has joined";
+  }
+  if (!changed.requirepass.value.empty() && has_setting(settings, "requirepass") &&
+      parts_.users.lacks_secret()) {
+    return set_failure("requirepass", std::string(config::kUsersNeedSecret));
+  }
   if (has_setting(settings, "requirepass") &&
       is_default_user_committed(parts_.channel.cluster_config().get())) {
     return set_failure("requirepass", kRequirepassOverridden);
@@ -289,7 +300,8 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings)
   const bool sets_events = has_setting(settings, "notify-keyspace-events");
   parts_.notifications.set_config(*config_, sets_events);
   if (!sets_events) {
-    return context_.workers.reply_status(requester, "");
+    return context_.workers.after_queued_jobs(
+        [this, requester] { context_.workers.reply_status(requester, ""); });
   }
   // This setting applies to the whole cluster. Reply only after an empty query has made a round
   // trip to every node, because the nodes have then received the new value too.

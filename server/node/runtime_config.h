@@ -53,7 +53,8 @@ class RuntimeConfig {
 
  private:
   /// Returns an error reply if the node's current state rules out otherwise valid settings.
-  std::string find_conflict(const Settings& settings, bool weakens_durability) const;
+  std::string find_conflict(const Settings& settings, const config::Config& changed,
+                            bool weakens_durability) const;
   void set_for_cluster(worker::Requester requester, const Settings& settings,
                        const config::Config& changed);
   void record_durability(worker::Requester requester, Settings settings, Durability durability);

@@ -12,6 +12,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
+#include "server/config/listening.h"
 #include "server/node/disk/node_directory.h"
 
 namespace kindred::node {
@@ -55,29 +56,50 @@ std::string commit_for_all_members(const access::Users& users, std::span<const s
                                                           : std::string(kTooManyUsers);
 }
 
+std::string load_acl_file(const std::string& path, access::Users* users) {
+  std::ifstream stream(path, std::ios::binary);
+  std::ostringstream text;
+  // Reject an empty file. If it was truncated by accident, loading it would disable authentication.
+  if (stream && stream.peek() == std::ifstream::traits_type::eof() && !stream.bad()) {
+    return "Error loading ACLs, '" + path +
+           "' is empty: restore its users or, to allow unrestricted access, write 'user "
+           "default on nopass ~* &* +@all' into it";
+  }
+  if (!stream || !(text << stream.rdbuf())) {
+    return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
+  }
+  return access::load_users(text.str(), path, users);
+}
+
 }  // namespace
 
-std::string UserDirectory::load() {
-  auto users = std::make_shared<access::Users>();
-  if (!config_->requirepass.value.empty()) {
+std::string load_local_users(const config::Config& config, access::Users* users) {
+  if (!config.requirepass.value.empty()) {
     access::User user = users->default_user();
-    user.set_only_password(config_->requirepass.value);
+    user.set_only_password(config.requirepass.value);
     users->put(std::move(user));
   }
-  for (const auto& words : config_->users) {
+  for (const auto& words : config.users) {
     const std::string wrong = access::add_configured_user(*users, words);
     if (!wrong.empty()) {
       return "directive 'user': " + wrong;
     }
   }
-  if (!config_->aclfile.empty()) {
-    const std::string wrong = load_acl_file(config_->aclfile, users.get());
+  if (!config.aclfile.empty()) {
+    const std::string wrong = load_acl_file(config.aclfile, users);
     if (!wrong.empty()) {
       return "directive 'aclfile': " + wrong;
     }
   }
-  local_users_ = std::move(users);
-  return "";
+  const bool is_exposed =
+      users->is_restricted() && config.cluster_secret.value.empty() && !config.seeds.empty();
+  return is_exposed ? std::string(config::kUsersNeedSecret) : "";
+}
+
+std::string UserDirectory::load() {
+  auto users = std::make_shared<access::Users>();
+  local_users_ = users;
+  return load_local_users(*config_, users.get());
 }
 
 std::shared_ptr<const access::Users> UserDirectory::effective_users(
@@ -92,25 +114,27 @@ std::shared_ptr<const access::Users> UserDirectory::effective_users(
   return std::make_shared<const access::Users>(std::move(users));
 }
 
-void UserDirectory::refresh(const std::function<void()>& done) {
+void UserDirectory::refresh(access::Replacement why) {
   users_ = effective_users(ports_.cluster_config().get());
-  ports_.publish_users(users_, /*disconnect_changed=*/acl_loads_ > 0);
-  ports_.after_all_workers(done);
+  ports_.publish_users(users_, why == access::Replacement::kEdit && acl_loads_ > 0
+                                   ? access::Replacement::kLoad
+                                   : why);
 }
 
-std::string load_acl_file(const std::string& path, access::Users* users) {
-  std::ifstream stream(path, std::ios::binary);
-  std::ostringstream text;
-  // Reject an empty file. If it was truncated by accident, loading it would disable authentication.
-  if (stream && stream.peek() == std::ifstream::traits_type::eof() && !stream.bad()) {
-    return "Error loading ACLs, '" + path +
-           "' is empty: restore its users or, to allow unrestricted access, write 'user "
-           "default on nopass ~* &* +@all' into it";
+std::string UserDirectory::commit(const access::Users& users, std::span<const std::string> names,
+                                  membership::ClusterConfig* next) const {
+  if (users.is_restricted() && lacks_secret()) {
+    return "ERR " + std::string(config::kUsersNeedSecret);
   }
-  if (!stream || !(text << stream.rdbuf())) {
-    return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
+  return commit_for_all_members(users, names, next);
+}
+
+void UserDirectory::finish(std::string_view error, uint64_t epoch, uint64_t count,
+                           const Done& answer) {
+  if (!error.empty()) {
+    return answer(std::string(error), 0);
   }
-  return access::load_users(text.str(), path, users);
+  ports_.once_known(epoch, [answer, count] { answer("", count); });
 }
 
 void UserDirectory::execute(const access::UserChange& change, const Done& answer) {
@@ -127,7 +151,7 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
   }
   const auto count = std::make_shared<uint64_t>(0);
   ports_.edit_cluster_config(
-      [own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
+      [this, own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
         access::Users users = access::with_committed(*own, next->users);
         std::string error = access::apply_change(change, users, count.get());
         if (!error.empty()) {
@@ -135,11 +159,10 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
         }
         const std::vector<std::string> names =
             change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;
-        return commit_for_all_members(users, names, next);
+        return commit(users, names, next);
       },
-      [this, answer, count](std::string_view error, uint64_t /*epoch*/) {
-        ports_.after_all_workers(
-            [answer, count, text = std::string(error)] { answer(text, *count); });
+      [this, answer, count](std::string_view error, uint64_t epoch) {
+        finish(error, epoch, *count, answer);
       });
 }
 
@@ -150,21 +173,24 @@ void UserDirectory::load_users_for_all(const Done& answer) {
   if (!error.empty()) {
     return answer("ERR " + error, 0);
   }
-  local_users_ = loaded;
   ++acl_loads_;
   ports_.edit_cluster_config(
-      [loaded](membership::ClusterConfig* next) -> std::string {
+      [this, loaded](membership::ClusterConfig* next) -> std::string {
         std::vector<std::string> names = loaded->names();
-        for (const membership::CommittedUser& user : next->users) {
-          if (loaded->find(user.name) == nullptr) {
-            names.push_back(user.name);
+        for (std::string& name : access::with_committed(*local_users_, next->users).names()) {
+          if (loaded->find(name) == nullptr) {
+            names.push_back(std::move(name));
           }
         }
-        return commit_for_all_members(*loaded, names, next);
+        return commit(*loaded, names, next);
       },
-      [this, answer](std::string_view failure, uint64_t /*epoch*/) {
-        refresh([answer, text = std::string(failure)] { answer(text, 0); });
+      [this, answer, loaded](std::string_view failure, uint64_t epoch) {
+        if (failure.empty()) {
+          local_users_ = loaded;
+          refresh();
+        }
         --acl_loads_;
+        finish(failure, epoch, 0, answer);
       });
 }
 

@@ -13,8 +13,9 @@
 
 namespace kindred::node {
 
-/// Reads an ACL file into `users`. Returns an error message, or an empty string on success.
-std::string load_acl_file(const std::string& path, access::Users* users);
+/// Reads the users that the directives and the ACL file define. Returns an error message, or an
+/// empty string on success.
+std::string load_local_users(const config::Config& config, access::Users* users);
 
 /// The operations that UserDirectory needs from the cluster and the workers.
 class UserDirectoryPorts {
@@ -27,9 +28,12 @@ class UserDirectoryPorts {
       std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
   /// Sends the users to every worker.
   virtual void publish_users(std::shared_ptr<const access::Users> users,
-                             bool disconnect_changed) = 0;
-  /// Calls `done` once all workers have processed everything sent to them so far.
-  virtual void after_all_workers(const std::function<void()>& done) = 0;
+                             access::Replacement why) = 0;
+  /// Returns whether the node is, or is about to be, one of several in a cluster.
+  virtual bool has_peers() = 0;
+  /// Calls `done` once the live members use version `epoch` of the cluster configuration, or after
+  /// the request timeout.
+  virtual void once_known(uint64_t epoch, const std::function<void()>& done) = 0;
 };
 
 /// Manages ACL users. They come from the local directives and ACL file, and are overridden by the
@@ -50,10 +54,10 @@ class UserDirectory {
   /// Returns the users in effect, or null before start().
   const std::shared_ptr<const access::Users>& current() const { return users_; }
 
-  /// Recomputes the users and sends them to the workers. Authenticated clients continue under the
-  /// new rules, except that ACL LOAD disconnects the clients of changed users.
-  /// Calls `done` once every worker uses the new rules.
-  void refresh(const std::function<void()>& done = [] {});
+  /// Recomputes the users and sends them to the workers.
+  void refresh(access::Replacement why = access::Replacement::kEdit);
+  /// Returns whether a password or a user must be refused, because peers could bypass it.
+  bool lacks_secret() const { return config_->cluster_secret.value.empty() && ports_.has_peers(); }
   /// Gives the default user the password that `requirepass` now holds.
   void apply_requirepass();
   /// Implements ACL SETUSER, DELUSER, LOAD and SAVE.
@@ -62,6 +66,9 @@ class UserDirectory {
  private:
   std::shared_ptr<const access::Users> effective_users(
       const membership::ClusterConfig* cluster_config) const;
+  std::string commit(const access::Users& users, std::span<const std::string> names,
+                     membership::ClusterConfig* next) const;
+  void finish(std::string_view error, uint64_t epoch, uint64_t count, const Done& answer);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
 

@@ -219,7 +219,10 @@ bool IncomingLink::authenticate(const peer::Frame& frame) {
 }
 
 bool IncomingLink::is_revoked() const {
-  return is_authenticated_ && handshake_ && !handshake_->peer_knows(context_.secret) &&
+  if (!handshake_) {
+    return is_authenticated_ && !context_.secret.empty();
+  }
+  return is_authenticated_ && !handshake_->peer_knows(context_.secret) &&
          !handshake_->peer_knows(context_.alternate_secret);
 }
 

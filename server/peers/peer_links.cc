@@ -76,6 +76,7 @@ void PeerLinks::serve(int socket) {
   auto link = std::make_unique<IncomingLink>(context_, static_cast<IncomingLinkPorts&>(*this));
   if (link->adopt(socket)) {
     incoming_.push_back(std::move(link));
+    watch_for_stalls();
   }
 }
 
@@ -84,7 +85,6 @@ void PeerLinks::forget_unused() {
   std::erase_if(outgoing_, [now_us](const auto& link) { return link.second.is_unused(now_us); });
   std::erase_if(context_.interrupted,
                 [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
-  drop_unidentified(now_us);
 }
 
 /// Closes unidentified incoming links that have timed out, and the oldest ones if there are too
@@ -108,10 +108,11 @@ void PeerLinks::watch_for_stalls() {
 }
 
 void PeerLinks::drop_stalled() {
+  drop_unidentified(io::Loop::mono_us());
   bool is_needed = false;
   for (auto next = incoming_.begin(); next != incoming_.end();) {
     IncomingLink& link = **next++;  // Advance first, because the link may be removed below.
-    is_needed = is_needed || link.has_partial_frame();
+    is_needed = is_needed || link.has_partial_frame() || link.is_unidentified();
     if (link.has_stalled()) {
       link.close_stalled();
     }

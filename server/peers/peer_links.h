@@ -23,9 +23,9 @@ class PeerLinks final : private IncomingLinkPorts {
             uint64_t stuck_us_max = LinkContext::kStuckUsMax);
 
   /// Requires both ends of each link to prove that they know `secret` or `alternate`, and
-  /// authenticates every frame. An empty `secret` disables authentication, which cannot be turned
-  /// on or off while links are open. If the secrets change, outgoing links reconnect without losing
-  /// frames, and incoming links that proved neither secret are closed.
+  /// authenticates every frame. An empty `secret` disables authentication. If the secrets change,
+  /// outgoing links reconnect without losing frames, and incoming links that proved neither secret
+  /// are closed.
   void set_secret(const std::string& secret, const std::string& alternate = "");
   /// Limits the bytes that each link queues for a slow peer.
   void set_queue_budget(size_t bytes) { context_.queue_budget_bytes = bytes; }
@@ -60,8 +60,7 @@ class PeerLinks final : private IncomingLinkPorts {
   void drop_large(const membership::Address& to);
   /// Takes ownership of a socket accepted on the peer port.
   void serve(int socket);
-  /// Closes idle outgoing links and incoming links that never identified themselves. Call this
-  /// periodically.
+  /// Closes idle outgoing links. Call this periodically.
   void forget_unused();
 
   const metrics::PeerLinkMetrics& metrics() const { return context_.metrics; }
@@ -87,7 +86,7 @@ class PeerLinks final : private IncomingLinkPorts {
   std::map<membership::Address, OutgoingLink> outgoing_;
   std::list<std::unique_ptr<IncomingLink>> incoming_;
   static constexpr uint64_t kKeptUsMax = 60'000'000;
-  io::Timer stall_check_;  // Active while any link has a partially received frame.
+  io::Timer stall_check_;  // Active while any link is unidentified or has a partial frame.
 };
 
 }  // namespace kindred::peers

@@ -98,10 +98,34 @@ std::string charge_rate_limits(Session& session, const commands::CommandSpec& sp
 
 /// Disconnects the client because its ACL user was changed or deleted. If the client made that
 /// change itself, it receives the reply first.
-void end_for_user(Session& session, std::string_view reason) {
+void end_for_user(Session& session, std::string_view why) {
+  const std::string reason = session.info().describe() + ": " + std::string(why);
   const bool is_own_change =
       session.replies().slots().size() == 1 && is_acl_change(session.replies().first().spec);
   return is_own_change ? session.start_close(reason) : session.kill(reason);
+}
+
+/// Returns whether the client could still start its subscriptions, MONITOR and CLIENT TRACKING.
+bool may_keep_listening(const Session& session) {
+  const Subscriber& subscriber = session.subscriber();
+  if (session.login_needed()) {
+    return !subscriber.is_active() && session.tracker() == nullptr && !session.is_waiting();
+  }
+  const auto may_run = [&](std::initializer_list<std::string_view> words) {
+    const std::span<const std::string_view> args(words);
+    return session.user().check(*commands::find_requested(args), args).denial ==
+           access::Denial::kNone;
+  };
+  const auto may_subscribe = [&](std::string_view command, SubscriptionKind kind) {
+    return std::ranges::all_of(subscriber.subscriptions().of(kind), [&](std::string_view name) {
+      return may_run({command, name});
+    });
+  };
+  return may_subscribe("subscribe", SubscriptionKind::kChannel) &&
+         may_subscribe("psubscribe", SubscriptionKind::kPattern) &&
+         may_subscribe("ssubscribe", SubscriptionKind::kShardChannel) &&
+         (!subscriber.monitors() || may_run({"monitor"})) &&
+         (session.tracker() == nullptr || may_run({"client", "tracking", "on"}));
 }
 
 void add_to_acl_log(Session& session, std::string_view reason, std::string_view object,
@@ -250,24 +274,25 @@ void note_wrong_password(Session& session) {
   }
 }
 
-void update_user(Session& session, const access::Users& users, bool end_changed) {
-  std::shared_ptr<const access::User> now = users.find(session.user().name());
-  const bool is_default = session.user().name() == access::kDefaultUser;
-  if (now == nullptr || (end_changed && !is_default && *now != session.user())) {
-    end_for_user(session, "its ACL user was deleted or reloaded with different rules");
-    return;
+void update_user(Session& session, const access::Users& users, access::Replacement why) {
+  const std::shared_ptr<const access::User> before = session.auth().user();
+  const std::shared_ptr<const access::User> now = users.find(before->name());
+  const bool is_default = before->name() == access::kDefaultUser;
+  const bool is_logged_out =
+      why == access::Replacement::kJoin && now != nullptr && !now->accepts_logins_of(*before);
+  if (now == nullptr || (!is_default && is_logged_out) ||
+      (!is_default && why == access::Replacement::kLoad && *now != *before)) {
+    // A transaction that has started outlives its connection, but not the user's rights.
+    session.set_user(now != nullptr ? now : std::make_shared<access::User>(before->name()),
+                     /*authenticated=*/true);
+    return end_for_user(session, "its ACL user was deleted or replaced");
   }
-  for (const SubscriptionKind kind :
-       {SubscriptionKind::kChannel, SubscriptionKind::kPattern, SubscriptionKind::kShardChannel}) {
-    for (const std::string& name : session.subscriber().subscriptions().of(kind)) {
-      if (!session.info().is_sentinel &&
-          !now->may_subscribe(name, kind == SubscriptionKind::kPattern)) {
-        end_for_user(session, "its ACL user lost access to a subscribed channel");
-        return;
-      }
-    }
+  session.set_user(now, session.auth().is_authenticated() && !is_logged_out);
+  if (!session.info().is_sentinel && !may_keep_listening(session)) {
+    end_for_user(session, "its ACL user may no longer receive what it has subscribed to");
+  } else if (!session.auth().is_authenticated()) {
+    session.hub().scheduler().note_changed(session);  // Its time to log in starts or ends.
   }
-  session.set_user(std::move(now), session.auth().is_authenticated());
 }
 
 }  // namespace kindred::session

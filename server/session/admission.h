@@ -32,8 +32,8 @@ void log_failed_login(Session& session, std::string_view command, std::string_vi
 
 /// Slows down password guessing by pausing the client, for longer after each wrong password.
 void note_wrong_password(Session& session);
-/// Applies a change of the ACL users. The client is disconnected if its user was deleted or, with
-/// `end_changed`, if the user's rules changed.
-void update_user(Session& session, const access::Users& users, bool end_changed);
+/// Applies a change of the ACL users. The client is disconnected if its user was deleted, or if it
+/// has subscribed to something that it may no longer receive.
+void update_user(Session& session, const access::Users& users, access::Replacement why);
 
 }  // namespace kindred::session

@@ -34,9 +34,10 @@ void SessionHub::share_scripts(std::shared_ptr<scripting::SharedCatalog> store,
   scripts_ = std::make_unique<WorkerScripts>(*this, std::move(store), std::move(log));
 }
 
-void SessionHub::set_users(std::shared_ptr<const access::Users> users, bool end_changed) {
+void SessionHub::set_users(std::shared_ptr<const access::Users> users, access::Replacement why) {
   users_ = std::move(users);
-  sessions_.for_each([&](Session& session) { update_user(session, *users_, end_changed); });
+  sessions_.for_each([&](Session& session) { update_user(session, *users_, why); },
+                     /*with_closed=*/true);
 }
 
 Session* SessionHub::open(std::string peer_address, std::string local_address, int file_descriptor,

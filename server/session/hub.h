@@ -58,7 +58,8 @@ class SessionHub final : public ServiceClient {
                      scripting::ScriptEngine::Log log);
   /// Replaces the ACL users and calls update_user() on every session. It is safe to call
   /// this from within a command handler.
-  void set_users(std::shared_ptr<const access::Users> users, bool end_changed = false);
+  void set_users(std::shared_ptr<const access::Users> users,
+                 access::Replacement why = access::Replacement::kEdit);
 
   /// Opens a session for a new connection, which is valid until close(). Returns null if
   /// kSessionsMax sessions exist already.

@@ -477,14 +477,20 @@ bool Session::run_transaction() {
     return false;
   }
   const std::span<const std::string_view> args = transaction_.next_args();
-  if (const access::Refusal refusal = transaction_.next_refusal();
-      refusal.denial != access::Denial::kNone) {
+  const bool has_run = transaction_.next_result().reply.size() != 0;
+  access::Refusal refusal = transaction_.next_refusal();
+  // A client can make its transaction last long enough to outlive its rights. Writes to keys still
+  // finish, so that the transaction is not half applied.
+  if (refusal.denial == access::Denial::kNone && !has_run && !auth_.may_do_everything() &&
+      !(is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite))) {
+    refusal = user().check(spec, args);
+  }
+  if (refusal.denial != access::Denial::kNone) {
     log_denial(*this, refusal, spec, args);
     reject(&spec, revoked_permission_error(refusal.denial));
     transaction_.advance();
     return true;
   }
-  const bool has_run = transaction_.next_result().reply.size() != 0;
   if (!execute(spec, args, nullptr, has_run ? ReplayTask::run_queued : spec.run)) {
     return false;
   }
@@ -497,6 +503,7 @@ bool Session::run_transaction() {
 /// needs a reply slot to receive the leader's response, but it only stores the results in the MULTI
 /// queue, so its own reply is suppressed.
 void Session::start_segment() {
+  transaction_.check_access(user());
   const uint32_t sequence = push_slot(commands::find_command("exec"));
   slots().at(sequence).suppressed = true;
   slots().at(sequence).started_us = hub_.service().mono_us();
@@ -754,7 +761,9 @@ size_t Session::memory_bytes() const {
 void Session::count_memory() {
   hub_.window().settle(*this, replies_.held_bytes() + limiter_.copied_bytes());
   // A closed or killed session counts as zero bytes, because its buffers are about to be freed.
-  const ClientMemory::Share now = lifecycle_.is_gone()
+  // Clients that have not logged in have a budget of their own, so that they cannot displace
+  // others.
+  const ClientMemory::Share now = lifecycle_.is_gone() || login_needed()
                                       ? ClientMemory::Share()
                                       : ClientMemory::Share{memory_bytes(), info_.evictable};
   if (now != counted_) {

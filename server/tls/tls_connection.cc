@@ -249,11 +249,6 @@ void TlsConnection::finish_input() {
 
 void TlsConnection::fail() {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
-  if (SSL_get_verify_result(state_.get()) == X509_V_ERR_APPLICATION_VERIFICATION) {
-    reason =
-        "the certificate may be a client's; set cluster-secret on all nodes, or give all nodes "
-        "server certificates with the same subject";
-  }
   const std::string text = std::string("TLS: ") + (reason != nullptr ? reason : "broken");
   ERR_clear_error();
   flush();  // Send the TLS alert.

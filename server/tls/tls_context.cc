@@ -3,7 +3,6 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
-#include <openssl/x509v3.h>
 #include <algorithm>
 
 namespace kindred::tls {
@@ -21,27 +20,6 @@ int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   const size_t given = std::min(text.size(), static_cast<size_t>(size));
   std::copy_n(text.data(), given, buffer);  // OpenSSL needs no terminating NUL.
   return static_cast<int>(given);
-}
-
-bool has_same_subject(const X509* own, const X509* other) {
-  const X509_NAME* subject = X509_get_subject_name(own);
-  return X509_cmp(own, other) == 0 || (X509_NAME_entry_count(subject) > 0 &&
-                                       X509_NAME_cmp(subject, X509_get_subject_name(other)) == 0);
-}
-
-/// Verifies the chain as usual, and then that the certificate is a node's. `own` is the certificate
-/// whose subject it must have, or null.
-int verify_node(X509_STORE_CTX* chain, void* own) {
-  if (X509_verify_cert(chain) != 1) {
-    return 0;
-  }
-  X509* const other = X509_STORE_CTX_get0_cert(chain);
-  if (X509_check_purpose(other, X509_PURPOSE_SSL_SERVER, 0) == 1 &&
-      (own == nullptr || has_same_subject(static_cast<X509*>(own), other))) {
-    return 1;
-  }
-  X509_STORE_CTX_set_error(chain, X509_V_ERR_APPLICATION_VERIFICATION);
-  return 0;
 }
 
 std::string restrict_handshakes(SSL_CTX* context, const TlsFiles& files) {
@@ -108,11 +86,6 @@ std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::s
   SSL_CTX_set_verify(
       raw, files.asks_for_certificate ? SSL_VERIFY_PEER | if_missing : SSL_VERIFY_NONE, nullptr);
   *error = load_all(raw, files);
-  if (files.accepted != Accepted::kAny) {
-    X509* const own =
-        files.accepted == Accepted::kOwnSubject ? SSL_CTX_get0_certificate(raw) : nullptr;
-    SSL_CTX_set_cert_verify_callback(raw, verify_node, own);
-  }
   return error->empty() ? context : nullptr;
 }
 

@@ -9,13 +9,6 @@ struct ssl_st;
 
 namespace kindred::tls {
 
-/// Which certificates from a trusted CA the other end may present.
-enum class Accepted {
-  kAny,
-  kServers,     // Those that are valid for a TLS server.
-  kOwnSubject,  // Those that are valid for a TLS server and have this end's subject.
-};
-
 /// The TLS files and options given by the tls-* directives.
 struct TlsFiles {
   std::string certificate;  // The path of the PEM certificate chain.
@@ -27,8 +20,7 @@ struct TlsFiles {
   // certificate.
   bool asks_for_certificate = true;
   bool requires_certificate = true;  // Applies only if a certificate is asked for.
-  Accepted accepted = Accepted::kAny;
-  bool allows_1_2 = true;  // At least one of the two versions must be allowed.
+  bool allows_1_2 = true;            // At least one of the two versions must be allowed.
   bool allows_1_3 = true;
   std::string ciphers;       // For TLS 1.2. If it is empty, OpenSSL's default applies.
   std::string ciphersuites;  // The same for TLS 1.3.

@@ -20,6 +20,16 @@ constexpr size_t kGatheredBytesMax = 512;
 /// The number of clients per prefetch batch. With more, data could leave the CPU cache before use.
 constexpr size_t kClientsAtOnce = 16;
 constexpr uint64_t kSessionCheckMs = 1000;
+
+constexpr uint64_t kLoginUsMax = 10'000'000;
+/// The range of the memory that a node's clients share until they have logged in.
+constexpr size_t kAnonymousBudgetMin = size_t{16} << 20;
+constexpr size_t kAnonymousBudgetMax = size_t{64} << 20;
+/// Each such client counts at least this much, so the budget also limits their number.
+constexpr size_t kAnonymousBytesMin = 16 * 1024;
+constexpr size_t kTlsStateBytes = 32 * 1024;
+/// An ordinary login needs less memory than this.
+constexpr size_t kLoginBytesMax = 96 * 1024;
 }  // namespace
 
 struct ClientConnections::Client final : io::TcpHandler {
@@ -72,6 +82,10 @@ struct ClientConnections::Client final : io::TcpHandler {
     }
   }
 
+  void connected() override {
+    is_in_handshake = false;
+    owner.count_anonymous(*this);
+  }
   void drained() override { owner.update(session->id()); }
   bool input_ended() override {
     process_gathered();
@@ -93,6 +107,11 @@ struct ClientConnections::Client final : io::TcpHandler {
   // update() uses this as an estimate of the output that the client has not read.
   size_t unread_bytes = 0;
   size_t gathered_bytes = 0;  // The bytes read in this loop iteration and not yet processed.
+  size_t anonymous_bytes =
+      0;  // The client's part of `anonymous_bytes_`, or 0 once it has logged in.
+  uint64_t login_deadline_us = 0;
+  bool uses_tls = false;
+  bool is_in_handshake = false;
   bool is_paused = false;
   BatchDelay::Client in_batches;
 };
@@ -136,6 +155,7 @@ ClientConnections::~ClientConnections() = default;
 session::Session* ClientConnections::serve(int socket, const tls::TlsContext* tls,
                                            uint32_t keepalive_s, bool is_sentinel) {
   auto client = std::make_unique<Client>(*this);
+  client->uses_tls = client->is_in_handshake = tls != nullptr;
   if (tls != nullptr) {
     client->connection = tls::TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
   } else {
@@ -159,6 +179,7 @@ session::Session* ClientConnections::serve(int socket, const tls::TlsContext* tl
   }
   clients_[index] = std::move(client);
   ++open_count_;
+  count_anonymous(*clients_[index]);
   return clients_[index]->session;
 }
 
@@ -200,12 +221,65 @@ bool ClientConnections::pump() {
   for (const session::SessionId id : changed_) {
     update(id);
   }
+  limit_anonymous();
   session::evict_clients(hub_);
   schedule_timers();
   return !changed_.empty();
 }
 
+void ClientConnections::count_anonymous(Client& client, bool is_open) {
+  const session::Session& session = *client.session;
+  const size_t bytes = is_open && (client.is_in_handshake || session.login_needed())
+                           ? std::max(session.memory_bytes(), kAnonymousBytesMin) +
+                                 (client.uses_tls ? kTlsStateBytes : 0)
+                           : 0;
+  const size_t before = std::exchange(client.anonymous_bytes, bytes);
+  if (bytes == before) {
+    return;
+  }
+  if (before == 0) {
+    client.login_deadline_us = io::Loop::mono_us() + kLoginUsMax;
+  }
+  anonymous_bytes_ += bytes - before;
+  anonymous_.erase({before <= kLoginBytesMax, session.info().id});
+  if (bytes != 0) {
+    anonymous_[{bytes <= kLoginBytesMax, session.info().id}] = &client;
+  }
+}
+
+void ClientConnections::drop_anonymous(std::string_view why) {
+  if (!anonymous_.empty()) {
+    Client& client = *anonymous_.begin()->second;
+    end(client, client.session->info().describe() + ": had not logged in when " + std::string(why));
+  }
+}
+
+void ClientConnections::limit_anonymous() {
+  const size_t limit = hub_.settings().client_bytes_max;
+  const size_t budget = limit == 0
+                            ? kAnonymousBudgetMax
+                            : std::clamp(limit / 4, kAnonymousBudgetMin, kAnonymousBudgetMax);
+  while (anonymous_bytes_ * hub_.settings().workers > budget) {
+    drop_anonymous("such clients had used up their memory");
+  }
+}
+
+/// Clients of the Sentinel port have no deadline, because they need no login.
+void ClientConnections::close_late_logins() {
+  const uint64_t now_us = io::Loop::mono_us();
+  for (const auto& [rank, client] : anonymous_) {
+    if (session::Session& session = *client->session;
+        client->login_deadline_us < now_us && !session.info().is_sentinel) {
+      session.kill(session.info().describe() + ": did not log in within " +
+                   std::to_string(kLoginUsMax / 1'000'000) + " s");
+    }
+  }
+}
+
 void ClientConnections::schedule_timers() {
+  if (!anonymous_.empty() && !login_check_.active()) {
+    login_check_.start(kSessionCheckMs);
+  }
   const uint64_t delay_ms = hub_.scheduler().next_login_delay_ms();
   if (delay_ms > 0 && !login_delay_timer_.active()) {
     login_delay_timer_.start(delay_ms);
@@ -294,6 +368,7 @@ void ClientConnections::update(session::SessionId id) {
       is_draining || is_untrusted ? client.connection->undelivered_bytes() : 0;
   session->note_undelivered(std::max(undelivered, is_untrusted ? client.unread_bytes : 0));
   session->count_memory();
+  count_anonymous(client);
   // Do not wait for a killed client's output to drain, because it may never be read.
   if (session->wants_close() && (session->lifecycle().killed() || !is_draining)) {
     end(client, session->lifecycle().close_reason());
@@ -316,6 +391,7 @@ void ClientConnections::end(Client& client, std::string_view reason) {
   // callbacks, it must not access the client afterwards.
   const std::unique_ptr<Client> keep = std::move(clients_[id.index]);
   --open_count_;
+  count_anonymous(client, /*is_open=*/false);
   hub_.close(id);
   closed_(kept_reason);
 }

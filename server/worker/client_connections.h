@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -49,6 +50,10 @@ class ClientConnections {
   void close_idle(uint64_t cluster_ms);
   BatchDelay& batch_delay() { return batch_delay_; }
   size_t count() const { return open_count_; }
+  /// Returns whether any client has yet to log in or to finish its TLS handshake. Thread-safe.
+  bool has_anonymous() const { return anonymous_bytes_ != 0; }
+  /// Disconnects one such client, if there is any: the oldest large one, or else the oldest.
+  void drop_anonymous(std::string_view why);
 
  private:
   struct Client;
@@ -56,6 +61,9 @@ class ClientConnections {
   Client* find_gathered(session::SessionId id);
   void prefetch_keys(std::span<const session::SessionId> ids);
   void update(session::SessionId id);
+  void count_anonymous(Client& client, bool is_open = true);
+  void limit_anonymous();
+  void close_late_logins();
   void send_output(Client& client);
   void pause(Client& client, size_t moved_bytes);
   void end_pauses();
@@ -84,6 +92,10 @@ class ClientConnections {
   io::Timer pause_end_;
   size_t iteration_bytes_ = 0;  // The bytes read from all clients in this event loop iteration.
   io::Timer window_poll_{loop_, before_commands_};  // Starts an iteration for the RequestWindow.
+  /// The clients that have not logged in, keyed by whether they are small and by their id.
+  std::map<std::pair<bool, uint64_t>, Client*> anonymous_;
+  std::atomic<size_t> anonymous_bytes_{0};
+  io::Timer login_check_{loop_, [this] { close_late_logins(); }};
   BatchDelay batch_delay_;
   size_t open_count_ = 0;
   bool stopping_ = false;

@@ -118,6 +118,7 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
   if (query.kind == notifications::PollQuery::Kind::kState && state_.driver) {
     tally[notifications::worker_state::kWrites] += state_.driver->shard().has_late_writes() ? 1 : 0;
     tally[notifications::worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
+    tally[notifications::worker_state::kNodes] += index() == 0 ? 1 : 0;
   }
   return tally;
 }

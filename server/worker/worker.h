@@ -76,7 +76,7 @@ class Worker {
   plugins::Engine& engine() { return engine_; }
   storage::StateStore& store() { return *store_; }
   session::SessionHub& hub() { return hub_; }
-  const ClientConnections& clients() const { return clients_; }
+  ClientConnections& clients() { return clients_; }
   ShardRequests& requests() { return requests_; }
   const ReplicaReporter& reporter() const { return reporter_; }
   ShardHost& shard_host() { return shard_host_; }
@@ -85,7 +85,6 @@ class Worker {
 
  private:
   void take_mail();
-  void handle(NewClient& client) { serve(client); }
   void handle(Job& job) { job.run(); }
   /// Passes any other message to the part that has a handler for it.
   template <typename Content>

@@ -109,6 +109,6 @@ struct Job {
 using WorkerMessage =
     std::variant<ForwardedOperation, ForwardedScan, ForwardedOutcome, ForwardedPage, ForwardedWait,
                  ForwardedUse, WokenClient, InboundFrame, InboundLargeFrame, OutboundFrame,
-                 OutboundLargeFrame, StepMail, NewClient, Job>;
+                 OutboundLargeFrame, StepMail, Job>;
 
 }  // namespace kindred::worker

@@ -1,6 +1,7 @@
 """Tests the web console's HTTP API and attacks on it, without a browser."""
 
 import contextlib
+import http.client
 import json
 import select
 import socket
@@ -128,6 +129,15 @@ class LoginTest(ApiTestCase):
         self.node.wait_for_log("Audit: user=alice addr=127.0.0.7:", TIMEOUT_S)
         self.set_user("alice -get")
         self.assertIn("NOPERM", self.api.run("GET", "alice:1")["$error"])
+
+    def test_connections_without_a_login_are_replaced_first(self):
+        own = self.enterContext(contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)))
+        for _ in range(2):
+            own.request("POST", "/api/session", "{}", {"Content-Type": "application/json", "X-Kindred-Token": self.api.token})
+            self.assertTrue(json.load(own.getresponse())["logged_in"])
+            for _ in range(200):
+                self.enterContext(socket.create_connection(("127.0.0.1", self.port)))
+            self.assertEqual(self.api.get("/healthz").status, 200)
 
     def test_a_revoked_login_does_not_return_with_its_user(self):
         for change in ("SETUSER alice off", "SETUSER alice resetpass >other", "DELUSER alice"):

@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 import redis
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.known_collections import KnownCollections
 from harness.wait import wait_until
 
@@ -248,7 +248,7 @@ class ReplicationFactorTest(unittest.TestCase):
 
 class ClusterUsersTest(unittest.TestCase):
     def test_acl_changes_reach_every_node_and_survive_restarts(self):
-        with Cluster(3, MEMORY) as cluster:
+        with Cluster(3, {**MEMORY, **SECRET}) as cluster:
             first, second, third = map(client, cluster.nodes)
             self.assertTrue(first.execute_command(
                 "ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+@all"))
@@ -275,7 +275,7 @@ class ClusterUsersTest(unittest.TestCase):
                 self.assertNotIn("secret", node.log())
 
     def test_without_a_majority_users_stay_as_they_are(self):
-        with Cluster(3, {**MEMORY, "request-timeout-ms": "300"}) as cluster:
+        with Cluster(3, {**MEMORY, **SECRET, "request-timeout-ms": "300"}) as cluster:
             first = client(cluster.nodes[0])
             cluster.nodes[1].kill()
             cluster.nodes[2].kill()
@@ -287,7 +287,7 @@ class ClusterUsersTest(unittest.TestCase):
         with tempfile.TemporaryDirectory(prefix="kindred-users-") as folder:
             acl_file = pathlib.Path(folder) / "users.acl"
             acl_file.write_text("user default on nopass ~* &* +@all\n")
-            with Cluster(3, {**MEMORY, "aclfile": acl_file}) as cluster:
+            with Cluster(3, {**MEMORY, **SECRET, "aclfile": acl_file}) as cluster:
                 first, second, _ = map(client, cluster.nodes)
                 self.assertTrue(first.execute_command("ACL", "SETUSER", "made", "on"))
                 acl_file.write_text("user default on nopass ~* &* +@all\n"

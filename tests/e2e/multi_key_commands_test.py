@@ -7,7 +7,7 @@ import threading
 import unittest
 
 import redis
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.wait import wait_until
 
 
@@ -32,7 +32,7 @@ def repeating(action, clients):
 
 class MultiKeyCommandsTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(3, {"workers": 4, "request-timeout-ms": 5000}))
+        self.cluster = self.enterContext(Cluster(3, {**SECRET, "workers": 4, "request-timeout-ms": 5000}))
         self.clients = self.connect()
         self.client = self.clients[0]
 

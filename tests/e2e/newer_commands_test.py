@@ -9,7 +9,7 @@ import unittest
 import redis
 from differential.run import Server
 from harness.clients import connect, race
-from harness.cluster import Cluster
+from harness.cluster import SECRET, Cluster
 from harness.wait import wait_until
 
 TRANSCRIPT = pathlib.Path(__file__).parent / "fixtures" / "newer_commands.txt"
@@ -27,7 +27,7 @@ def plain(reply):
 class NewerCommandsTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(3, {"workers": 2, "request-timeout-ms": 10000}))
+        cls.cluster = cls.enterClassContext(Cluster(3, {**SECRET, "workers": 2, "request-timeout-ms": 10000}))
 
     def setUp(self):
         self.client = connect(self.cluster.nodes[0])

@@ -10,7 +10,7 @@ import unittest
 
 import redis
 from deploy.containers import isolated
-from harness.cluster import Cluster, redis_cli, server_program
+from harness.cluster import SECRET, Cluster, redis_cli, server_program
 from harness.console_api import ConsoleApi
 from harness.process import Process, free_port
 from harness.wait import wait_until
@@ -136,7 +136,7 @@ class ListenersTest(ServerTestCase):
 
 class RenameCommandTest(unittest.TestCase):
     def test_the_names_of_the_clients_node_apply_wherever_commands_run(self):
-        cluster = Cluster(3, {"storage-engine": "memory", "workers": 2, "request-timeout-ms": 10000})
+        cluster = Cluster(3, {**SECRET, "storage-engine": "memory", "workers": 2, "request-timeout-ms": 10000})
         node, admin_port = cluster.nodes[0], free_port()
         node.set_option("admin-port", admin_port)
         for old, new in (("DEL", ""), ("INCR", "up"), ("EVAL", "lua"), ("PUBLISH", "say"), ("CONFIG", "hidden"),

@@ -5,7 +5,7 @@ import unittest
 
 import redis
 from harness.clients import connect, metric
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.wait import wait_until
 
 SETTINGS = {"ring-partitions": 16, "workers": 2, "request-timeout-ms": 10000}
@@ -135,7 +135,7 @@ class ReportTest(unittest.TestCase):
         self.assertGreater(await_report(node, has_traffic)["p50_us"], 0)
 
     def test_the_slow_log_covers_all_nodes_and_respects_permissions(self):
-        first, second = self.start(2, {"slowlog-log-slower-than": 0})
+        first, second = self.start(2, {**SECRET, "slowlog-log-slower-than": 0})
         redis_cli(first.port, *"ACL SETUSER app on >secret ~app:* %W~drop:* +ring +slowlog".split())
         redis_cli(first.port, *"ACL SETUSER blind on >secret ~* +ring".split())
         connect(first).set("app:1", "one")

@@ -8,14 +8,14 @@ import tempfile
 import unittest
 
 from harness.clients import connect, metric
-from harness.cluster import ROOT, Cluster, redis_cli
+from harness.cluster import ROOT, SECRET, Cluster, redis_cli
 from harness.known_collections import HUGE, KnownCollections
 from harness.placement import Placement
 from harness.restoring import differences, restore, snapshot, wait_for_transfers
 from harness.runbook import Runbook
 from harness.wait import wait_until
 
-DIRECTIVES = {"storage-engine": "rocksdb", "ring-partitions": 16, "request-timeout-ms": 10_000, "workers": 1}
+DIRECTIVES = {**SECRET, "storage-engine": "rocksdb", "ring-partitions": 16, "request-timeout-ms": 10_000, "workers": 1}
 EVERY_KIND = r"""
 SET flushed 1
 FLUSHALL
@@ -238,11 +238,10 @@ class DamageTest(RestoreCase):
 
 class DisasterTest(RestoreCase):
     def test_a_drill_affects_neither_production_nor_another_drill(self):
-        secret = {"cluster-secret": "the same secret everywhere"}
-        running = list(self.start_source(3, secret))
+        running = list(self.start_source(3))
         self.back_up()
         for _ in range(2):
-            drill = self.unstarted(3, {**secret, "restore": self.backup})
+            drill = self.unstarted(3, {"restore": self.backup})
             running += drill.nodes
             for node in drill.nodes:
                 node.set_seeds(running)

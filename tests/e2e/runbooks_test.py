@@ -5,7 +5,7 @@ import unittest
 
 import redis
 from harness.clients import connect, metric
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.placement import Placement
 from harness.runbook import Runbook
 from harness.wait import wait_until
@@ -20,7 +20,7 @@ def addresses(nodes):
 class LostNodesTest(unittest.TestCase):
     def form(self, size):
         """Starts a cluster in which every replica has every write, and every partition has had a leader."""
-        self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, "request-timeout-ms": 3000}))
+        self.cluster = self.enterContext(Cluster(size, {**SECRET, "ring-partitions": 16, "request-timeout-ms": 3000}))
         self.survivor = self.cluster.nodes[0]
         self.client = connect(self.survivor)
         self.values = dict.fromkeys(KEYS, 1)

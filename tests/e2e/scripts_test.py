@@ -8,7 +8,7 @@ import time
 import unittest
 
 import redis
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.side_by_side import SideBySide, encoded, needs_redis_7_0
 from harness.wait import wait_until
 
@@ -327,7 +327,7 @@ return job
 class ScriptsTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3, {"workers": 2, "storage-engine": "memory", "request-timeout-ms": 10000})
+        cls.cluster = Cluster(3, {**SECRET, "workers": 2, "storage-engine": "memory", "request-timeout-ms": 10000})
         cls.addClassCleanup(cls.cluster.destroy)
         cls.cluster.start()
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]

@@ -1,17 +1,35 @@
 """Tests authentication, authorization and limits on unauthenticated connections."""
 
 import contextlib
+import os
 import pathlib
+import resource
 import socket
 import tempfile
+import threading
 import time
 import unittest
 
 import redis
 from attacks import client_port, peer_port
-from harness.cluster import Cluster, redis_cli
+from harness.clients import connect
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.memory import resident_bytes
 from harness.wait import wait_until
+
+MEMORY = {"storage-engine": "memory", "workers": 2, "ring-partitions": 16, "request-timeout-ms": 5000}
+NEEDS_SECRET = "password or ACL users needs a cluster-secret"
+
+
+def started(test, size, directives):
+    """Returns a running cluster. Unlike Cluster.start(), this sends no commands, which may need a password."""
+    cluster = Cluster(size, {**MEMORY, **directives})
+    test.addCleanup(cluster.destroy)
+    for node in cluster.nodes:
+        node.start()
+    for node in cluster.nodes:
+        node.wait_ready()
+    return cluster
 
 
 class UsersTest(unittest.TestCase):
@@ -21,12 +39,7 @@ class UsersTest(unittest.TestCase):
         self.acl_file = pathlib.Path(folder.name) / "users.acl"
 
     def cluster(self, directives, size=1):
-        cluster = Cluster(size, {"storage-engine": "memory", "workers": "2", **directives})
-        self.addCleanup(cluster.destroy)
-        for node in cluster.nodes:
-            node.start()
-            node.wait_ready()
-        return cluster
+        return started(self, size, directives)
 
     def test_a_password_set_at_run_time_gates_every_worker(self):
         port = self.cluster({}).ports[0]
@@ -81,7 +94,7 @@ class UsersTest(unittest.TestCase):
         with self.assertRaisesRegex(redis.ResponseError, "no change to the previously active"):
             operator.execute_command("ACL", "LOAD")
         self.assertTrue(redis.Redis(port=port, username="app", password="secret").set("more:2", 2))
-        self.assertNotIn("secret", cluster.nodes[0].log())
+        self.assertNotRegex(cluster.nodes[0].log(), "(?<!cluster-)secret")
         self.assertNotIn("operator", cluster.nodes[0].log())
 
     def test_an_acl_file_that_is_wrong_or_missing_stops_the_start(self):
@@ -98,12 +111,128 @@ class UsersTest(unittest.TestCase):
             self.assertIn(expected_message, cluster.nodes[0].log())
 
 
-SECRET = "a secret of the cluster's nodes"
+class ChangeOfRightsTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(3, {**MEMORY, **SECRET}))
+        self.admin = connect(self.cluster.nodes[0])
+
+    def change(self, rules):
+        self.admin.execute_command("ACL", "SETUSER", *rules.split())
+
+    def test_an_acknowledged_change_holds_at_every_node(self):
+        self.change("app on >pw ~* +@all")
+        apps = [connect(node, username="app", password="pw") for node in self.cluster.nodes[:0:-1]]
+        for _ in range(30):
+            self.change("app +get")
+            self.assertEqual([app.get("k") for app in apps], [None, None])
+            self.change("app -get")
+            for app in apps:
+                self.assertRaises(redis.exceptions.NoPermissionError, app.get, "k")
+
+        slow, resuming = self.cluster.nodes[2], threading.Event()
+        slow.pause()
+        threading.Timer(0.2, lambda: (resuming.set(), slow.resume())).start()
+        self.change("app +get")
+        self.assertTrue(resuming.is_set(), "The change waits for a slow member.")
+
+    def test_a_change_reaches_blocked_clients_and_running_scripts(self):
+        self.change("app on >pw ~* +@all")
+        login = b"AUTH app pw\r\n"
+        replies = []
+        for node, request in zip(self.cluster.nodes[1:], (b"BLPOP list 0\r\n", b"""
+                EVAL "redis.call('SET', 'k', 1) while true do end" 1 k\r\n""")):
+            link = self.enterContext(socket.create_connection(("127.0.0.1", node.port), timeout=60))
+            link.sendall(login + request)
+            replies.append(self.enterContext(link.makefile("rb")))
+            self.assertEqual(replies[-1].readline(), b"+OK\r\n")
+        wait_until(lambda: connect(self.cluster.nodes[1]).info("clients")["blocked_clients"], 20, "it waits")
+        self.change("app resetkeys")
+        self.assertIn(b"permissions of the script's user have changed", replies[1].readline())
+        self.admin.rpush("list", "secret")
+        self.assertIn(b"NOPERM", replies[0].readline())
+        self.assertEqual((self.admin.llen("list"), self.admin.get("k")), (1, None))
+
+    def test_access_from_before_the_join_ends_with_it(self):
+        self.change("default >password")
+        new = self.cluster.add_node({"auto-join": "no"})
+        new.start()
+        wait_until(lambda: redis_cli(new.port, "PING") == "PONG", 20, "it listens")
+        self.assertRegex(redis_cli(new.port, "CONFIG", "SET", "cluster-secret-alternate", "a" * 16), "^LOADING")
+        with socket.create_connection(("127.0.0.1", new.port), timeout=60) as early:
+            early.sendall(b"PING\r\n")
+            self.assertEqual(early.recv(100), b"+PONG\r\n")
+            self.admin.execute_command("RING", "JOIN", f"127.0.0.1:{new.peer_port}")
+            self.admin.execute_command("RING", "COMMIT")
+            new.wait_ready()
+            early.sendall(b"GET k\r\n")
+            self.assertRegex(early.recv(100), b"^-NOAUTH")
+
+
+class FilesTest(unittest.TestCase):
+    def test_new_and_existing_data_is_private(self):
+        self.addCleanup(os.umask, os.umask(0))
+        node = started(self, 1, {"storage-engine": "rocksdb"}).nodes[0]
+
+        def exposed():
+            return [path for path in (node.data, *node.data.rglob("*")) if path.stat().st_mode & 0o077]
+
+        for command in ("SET k v", "SAVE", "RING BACKUP one"):
+            connect(node).execute_command(*command.split())
+        node.stop()
+        self.assertEqual(exposed(), [])
+        foreign = node.data / "dump.rdb"
+        foreign.touch()
+        for path in (node.data, *node.data.rglob("*")):
+            path.chmod(0o755)
+        node.start()
+        node.wait_ready()
+        node.stop()
+        self.assertCountEqual(exposed(), [node.data, foreign], "A shared directory keeps its permissions.")
 
 
 class ClusterSecretTest(unittest.TestCase):
+    def test_a_node_with_a_password_or_users_and_no_secret_accepts_no_peer(self):
+        for directives, command in (({"requirepass": "pw"}, "PING"), ({}, "CONFIG SET requirepass pw"),
+                                    ({}, "ACL SETUSER app")):
+            cluster = started(self, 1, directives)
+            client = connect(cluster.nodes[0], password=directives.get("requirepass"))
+            client.execute_command(*command.split())
+            stranger = cluster.add_node()
+            stranger.set_option("requirepass")
+            stranger.start()
+            stranger.wait_for_log("requires a cluster-secret", 20)
+            cluster.nodes[0].wait_for_log("Closed the link from", 20)
+            self.assertRegex(cluster.nodes[0].log(), "Closed the link from .*" + NEEDS_SECRET)
+            self.assertEqual(client.info("kindred")["members_up"], 1)
+            cluster.kill()
+
+    def test_several_nodes_need_a_secret_for_a_password_or_users(self):
+        cluster = started(self, 2, {})
+        for command in ("CONFIG SET requirepass pw", "ACL SETUSER app", "ACL SETUSER default -flushall"):
+            self.assertIn(NEEDS_SECRET, redis_cli(cluster.ports[0], *command.split()))
+
+        def restart(*secret):
+            cluster.stop()
+            for node in cluster.nodes:
+                node.set_option("cluster-secret", *secret)
+                node.start()
+
+        configured = cluster.add_node({"requirepass": "pw"})
+        configured.start()
+        cluster.nodes.pop()
+        restart(*SECRET.values())
+        cluster.start()
+        self.assertEqual(redis_cli(cluster.ports[0], "ACL", "SETUSER", "app"), "OK")
+        restart()
+        for node in (configured, *cluster.nodes):
+            self.assertEqual(node.wait_for_exit(), 1)
+            self.assertIn(NEEDS_SECRET, node.log())
+        restart(*SECRET.values())
+        cluster.start()
+        self.assertEqual(connect(cluster.nodes[1]).acl_users(), ["app", "default"])
+
     def test_only_nodes_with_the_shared_secret_can_join(self):
-        with Cluster(3, {"storage-engine": "memory", "cluster-secret": SECRET}) as cluster:
+        with Cluster(3, {"storage-engine": "memory", **SECRET}) as cluster:
             self.assertEqual(redis_cli(cluster.ports[0], "SET", "k", "v"), "OK")
             self.assertEqual(redis_cli(cluster.ports[2], "GET", "k"), "v")
             members = redis_cli(cluster.ports[0], "RING", "MEMBERS")
@@ -124,8 +253,8 @@ class ClusterSecretTest(unittest.TestCase):
             self.assertEqual([line for line in now if line.startswith("node-")], names)
             self.assertLess(cluster.nodes[0].log().count("cluster-secret"), 4, "the error is logged once")
             for node in cluster.nodes:
-                self.assertNotIn(SECRET, node.log())
-            self.assertNotIn(SECRET, redis_cli(cluster.ports[0], "CONFIG", "GET", "*"))
+                self.assertNotIn(SECRET["cluster-secret"], node.log())
+            self.assertNotIn(SECRET["cluster-secret"], redis_cli(cluster.ports[0], "CONFIG", "GET", "*"))
 
     def test_attackers_and_tampered_links_change_nothing(self):
         found = peer_port.attack(seconds=5)
@@ -144,6 +273,36 @@ class AttackTest(unittest.TestCase):
         self.assertLess(found.slowest_ms, 2000)
         self.assertLess(found.grown_bytes,
                         connections * client_port.BYTES_PER_ATTACKER + client_port.SLACK_BYTES)
+
+    def test_unauthenticated_clients_lose_their_memory_first_and_have_a_deadline(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        node = started(self, 1, {"requirepass": "secret", "memory-budget": "1536mb"}).nodes[0]
+        clients = [connect(node, password="secret") for _ in range(4)]
+        before, value = resident_bytes(node.pid), "x" * 300_000
+        for number in range(4000):
+            attacker = self.enterContext(socket.create_connection(("127.0.0.1", node.port)))
+            with contextlib.suppress(ConnectionError):
+                attacker.sendall(b"*10\r\n" + (b"$16384\r\n" + b"x" * 16384 + b"\r\n") * 9)
+            if number % 50 == 0:
+                for client in clients:
+                    client.set("k", value)
+                    self.assertEqual(client.get("k"), value)
+        self.assertTrue(connect(node, password="secret").ping())
+        self.assertLess(resident_bytes(node.pid) - before, 200 << 20, "of 590 MB")
+        self.assertEqual(clients[0].info("stats")["evicted_clients"], 0)
+        wait_until(lambda: clients[0].info("clients")["connected_clients"] == len(clients), 30, "all are closed")
+        self.assertIn("did not log in within 10 s", node.log())
+
+    def test_unauthenticated_clients_lose_their_connections_first(self):
+        node = started(self, 1, {"requirepass": "secret", "maxclients": 4}).nodes[0]
+        for _ in range(4):
+            attacker = self.enterContext(socket.create_connection(("127.0.0.1", node.port)))
+            attacker.sendall(b"PING\r\n")
+            self.assertRegex(attacker.recv(100), b"^-NOAUTH")
+        clients = [connect(node, password="secret") for _ in range(5)]
+        for client in clients[:4] * 2:
+            self.assertTrue(client.ping())
+        self.assertRaises(redis.ConnectionError, clients[4].ping)
 
     def test_unauthenticated_clients_that_never_read_are_disconnected(self):
         count = 300

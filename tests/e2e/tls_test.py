@@ -10,7 +10,7 @@ import tempfile
 import unittest
 
 import redis
-from harness.cluster import Cluster, redis_cli
+from harness.cluster import SECRET, Cluster, redis_cli
 from harness.console_api import ConsoleApi
 from harness.process import free_port
 from harness.wait import wait_until
@@ -94,7 +94,8 @@ class TlsTest(unittest.TestCase):
 
     def test_console_demands_what_the_client_port_demands(self):
         plain, secure = free_port(), free_port()
-        cluster = Cluster(1, self.directives(port=0, tls_port=free_port(), admin_port=plain, admin_tls_port=secure))
+        cluster = Cluster(1, self.directives(port=0, tls_port=free_port(), admin_port=plain, admin_tls_port=secure,
+                                             **SECRET))
         self.addCleanup(cluster.destroy)
         cluster.nodes[0].start()
         cluster.nodes[0].wait_ready()
@@ -210,15 +211,25 @@ class TlsTest(unittest.TestCase):
         for link in silent:
             link.close()
 
-    def test_a_client_certificate_does_not_pass_as_a_peer_certificate(self):
-        with Cluster(1, self.directives(tls_peers="yes", tls_port=free_port())) as cluster:
-            certificate, key = self.authority.sign("client")
-            cluster.add_node({"tls-port": 0, "tls-cert-file": certificate, "tls-key-file": key}).start()
-            cluster.nodes[0].wait_for_log("the certificate may be a client's", 20)
-            member = cluster.add_node({"tls-port": free_port()})
-            member.start()
-            member.wait_ready()
-            self.assertNotIn("node-2", redis_cli(member.port, "RING", "MEMBERS"))
+    def test_a_certificate_of_the_same_authority_does_not_make_a_peer(self):
+        with Cluster(1, self.directives(tls_peers="yes", **SECRET)) as cluster:
+            certificate, key = self.authority.sign("another-service")
+            stranger = cluster.add_node({"tls-cert-file": certificate, "tls-key-file": key})
+            stranger.set_option("cluster-secret", "a guess at the secret")
+            stranger.start()
+            cluster.nodes[0].wait_for_log("a different cluster-secret", 20)
+            self.assertNotIn("node-2", redis_cli(cluster.ports[0], "RING", "MEMBERS"))
+            stranger.kill()
+            stranger.set_option("cluster-secret")
+            stranger.start()
+            self.assertEqual(stranger.wait_for_exit(), 1)
+            self.assertIn("tls-peers needs a cluster-secret", stranger.log())
+
+    def test_a_stalled_handshake_gives_up_its_connection(self):
+        _, port = self.node(maxclients=3)
+        for _ in range(3):
+            self.enterContext(socket.create_connection(("127.0.0.1", port)))
+        self.assertEqual(self.cli(port, "PING", certificate=(self.certificate, self.key)), "PONG")
 
     def test_the_key_password_can_come_from_a_file(self):
         password, locked = self.folder / "password", self.folder / "locked.key"
@@ -229,25 +240,22 @@ class TlsTest(unittest.TestCase):
         self.assertEqual(self.cli(port, "PING", certificate=(self.certificate, self.key)), "PONG")
 
     def test_only_peers_with_certificates_can_join(self):
-        for secret in ({}, {"cluster_secret": "a secret of these nodes"}):
-            with Cluster(3, self.directives(tls_peers="yes", **secret)) as cluster:
-                self.assertEqual(redis_cli(cluster.ports[0], "SET", "k", "v"), "OK")
-                self.assertEqual(redis_cli(cluster.ports[2], "GET", "k"), "v")
-                if secret:
-                    continue
-                other = Authority(self.folder, "elsewhere")
-                certificate, key = other.sign("stranger")
-                attacker = cluster.add_node({"tls-cert-file": certificate, "tls-key-file": key,
-                                             "tls-ca-cert-file": other.certificate})
-                plain = cluster.add_node({"tls-peers": "no"})
-                for node in (attacker, plain):
-                    node.start()
-                wait_until(lambda: "TLS" in attacker.log(), 20, "the stranger hears why")
-                wait_until(lambda: any("TLS" in node.log() for node in cluster.nodes[:3]), 20,
-                           "the members report it")
-                for node in (attacker, plain):
-                    self.assertNotIn("Ready to accept", node.log())
-                    node.kill()
-                    cluster.nodes.remove(node)
-                self.assertIn("TLS", attacker.log())
-                self.assertIn("members_up:3", redis_cli(cluster.ports[0], "INFO", "kindred"))
+        with Cluster(3, self.directives(tls_peers="yes", **SECRET)) as cluster:
+            self.assertEqual(redis_cli(cluster.ports[0], "SET", "k", "v"), "OK")
+            self.assertEqual(redis_cli(cluster.ports[2], "GET", "k"), "v")
+            other = Authority(self.folder, "elsewhere")
+            certificate, key = other.sign("stranger")
+            attacker = cluster.add_node({"tls-cert-file": certificate, "tls-key-file": key,
+                                         "tls-ca-cert-file": other.certificate})
+            plain = cluster.add_node({"tls-peers": "no"})
+            for node in (attacker, plain):
+                node.start()
+            wait_until(lambda: "TLS" in attacker.log(), 20, "the stranger hears why")
+            wait_until(lambda: any("TLS" in node.log() for node in cluster.nodes[:3]), 20,
+                       "the members report it")
+            for node in (attacker, plain):
+                self.assertNotIn("Ready to accept", node.log())
+                node.kill()
+                cluster.nodes.remove(node)
+            self.assertIn("TLS", attacker.log())
+            self.assertIn("members_up:3", redis_cli(cluster.ports[0], "INFO", "kindred"))

@@ -15,6 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY = "Ready to accept connections"
 RELOADED = "Finished reloading"
 READY_TIMEOUT_S = 30
+SECRET = {"cluster-secret": "the secret of a test cluster"}  # Several nodes need one to have users.
 
 
 def server_program():

@@ -211,6 +211,7 @@
   X(published_before_the_write, "a script's PUBLISH is sent before its commit")                    \
   X(procedure_passes_rollback, "a script overtakes an earlier one that was rolled back")           \
   X(command_passes_procedure, "a command overtakes an earlier script of its client")               \
+  X(login_survives_join, "a client keeps the access that it had before its node joined")           \
   X(deleted_library_forgotten, "a deleted library leaves no tombstone")                            \
   X(function_of_two_libraries, "two libraries keep a function of the same name")                   \
   X(libraries_compared_by_name, "the catalog's digest ignores the versions of libraries")          \

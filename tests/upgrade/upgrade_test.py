@@ -11,7 +11,7 @@ import os
 import time
 import unittest
 
-from harness.cluster import Cluster, server_program
+from harness.cluster import SECRET, Cluster, server_program
 from harness.known_writes import Writer
 from harness.wait import wait_until
 import redis
@@ -22,7 +22,7 @@ BASELINE = os.environ["KINDRED_BASELINE_SERVER"]
 NODES = 4
 WRITERS = 6
 # Anti-entropy runs throughout the test.
-DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "sloppy-quorum": "no",
+DIRECTIVES = {**SECRET, "storage-engine": "rocksdb", "durability": "group", "sloppy-quorum": "no",
               "anti-entropy-interval-ms": 500, "request-timeout-ms": 5000}
 REQUESTS_PER_SECOND = 60  # The rate of each writer.
 ROUNDS_PER_STAGE = 3
@@ -155,7 +155,7 @@ class UpgradeTest(unittest.TestCase):
         self.upgrade(Cluster(NODES, DIRECTIVES))
 
     def test_two_sites(self):
-        cluster = Cluster(NODES, {**DIRECTIVES, "replicas": NODES, "cluster-secret": "a secret for the upgrade tests"})
+        cluster = Cluster(NODES, {**DIRECTIVES, "replicas": NODES})
         for number, node in enumerate(cluster.nodes):
             node.set_option("datacenter", ("east", "west")[number % 2])
         self.upgrade(cluster)

@@ -45,7 +45,8 @@ struct SortOptions {
 
 std::optional<SortOptions> sort_options(Call& call) {
   SortOptions options;
-  const bool may_name_keys = call.session().user().may_use_all_keys();
+  const access::User& user = call.session().user();
+  const bool may_name_keys = user.may_read_all_keys_in(call.spec(), call.args());
   for (size_t i = 2; i < call.arg_count(); ++i) {
     const size_t left = call.arg_count() - i - 1;
     const std::string_view word = call.arg(i);
@@ -64,9 +65,11 @@ std::optional<SortOptions> sort_options(Call& call) {
       i += 2;
     } else if ((is_word(word, "by") || is_word(word, "get")) && left >= 1) {
       const bool is_by = is_word(word, "by");
-      if (!may_name_keys) {
+      if (!may_name_keys && (!is_by || call.arg(i + 1).find('*') != std::string_view::npos)) {
+        // Clients know ERR from Redis. NOPERM means that the right is in the wrong selector.
         return reject_arguments(call,
-                                std::string("ERR ") + (is_by ? "BY" : "GET") +
+                                std::string(user.may_use_all_keys() ? "NOPERM " : "ERR ") +
+                                    (is_by ? "BY" : "GET") +
                                     " option of SORT denied due to insufficient ACL permissions");
       }
       ++i;

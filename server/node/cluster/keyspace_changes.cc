@@ -8,6 +8,8 @@
 namespace kindred::node {
 namespace {
 
+constexpr uint64_t kEpochCheckMs = 2;
+
 std::string known_names(const plugins::ResolverRegistry& resolvers) {
   std::string names;
   for (const std::string& name : resolvers.names()) {
@@ -122,12 +124,27 @@ void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& do
 
 void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
                                   const std::function<void()>& done) {
-  ask_members(epoch, [this, epoch, deadline_us, done](const colocation::MembersState& members) {
-    if (members.any_behind && io::Loop::mono_us() < deadline_us) {
-      return await_epoch(epoch, deadline_us, done);
+  const auto check = [this, epoch, deadline_us, done](notifications::Tally tally, bool) {
+    // A query gives up on a slow member before the request timeout, so count the answers.
+    const bool is_known =
+        tally[notifications::worker_state::kBehind] == 0 &&
+        tally[notifications::worker_state::kNodes] >= views_.live_members().live.size();
+    if (is_known || io::Loop::mono_us() >= deadline_us) {
+      return done();
     }
-    done();
-  });
+    epoch_checks_.emplace_back(
+        [this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });
+    if (!epoch_timer_.active()) {
+      epoch_timer_.start(kEpochCheckMs);
+    }
+  };
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch}, check);
+}
+
+void KeyspaceChanges::repeat_epoch_checks() {
+  for (const auto& check : std::exchange(epoch_checks_, {})) {
+    check();
+  }
 }
 
 void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_first) {

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "replication/colocation/migration_driver.h"
 #include "server/node/cluster/control_channel.h"
@@ -43,6 +44,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
   void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
+  void repeat_epoch_checks();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.
@@ -69,6 +71,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   std::optional<colocation::MigrationDriver>
       migration_driver_;  // Present once the node is in a cluster.
   io::Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
+  std::vector<std::function<void()>> epoch_checks_;
+  io::Timer epoch_timer_{context_.workers.main_loop(), [this] { repeat_epoch_checks(); }};
 };
 
 }  // namespace kindred::node

@@ -6,6 +6,8 @@
 #include "replication/core/backlog_detector.h"
 #include "replication/core/sites.h"
 #include "replication/membership/addresses/identity.h"
+#include "server/access/password.h"
+#include "server/config/listening.h"
 #include "server/config/resources.h"
 
 namespace kindred::node {
@@ -19,8 +21,20 @@ void PeerChannel::open(peers::PeerLinkEvents& events) {
 
 void PeerChannel::apply_secrets() {
   if (links_) {
-    links_->set_secret(context_.config->cluster_secret.value,
-                       context_.config->cluster_secret_alternate.value);
+    links_->set_secret(
+        refuses_all_peers() ? unknowable_secret_ : context_.config->cluster_secret.value,
+        context_.config->cluster_secret_alternate.value);
+  }
+}
+
+void PeerChannel::require_secret(bool is_required) {
+  const bool refuses = is_required && context_.config->cluster_secret.value.empty();
+  if (refuses != refuses_all_peers()) {
+    unknowable_secret_ = refuses ? access::random_password(/*bits=*/256) : "";
+    apply_secrets();
+    if (refuses) {
+      context_.log.notice("This node accepts no peers: " + std::string(config::kUsersNeedSecret));
+    }
   }
 }
 

@@ -28,6 +28,9 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   void close();
   /// Passes the configured cluster secrets to the links, if they are open.
   void apply_secrets();
+  /// With `is_required`, a node that has no cluster secret accepts no peer.
+  void require_secret(bool is_required);
+  bool refuses_all_peers() const { return !unknowable_secret_.empty(); }
   /// Returns the links, which exist between open() and close().
   peers::PeerLinks& links() { return *links_; }
 
@@ -72,6 +75,7 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   std::map<NodeId, membership::Address> peer_addresses_;
   std::map<NodeId, uint64_t> distances_us_;
   std::shared_ptr<const membership::ClusterConfig> cluster_config_;
+  std::string unknowable_secret_;  // Replaces a cluster secret that is required but missing.
   NodeId self_ = 0;
   uint64_t reported_busy_us_ = 0;
   std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.

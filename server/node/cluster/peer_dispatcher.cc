@@ -1,6 +1,7 @@
 #include "server/node/cluster/peer_dispatcher.h"
 
 #include "replication/atomic/progress_ids.h"
+#include "server/config/listening.h"
 
 #include <variant>
 
@@ -55,7 +56,8 @@ bool PeerDispatcher::large_frame_arrived(const peer::LinkHello& from, const peer
 }
 
 void PeerDispatcher::frame_rejected(const std::string& from, std::string_view why) {
-  context_.log.warning("Closed the link from " + from + ": " + std::string(why));
+  context_.log.warning("Closed the link from " + from + ": " +
+                       std::string(channel_.refuses_all_peers() ? config::kUsersNeedSecret : why));
 }
 
 void PeerDispatcher::receive_control(const peer::LinkHello& from,

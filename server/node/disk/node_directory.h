@@ -24,6 +24,9 @@ class NodeDirectory {
   /// Replaces a file and waits until it is durable. Any thread may call this, but not concurrently
   /// for the same file.
   [[nodiscard]] std::string write(const std::string& name, std::string_view content) const;
+  /// Takes all permissions on the node's files from other users. The directory may be shared with
+  /// other programs, so it becomes private itself only if it holds nothing else and not `socket`.
+  [[nodiscard]] std::string make_private(const std::string& socket) const;
   /// Removes a file. Returns false on failure.
   bool remove(const std::string& name) const;
 

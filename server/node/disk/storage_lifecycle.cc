@@ -58,6 +58,7 @@ uint8_t workers_required_by_data(const config::Config& config,
 }
 
 std::string StorageLifecycle::open(
+    const std::function<std::string(const membership::NodeRecord&)>& accept_record,
     const std::function<void(const plugins::Progress&)>& on_progress) {
   std::string error;
   directory_ = NodeDirectory::open(config_->dir, &error);
@@ -68,7 +69,13 @@ std::string StorageLifecycle::open(
     return error;
   }
   NodeFiles files;
+  if (const std::string warning = directory_->make_private(config_->unixsocket); !warning.empty()) {
+    log_.warning(warning + "; other users may be able to read the node's data");
+  }
   error = read_node_files(*directory_, &files);
+  if (error.empty()) {
+    error = accept_record(files.record);
+  }
   if (!error.empty()) {
     return error;
   }

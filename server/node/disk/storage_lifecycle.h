@@ -42,8 +42,9 @@ class StorageLifecycle {
 
   /// Locks the directory, opens the engines and records the startup. Returns an error message, or
   /// an empty string on success. The engines call `on_progress` between the chunks of a large
-  /// value.
-  std::string open(const std::function<void(const plugins::Progress&)>& on_progress);
+  /// value. An error from `accept_record` ends the startup before any data is touched.
+  std::string open(const std::function<std::string(const membership::NodeRecord&)>& accept_record,
+                   const std::function<void(const plugins::Progress&)>& on_progress);
   /// Closes the engines and, if `is_clean` is true, records a clean shutdown. Errors are reported
   /// as in open().
   std::string close(bool is_clean);

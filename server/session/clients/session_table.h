@@ -20,11 +20,11 @@ class SessionTable {
   Session* find_running(SessionId id);
   /// Returns a session, open or closed, that has an outstanding request.
   Session& requester(SessionId id);
-  /// Calls visit(Session&) for every open session.
+  /// Calls visit(Session&) for every open session, and optionally for closed ones with work left.
   template <typename Visit>
-  void for_each(Visit visit) {
+  void for_each(Visit visit, bool with_closed = false) {
     for (auto& cell : sessions_) {
-      if (cell.session != nullptr && !cell.session->lifecycle().is_closed() &&
+      if (cell.session != nullptr && (with_closed || !cell.session->lifecycle().is_closed()) &&
           !cell.session->is_internal()) {
         visit(*cell.session);
       }

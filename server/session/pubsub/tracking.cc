@@ -205,7 +205,7 @@ void Tracking::invalidate(const notifications::Changes& changes) {
   broadcast(changes.keys);
 }
 
-/// Queues one BCAST invalidation for each matching prefix and client.
+/// Queues one BCAST invalidation for each matching prefix and client that may read the key.
 void Tracking::broadcast(const std::vector<notifications::ChangedKey>& changed) {
   std::map<std::pair<std::string_view, uint64_t>, std::set<std::string_view>> messages;
   for (const notifications::ChangedKey& one : changed) {
@@ -214,7 +214,9 @@ void Tracking::broadcast(const std::vector<notifications::ChangedKey>& changed) 
       const auto at = by_prefix_.find(std::string_view(one.key).substr(0, length->first));
       for (size_t i = 0; at != by_prefix_.end() && i < at->second.size(); ++i) {
         const uint64_t id = at->second[i];
-        if (id != one.client_id || !trackers_.at(id).options.no_loop) {
+        const Tracker& tracker = trackers_.at(id);
+        if ((id != one.client_id || !tracker.options.no_loop) &&
+            tracker.session->user().may_read_key(one.key)) {
           messages[{at->first, id}].insert(one.key);
         }
       }

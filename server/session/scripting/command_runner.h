@@ -62,10 +62,10 @@ class CommandRunner {
   /// Asks the node that the client is connected to whether the script should be aborted, for
   /// example because the client has disconnected. It asks at most ten times a second.
   void request_verdict();
+  bool is_atomic() const { return client_ == nullptr; }
 
  private:
   const ProcedureCommand& command() const { return request_.commands[result_.commands.size()]; }
-  bool is_atomic() const { return client_ == nullptr; }
   void run_next_iteration(std::function<void()> job);
   Progress yield();
   [[nodiscard]] bool start_command();

@@ -429,6 +429,11 @@ void ProcedureCall::resume_locally(Call& call) {
 /// script is aborted shortly after its client disconnects or the node begins to stop. Inside EXEC,
 /// that happens only once the script has also exceeded busy-reply-threshold.
 std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
+  // An atomic script has a copy of the user's rules, whereas any other follows the current ones.
+  if ((local_ == nullptr || local_->is_atomic()) &&
+      hub_.scripts().rules_of(session_.auth().user()) != input_->request.user_rules) {
+    return "the permissions of the script's user have changed";
+  }
   const bool is_in_exec = input_->request.is_transaction || session_.transaction().running();
   if (is_in_exec && running_ms < hub_.settings().busy_script_ms) {
     return {};

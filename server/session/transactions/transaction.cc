@@ -59,7 +59,7 @@ void Transaction::check_access(const access::User& user) {
   if (user.may_do_everything()) {
     return;
   }
-  for (Queued& queued : commands_) {
+  for (Queued& queued : std::span(commands_).subspan(next_)) {
     queued.refusal = user.check(*queued.spec, queued.args);
   }
 }

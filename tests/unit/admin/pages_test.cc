@@ -60,6 +60,7 @@ class AdminRoutes : public testing::Test {
 };
 
 TEST_F(AdminRoutes, LeadToPages) {
+  users_ = access::Users();
   for (const char* path : {"/metrics", "/healthz", "/readyz", "/ring"}) {
     EXPECT_EQ(get(path), path);
     EXPECT_EQ(ask("HEAD", path), path);
@@ -78,7 +79,6 @@ TEST_F(AdminRoutes, AcceptOnlyGetAndHeadWithoutABody) {
 }
 
 TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
-  config_.bind = {"0.0.0.0"};
   const std::string right = "Basic ZGVmYXVsdDpyaWdodA==";  // default:right
   const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";  // default:wrong
   const std::string alice = "Basic YWxpY2U6cHc=";          // alice:pw
@@ -95,10 +95,12 @@ TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   EXPECT_EQ(get("/healthz"), "/healthz");
   EXPECT_EQ(get("/readyz"), "/readyz");
   EXPECT_EQ(get("/nothing"), "404");
+  EXPECT_EQ(access::set_user(users_, "default", access::words_of("nopass -info", " ")), "");
+  EXPECT_EQ(get("/metrics"), "401") << "Without a login, the default user's rights apply.";
+  EXPECT_EQ(get("/ring"), "/ring");
 }
 
 TEST_F(AdminRoutes, LimitWrongPasswordsByAddress) {
-  config_.bind = {"0.0.0.0"};
   const std::string right = "Basic ZGVmYXVsdDpyaWdodA==";
   const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";
   for (uint64_t i = 0; i < PasswordChecker::kFailuresAtOnce; ++i) {

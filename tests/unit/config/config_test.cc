@@ -183,7 +183,10 @@ TEST(CommandLine, ErrorsAreOneLineThatNamesTheFlag) {
 TEST(CommandLine, ValidatesCombinationsOfDirectives) {
   EXPECT_THAT(error_of_flags({"--bind", "0.0.0.0", "--seed", "a:1"}),
               HasSubstr("'bind' beyond loopback needs a cluster-secret"));
-  EXPECT_EQ(error_of_flags({"--bind", "192.0.2.7", "--tls-peers", "yes"}), "");
+  EXPECT_THAT(error_of_flags({"--tls-peers", "yes", "--seed", "a:1"}),
+              HasSubstr("tls-peers needs a cluster-secret"));
+  EXPECT_THAT(error_of_flags({"--port", "0", "--tls-port", "7001", "--seed", "a:1"}),
+              HasSubstr("certificates needs a cluster-secret"));
   EXPECT_THAT(error_of_flags({"--port", "0"}), HasSubstr("only if tls-port or unixsocket is set"));
   EXPECT_EQ(error_of_flags({"--port", "0", "--tls-port", "7001"}), "");
   EXPECT_THAT(error_of_flags({"--port", "7001", "--tls-port", "7001"}), HasSubstr("must differ"));

@@ -41,12 +41,14 @@ struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts 
                            std::function<void(std::string_view, uint64_t)> done) override {
     done(edit(cluster.get()), 1);
   }
-  void publish_users(std::shared_ptr<const access::Users>, bool) override {}
-  void after_all_workers(const std::function<void()>& done) override { done(); }
+  void publish_users(std::shared_ptr<const access::Users>, access::Replacement) override {}
+  bool has_peers() override { return true; }
+  void once_known(uint64_t, const std::function<void()>& done) override { on_known = done; }
 
   std::shared_ptr<membership::ClusterConfig> cluster =
       std::make_shared<membership::ClusterConfig>();
   std::vector<session::MemberStatus> statuses;
+  std::function<void()> on_known;
   int frames = 0;
 };
 
@@ -160,8 +162,21 @@ TEST_F(NodeComponentsTest, UserDirectoryStoresUsersInTheClusterConfiguration) {
   ASSERT_EQ(users.load(), "");
   users.start(nullptr);
   std::string result = "no reply";
-  users.execute({access::UserChange::Kind::kSet, "alice", {"on"}},
-                [&](const std::string& error, uint64_t) { result = error; });
+  const auto add_user = [&] {
+    users.execute({access::UserChange::Kind::kSet, "alice", {"on"}},
+                  [&](const std::string& error, uint64_t) { result = error; });
+  };
+  add_user();
+  EXPECT_NE(result.find("needs a cluster-secret"), std::string::npos) << result;
+  EXPECT_TRUE(host_.cluster->users.empty());
+
+  config::Config with_secret;
+  with_secret.cluster_secret.value = "sixteen letters.";
+  config_ = std::make_shared<config::Config>(with_secret);
+  result = "no reply";
+  add_user();
+  ASSERT_EQ(result, "no reply") << "The other members must know the change first.";
+  host_.on_known();
   EXPECT_EQ(result, "");
   EXPECT_EQ(users.current()->find("alice"), nullptr);
   users.refresh();

@@ -435,6 +435,68 @@ TEST_F(AclTest, SubscribersThatLosePermissionAreDisconnected) {
   EXPECT_TRUE(bob.wants_close());
 }
 
+TEST_F(AclTest, ListenersThatLoseTheirCommandAreDisconnected) {
+  for (const auto& [command, rule] :
+       {std::pair("MONITOR", "-monitor"), std::pair("SUBSCRIBE a", "-subscribe"),
+        std::pair("PSUBSCRIBE a*", "-psubscribe"), std::pair("SSUBSCRIBE a", "-@pubsub"),
+        std::pair("CLIENT TRACKING ON", "-client|tracking")}) {
+    worker_.set_user("bob", "on nopass +@all ~* &*");
+    Session& bob = worker_.connect();
+    say(bob, "AUTH bob x");
+    say(bob, command);
+    worker_.set_user("bob", "-get");
+    EXPECT_FALSE(bob.wants_close()) << command;
+    worker_.set_user("bob", rule);
+    EXPECT_TRUE(bob.wants_close()) << command;
+  }
+}
+
+TEST_F(AclTest, JoiningEndsTheLoginsThatTheClusterWouldRefuse) {
+  worker_.set_user("same", "on >pw +@all");
+  worker_.set_user("stale", "on >old +@all");
+  Session& same = worker_.connect();
+  Session& stale = worker_.connect();
+  Session& monitor = worker_.connect();
+  say(same, "AUTH same pw");
+  say(stale, "AUTH stale old");
+  say(monitor, "MONITOR");
+  say(session_, "AUTH default anything");
+  worker_.set_user("default", "resetpass >secret", access::Replacement::kJoin);
+  worker_.set_user("stale", "resetpass >new", access::Replacement::kJoin);
+  worker_.set_user("same", ">another", access::Replacement::kJoin);
+  EXPECT_THAT(say(session_, "PING"), StartsWith("-NOAUTH"));
+  EXPECT_TRUE(monitor.wants_close());
+  EXPECT_TRUE(stale.wants_close());
+  EXPECT_EQ(say(same, "PING"), "+PONG\r\n");
+}
+
+TEST_F(AclTest, SortPatternsNeedOneSelectorForTheCommandAndAllKeys) {
+  const auto sort_as = [&](const std::string& rules, std::string_view command) {
+    worker_.set_user("app", "reset on nopass " + rules);
+    Session& app = worker_.connect();
+    say(app, "AUTH app x");
+    return say(app, command);
+  };
+  constexpr std::string_view kSort = "SORT app:l BY nosort GET *";
+  EXPECT_THAT(sort_as("~app:* +@all (+exists ~*)", kSort), StartsWith("-NOPERM GET option"));
+  EXPECT_THAT(sort_as("~app:* +@all (+exists ~*)", "SORT_RO app:l BY *"), StartsWith("-NOPERM BY"));
+  EXPECT_THAT(sort_as("~app:* %W~* +@all", kSort), StartsWith("-ERR GET option"));
+  EXPECT_EQ(sort_as("~app:* +@all", "SORT app:l BY nosort"), "*0\r\n");
+  EXPECT_EQ(sort_as("%R~* +sort", kSort), "*0\r\n");
+  EXPECT_THAT(sort_as("~a* +sort", "SORT app:l STORE other BY store alpha"), StartsWith("-NOPERM"));
+}
+
+TEST_F(AclTest, BroadcastInvalidationsNameOnlyReadableKeys) {
+  worker_.set_user("app", "on nopass ~app:* +@all");
+  say(session_, "HELLO 3 AUTH app x");
+  say(session_, "CLIENT TRACKING ON BCAST");
+  notifications::Changes changes;
+  changes.keys = {{"app:1", 0, true}, {"secret", 0, true}};
+  worker_.hub().deliver_changes(changes, /*with_keys=*/true);
+  worker_.hub().resume();
+  EXPECT_EQ(sent(session_), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\napp:1\r\n");
+}
+
 TEST_F(AclTest, ClientsAreKilledByUser) {
   say(session_, "ACL SETUSER bob on nopass +@all ~*");
   Session& bob = worker_.connect();

@@ -45,14 +45,14 @@ class Worker {
   Service& service() { return service_; }
   session::SessionSettings& settings() { return settings_; }
 
-  /// Sets the default user's password, as requirepass does.
-  void set_password(std::string_view password) {
+  /// Changes a user with space-separated rules.
+  void set_user(std::string_view name, std::string_view rules,
+                access::Replacement why = access::Replacement::kEdit) {
     auto users = std::make_shared<access::Users>(hub_.users());
-    access::User user = users->default_user();
-    user.set_only_password(password);
-    users->put(std::move(user));
-    hub_.set_users(std::move(users));
+    EXPECT_EQ(access::set_user(*users, name, access::words_of(rules, " ")), "");
+    hub_.set_users(std::move(users), why);
   }
+  void set_password(const std::string& password) { set_user("default", "resetpass >" + password); }
 
   session::Session& connect() { return *hub_.open("127.0.0.1:50000", "127.0.0.1:6379", 9); }
 

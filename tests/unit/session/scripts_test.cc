@@ -250,6 +250,18 @@ TEST_F(ScriptsTest, ALongScriptYields) {
   EXPECT_EQ(sent(session_), ":1\r\n");
 }
 
+TEST_F(ScriptsTest, AScriptDoesNotOutliveItsUsersRights) {
+  receive(session_, request({"EVAL", "for i = 1, 1e7 do end return 1", "0"}));
+  worker_.set_user("default", "-get");
+  EXPECT_THAT(serve_all(), HasSubstr("permissions of the script's user have changed"));
+}
+
+TEST_F(ScriptsTest, ASlowTransactionDoesNotOutliveItsUsersRights) {
+  receive(session_, multi_of({"INCR a", "INCR a", "ACL USERS"}));
+  worker_.set_user("default", "-acl");
+  EXPECT_THAT(serve_all(), HasSubstr(":2\r\n-NOPERM"));
+}
+
 TEST_F(ScriptsTest, AKilledScriptIsRolledBack) {
   receive(session_, incr_script("a", "redis.call('INCR', 'a') while true do end"));
   worker_.service().serve(served_++);
