@@ -1,7 +1,10 @@
 #include "protocol/resp/glob.h"
 #include "protocol/resp/ascii.h"
 
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <cstring>
 #include <utility>
 
 namespace kindred::resp {
@@ -58,35 +61,111 @@ bool match_one(std::string_view pattern, size_t& at, char c, GlobCase letter_cas
   }
 }
 
+// One attempt to match. The stars divide the pattern into parts of fixed length. The first and the
+// last part are anchored, and each other part takes its leftmost occurrence.
+struct GlobAttempt {
+  bool run() {
+    if (!match_part()) {
+      return false;
+    }
+    while (at < pattern.size()) {
+      const size_t star =
+          std::exchange(at, std::min(pattern.find_first_not_of('*', at), pattern.size()));
+      if (!spend(at - star) || !find_part()) {
+        return false;
+      }
+    }
+    return position == text.size();
+  }
+
+  bool spend(size_t more) { return (steps += more) <= steps_max; }
+  bool is_in_part(size_t index) const { return index < pattern.size() && pattern[index] != '*'; }
+
+  // Matches the part at `at` with the text at `position`, and advances both.
+  bool match_part() {
+    while (is_in_part(at)) {
+      const size_t element = at;
+      const bool matches =
+          position < text.size() && match_one(pattern, at, text[position++], letter_case);
+      if (!spend(at - element) || !matches) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  // Like match_part(), for a part that follows a star.
+  bool find_part() {
+    const size_t begin = at;
+    size_t end = at;
+    size_t length = 0;
+    while (is_in_part(end)) {
+      const size_t element = end;
+      match_one(pattern, end, '\0', letter_case);
+      if (!spend(end - element) || ++length > text.size() - position) {
+        return false;
+      }
+    }
+    if (end == pattern.size()) {
+      position = text.size() - length;
+      return match_part();
+    }
+    const std::string_view part = pattern.substr(begin, end - begin);
+    if (letter_case == GlobCase::kSensitive && part.size() == length &&
+        part.find('?') == std::string_view::npos) {
+      at = end;
+      return find_literal(part);
+    }
+    for (size_t start = position; start + length <= text.size() && steps <= steps_max; ++start) {
+      at = begin;
+      position = start;
+      if (match_part()) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  // Unlike std::string_view::find(), memmem() takes linear time.
+  bool find_literal(std::string_view part) {
+    constexpr size_t kBytesPerStep = 4;
+    const std::string_view rest = text.substr(position);
+    const size_t affordable = std::min(steps_max - steps, rest.size()) * kBytesPerStep;
+    const auto* found = static_cast<const char*>(
+        ::memmem(rest.data(), std::min(rest.size(), affordable), part.data(), part.size()));
+    const size_t passed =
+        found != nullptr ? static_cast<size_t>(found - rest.data()) + part.size() : rest.size();
+    position += passed;
+    return spend((passed + kBytesPerStep - 1) / kBytesPerStep) && found != nullptr;
+  }
+
+  std::string_view pattern;
+  std::string_view text;
+  GlobCase letter_case;
+  size_t steps_max;
+  size_t steps = 0;
+  size_t at = 0;        // The index in `pattern`.
+  size_t position = 0;  // The index in `text`.
+};
+
 }  // namespace
 
 bool glob_match(std::string_view pattern, std::string_view text, GlobCase letter_case) {
-  // Every pattern element except '*' matches exactly one byte, so a mismatch only needs to
-  // backtrack to the most recent '*'.
-  size_t at = 0;
-  size_t position = 0;
-  size_t after_star = std::string_view::npos;
-  size_t star_position = 0;
-  while (position < text.size()) {
-    if (at < pattern.size() && pattern[at] == '*') {
-      after_star = ++at;
-      star_position = position;
-      continue;
-    }
-    if (at < pattern.size() && match_one(pattern, at, text[position], letter_case)) {
-      ++position;
-      continue;
-    }
-    if (after_star == std::string_view::npos) {
-      return false;
-    }
-    at = after_star;
-    position = ++star_position;
-  }
-  while (at < pattern.size() && pattern[at] == '*') {
-    ++at;
-  }
-  return at == pattern.size();
+  return GlobAttempt{pattern, text, letter_case, SIZE_MAX}.run();
+}
+
+GlobMatch GlobMatcher::match(std::string_view pattern, std::string_view text) {
+  // Names of ordinary length get enough for any ordinary pattern, however many names there are.
+  constexpr size_t kOrdinaryBytes = 256;
+  constexpr size_t kStepsPerOrdinaryByte = 64;
+  const size_t size = many_ == Many::kTexts ? text.size() : pattern.size();
+  const size_t allowance = kStepsPerOrdinaryByte * std::min(size + 1, kOrdinaryBytes) + 2 * size;
+  GlobAttempt attempt{pattern, text, letter_case_, reserve_ + allowance};
+  const bool matches = attempt.run();
+  reserve_ -= std::min(reserve_, attempt.steps - std::min(attempt.steps, allowance));
+  return attempt.steps > attempt.steps_max ? GlobMatch::kTooCostly
+         : matches                         ? GlobMatch::kYes
+                                           : GlobMatch::kNo;
 }
 
 }  // namespace kindred::resp

@@ -25,6 +25,26 @@ size_t library_bytes(const Library& library) {
   return bytes;
 }
 
+/// Returns the timestamp up to which scripts must be flushed to make room for `added`. It frees a
+/// quarter of the section, so that few loads have to evict.
+CatalogStamp eviction_stamp(const Catalog::Section& scripts, const Script& added) {
+  std::vector<const CatalogEntry*> newest_first;
+  newest_first.reserve(scripts.contents.entries.size());
+  for (const auto& [sha, entry] : scripts.contents.entries) {
+    newest_first.push_back(&entry);
+  }
+  std::ranges::sort(newest_first, std::greater(), &CatalogEntry::stamp);
+  size_t bytes = catalog_bytes(added);
+  size_t kept = 0;
+  for (const CatalogEntry* entry : newest_first) {
+    bytes += catalog_bytes(*entry->source);
+    if (++kept > Catalog::kEntriesMax / 4 * 3 || bytes > Catalog::kBytesMax / 4 * 3) {
+      return entry->stamp;
+    }
+  }
+  return scripts.contents.flushed;
+}
+
 }  // namespace
 
 size_t catalog_bytes(const Script& script) {
@@ -139,8 +159,10 @@ std::optional<CatalogUpdate> Catalog::load_script(const std::shared_ptr<const Sc
                                                   uint64_t now_ms) {
   if (find(CatalogKind::kScripts, script->sha) != nullptr) {
     now_ms -= std::min(now_ms, kReloadBackdateMs);
-  } else if (catalog_bytes(*script) > free_bytes(CatalogKind::kScripts)) {
+  } else if (catalog_bytes(*script) > kBytesMax) {
     return std::nullopt;
+  } else if (catalog_bytes(*script) > free_bytes(CatalogKind::kScripts)) {
+    merge({CatalogKind::kScripts, eviction_stamp(section(CatalogKind::kScripts), *script)});
   }
   const uint64_t lowest_ms = section(CatalogKind::kScripts).contents.flushed.ms + 1;
   CatalogUpdate update{CatalogKind::kScripts};

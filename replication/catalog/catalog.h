@@ -52,7 +52,7 @@ class Catalog {
   // The following methods apply the commands of this node's clients. Each change returns an update
   // to send to the other nodes.
 
-  /// Returns nullopt if there is no space for the script.
+  /// Flushes the oldest scripts if the section is full. Returns nullopt if the script is too large.
   std::optional<CatalogUpdate> load_script(const std::shared_ptr<const Script>& script,
                                            uint64_t now_ms);
   CatalogUpdate flush_scripts(uint64_t now_ms);

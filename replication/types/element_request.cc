@@ -27,9 +27,7 @@ std::string encode_request(const ElementRequest& request) {
   for (const std::string_view argument : request.arguments) {
     put_bytes(&bytes, argument);
   }
-  if (!request.writes()) {
-    put(&bytes, request.reply_bytes_max);
-  }
+  put(&bytes, request.reply_bytes_max);
   return bytes;
 }
 
@@ -46,9 +44,7 @@ bool decode_request(std::string_view bytes, ElementRequest* request) {
   for (uint32_t i = 0; i < count && decoder.ok(); ++i) {
     request->arguments.push_back(decoder.take_bytes());
   }
-  if (!request->writes()) {
-    decoder.read(&request->reply_bytes_max);
-  }
+  decoder.read(&request->reply_bytes_max);
   return is_marked && decoder.ok() && decoder.at_end() &&
          data_type(request->type).accepts(request->what);
 }

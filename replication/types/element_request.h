@@ -111,8 +111,8 @@ struct ElementRequest {
   int64_t integer = 0;
   uint64_t cursor = 0;  // A scan cursor, random seed, index or option bits, depending on `what`.
   std::vector<std::string_view> arguments = {};
-  /// A read whose arguments multiply its result fails with kRequestTooLarge instead of using more
-  /// memory than this, not counting its largest element. Writes ignore the field.
+  /// A request whose arguments multiply its reply or its writes fails with kRequestTooLarge instead
+  /// of using more memory than this, not counting its largest element.
   uint64_t reply_bytes_max = uint64_t{64} << 20;
 
   bool writes() const { return what >= What::kPut; }

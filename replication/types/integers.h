@@ -17,6 +17,14 @@ inline bool parse_integer(std::string_view text, int64_t* number) {
   return error == std::errc() && end == text.data() + text.size();
 }
 
+/// These wrap around on overflow, as the counters of a stream do in Redis.
+inline int64_t wrapping_add(int64_t a, int64_t b) {
+  return static_cast<int64_t>(static_cast<uint64_t>(a) + static_cast<uint64_t>(b));
+}
+inline int64_t wrapping_subtract(int64_t a, int64_t b) {
+  return static_cast<int64_t>(static_cast<uint64_t>(a) - static_cast<uint64_t>(b));
+}
+
 /// A range of `count` consecutive indexes or ranks.
 struct IndexRange {
   size_t first = 0;

@@ -6,8 +6,10 @@
 namespace kindred::access {
 
 void AccessLog::add(Entry entry, uint64_t now_ms) {
-  entry.object.resize(std::min(entry.object.size(), kTextBytesMax));
-  entry.user.resize(std::min(entry.user.size(), kTextBytesMax));
+  for (std::string* text : {&entry.object, &entry.user}) {
+    text->resize(std::min(text->size(), kTextBytesMax));
+    text->shrink_to_fit();
+  }
   entry.logged_at_ms = now_ms;
   const std::lock_guard lock(mutex_);
   const auto same = std::ranges::find_if(entries_, [&](const Entry& known) {

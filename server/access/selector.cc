@@ -284,16 +284,19 @@ bool Selector::allows_key(std::string_view key, commands::KeyFlags flags) const 
       flags.has(commands::KeyFlag::kUpdate)) {
     needed |= kWrite;
   }
+  resp::GlobMatcher globs;  // A rule that takes too long to match grants nothing.
   return std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
-    return (pattern.access & needed) == needed && resp::glob_match(pattern.glob, key);
+    return (pattern.access & needed) == needed &&
+           globs.match(pattern.glob, key) == resp::GlobMatch::kYes;
   });
 }
 
 // A subscription pattern must equal one of the rules exactly. Otherwise it could match more
 // channels than the rules allow.
 bool Selector::allows_channel(std::string_view channel, bool is_pattern) const {
+  resp::GlobMatcher globs;
   return std::ranges::any_of(channels_, [&](const std::string& glob) {
-    return is_pattern ? glob == channel : resp::glob_match(glob, channel);
+    return is_pattern ? glob == channel : globs.match(glob, channel) == resp::GlobMatch::kYes;
   });
 }
 

@@ -5,6 +5,7 @@
 #include <spdlog/sinks/stdout_sinks.h>
 #include <unistd.h>
 
+#include <boost/locale/utf.hpp>
 #include <cstdio>
 #include <ctime>
 #include <nlohmann/json.hpp>
@@ -53,14 +54,24 @@ std::string json_line(std::string_view level, std::string_view text,
                    nlohmann::ordered_json::error_handler_t::replace);
 }
 
-/// Escapes line breaks, so that text from a client or a script cannot pass for another log entry.
+/// Escapes control characters and invalid UTF-8, so that text from a client or a script can neither
+/// pass for another log entry nor control a terminal.
 std::string text_line(config::LogVerbosity level, std::string_view text) {
+  namespace utf = boost::locale::utf;
   std::string line = {style_of(level).mark, ' '};
-  for (const char byte : text) {
-    if (byte == '\n' || byte == '\r') {
-      line += byte == '\n' ? "\\n" : "\\r";
+  while (!text.empty()) {
+    const auto* next = text.begin();
+    const utf::code_point code = utf::utf_traits<char>::decode(next, text.end());
+    const bool is_control =
+        code < ' ' || (code >= 0x7f && code < 0xa0) || code == 0x2028 || code == 0x2029;
+    if (utf::is_valid_codepoint(code) && !is_control) {
+      line.append(text.begin(), next);
+      text = {next, text.end()};
     } else {
-      line += byte;
+      line += code == '\n'   ? "\\n"
+              : code == '\r' ? "\\r"
+                             : fmt::format("\\x{:02x}", static_cast<uint8_t>(text.front()));
+      text.remove_prefix(1);
     }
   }
   return line;
@@ -113,8 +124,11 @@ void Log::append(std::string_view line) {
 }
 
 void Log::write(config::LogVerbosity level, std::string_view text) {
+  constexpr size_t kMessageBytesMax = 16'384;
   if (level >= level_.load()) {
-    append(is_json_ ? json_line(style_of(level).name, text) : text_line(level, text));
+    const std::string shown = std::string(text.substr(0, kMessageBytesMax)) +
+                              (text.size() > kMessageBytesMax ? "..." : "");
+    append(is_json_ ? json_line(style_of(level).name, shown) : text_line(level, shown));
   }
 }
 

@@ -4,7 +4,6 @@
 #include <array>
 
 #include "protocol/resp/ascii.h"
-#include "replication/base/assert.h"
 
 namespace kindred::scripting {
 
@@ -50,19 +49,19 @@ bool SharedCatalog::is_loaded(std::string_view sha) {
   return catalog_.find(catalog::CatalogKind::kScripts, sha) != nullptr;
 }
 
-bool SharedCatalog::cache_script(const std::shared_ptr<const catalog::Script>& script) {
+void SharedCatalog::cache_script(const std::shared_ptr<const catalog::Script>& script) {
+  constexpr size_t kCachedBytesMax = catalog::Catalog::kBytesMax / 2;
   const std::scoped_lock lock(mutex_);
-  if (look_up(script->sha, /*is_use=*/false) != nullptr) {
-    return true;
-  }
-  if (catalog::catalog_bytes(*script) > catalog_.free_bytes(catalog::CatalogKind::kScripts)) {
-    return false;
+  if (look_up(script->sha, /*is_use=*/false) != nullptr ||
+      catalog::catalog_bytes(*script) > kCachedBytesMax) {
+    return;
   }
   cached_.push_front(script);
   cached_by_sha_.emplace(script->sha, cached_.begin());
   cached_bytes_ += catalog::catalog_bytes(*script);
-  evict_to_fit();
-  return true;
+  while (cached_bytes_ > kCachedBytesMax || cached_.size() > catalog::Catalog::kEntriesMax) {
+    evict(cached_.back()->sha);
+  }
 }
 
 std::optional<catalog::CatalogUpdate> SharedCatalog::load_script(
@@ -70,7 +69,6 @@ std::optional<catalog::CatalogUpdate> SharedCatalog::load_script(
   const std::scoped_lock lock(mutex_);
   std::optional<catalog::CatalogUpdate> update = catalog_.load_script(script, now_ms);
   evict(script->sha);
-  evict_to_fit();
   return update;
 }
 
@@ -94,7 +92,6 @@ catalog::Catalog::Merged SharedCatalog::merge(const catalog::CatalogUpdate& upda
       evict(sha);
     }
   }
-  evict_to_fit();
   return merged;
 }
 
@@ -107,14 +104,6 @@ void SharedCatalog::evict(std::string_view sha) {
   if (const auto removed = cached_by_sha_.extract(sha)) {
     cached_bytes_ -= catalog::catalog_bytes(**removed.mapped());
     cached_.erase(removed.mapped());
-  }
-}
-
-void SharedCatalog::evict_to_fit() {
-  while (loaded().bytes + cached_bytes_ > catalog::Catalog::kBytesMax ||
-         loaded().contents.entries.size() + cached_.size() > catalog::Catalog::kEntriesMax) {
-    KINDRED_ASSERT(!cached_.empty(), "Scripts from SCRIPT LOAD must fit in the script cache.");
-    evict(cached_.back()->sha);
   }
 }
 

@@ -13,8 +13,7 @@
 namespace kindred::scripting {
 
 /// Shares a node's Catalog between threads, and adds the node's cache of scripts from EVAL. Cached
-/// scripts are not replicated. They use the space that the loaded scripts leave, and are evicted in
-/// LRU order.
+/// scripts are not replicated. They have their own space, and are evicted in LRU order.
 class SharedCatalog {
  public:
   /// Calls `action` with the locked catalog and returns its result. `action` must not change the
@@ -31,8 +30,8 @@ class SharedCatalog {
   [[nodiscard]] bool has_script(std::string_view sha);
   /// Returns whether SCRIPT LOAD, on any node, has added the script with this lowercase SHA-1.
   [[nodiscard]] bool is_loaded(std::string_view sha);
-  /// Caches a script for EVAL. Returns false if the loaded scripts leave no space for it.
-  [[nodiscard]] bool cache_script(const std::shared_ptr<const catalog::Script>& script);
+  /// Caches a script for EVAL. One that is larger than the whole cache is left out.
+  void cache_script(const std::shared_ptr<const catalog::Script>& script);
 
   /// These apply SCRIPT LOAD, SCRIPT FLUSH or another node's changes, and update the EVAL cache.
   std::optional<catalog::CatalogUpdate> load_script(
@@ -51,7 +50,6 @@ class SharedCatalog {
   }
   std::shared_ptr<const catalog::Script> look_up(std::string_view sha, bool is_use);
   void evict(std::string_view sha);
-  void evict_to_fit();
   void clear_cache();
 
   std::mutex mutex_;

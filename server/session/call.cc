@@ -172,6 +172,14 @@ RequestMemory Call::memory() {
                                             : RequestMemory();
 }
 
+bool Call::stops_for_memory(const RequestMemory& account) {
+  const bool is_over_limit = account.exceeds(memory_limit());
+  if (is_over_limit && session_.internal_.is_in_procedure) {
+    session_.internal_.owner->keys()->refuse_as_too_large();
+  }
+  return is_over_limit;
+}
+
 bool Call::lacks_memory(const RequestMemory& account) {
   return account.exceeds(memory_limit()) && failed(failure(OutcomeCode::kRequestTooLarge));
 }

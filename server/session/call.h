@@ -116,6 +116,9 @@ class Call {
   /// needs.
   RequestMemory memory();
   size_t memory_limit() { return hub().settings().request_memory_bytes_max; }
+  /// If the account is over the limit, stops any enclosing script or transaction at once and
+  /// returns true. The command must fail with kRequestTooLarge when its operations have completed.
+  [[nodiscard]] bool stops_for_memory(const RequestMemory& account);
   /// If the account is over the limit, writes an error reply, rolls back any enclosing script or
   /// transaction, and returns true. The command itself must not have written yet.
   [[nodiscard]] bool lacks_memory(const RequestMemory& account);

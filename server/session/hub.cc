@@ -17,7 +17,11 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       blocked_(std::bind_front(&SessionHub::notify_waiter, this)),
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
-      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)),
+      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this),
+              [this](SessionId id, std::string_view reason) {
+                Session& session = *sessions_.find(id);
+                session.kill(session.info().describe().append(": ").append(reason));
+              }),
       sentinel_(settings.sentinel_names, pubsub_, std::bind_front(&SessionHub::push_to, this)),
       hot_keys_(prng_seed) {
   share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});

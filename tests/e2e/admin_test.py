@@ -92,6 +92,14 @@ class PagesTest(unittest.TestCase):
         return (not any(client.execute_command("RING", "TRANSFERS") for client in clients)
                 and len({client.info()["ring_epoch"] for client in clients}) == 1)
 
+    def test_error_prefixes_from_scripts_are_short_and_printable(self):
+        client = redis.Redis(port=self.cluster.ports[0])
+        for error in ("'\\255\\254:\\1 x'", "('W'):rep(4e6)"):
+            self.assertRaises(redis.RedisError, client.eval, f"return {{err={error}}}", 0)
+        for prefix in ("____", "W" * 48):
+            self.assertIn(f"errorstat_{prefix}", client.info("errorstats"))
+            self.assertIn(f'kindred_errors_total{{error="{prefix}"}} 1', get(self.admin, "/metrics")[2])
+
     def test_metrics_match_info(self):
         status, headers, text = get(self.admin, "/metrics")
         self.assertEqual(status, 200)

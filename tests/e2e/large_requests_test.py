@@ -1,6 +1,7 @@
 """Multi-key and whole-key commands on large keys, and the bounds of request-memory-limit."""
 
 import contextlib
+import struct
 import unittest
 
 import redis
@@ -14,6 +15,20 @@ MB = 1 << 20
 VALUE = bytes(range(256)) * 4096
 REPEATS = 3000
 CALL = "return redis.call(unpack(ARGV))"
+
+
+def compressed_zeros(count):
+    """The DUMP payload of a list of about `count` zeros in one listpack, compressed with LZF."""
+    copies = count // 132
+    size = 6 + 2 + 264 * copies + 1
+    packed = b"\x07" + struct.pack("<IH", size, 0xffff) + b"\0\1" + b"\xe0\xff\x01" * copies + b"\0\xff"
+    payload = b"\x12\1\2\xc3" + struct.pack(">BIBI", 0x80, len(packed), 0x80, size) + packed + b"\x0a\0"
+    crc = 0
+    for byte in payload:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x95ac9329ac4bc9b5 if crc & 1 else 0)
+    return payload + struct.pack("<Q", crc)
 
 
 class LargeRequestsTest(unittest.TestCase):
@@ -40,6 +55,65 @@ class LargeRequestsTest(unittest.TestCase):
             pipeline = self.client.pipeline(transaction)
             pipeline.lrange("list", 0, -1).llen("list").lrange("list", 0, -2).eval(CALL, 0, "LRANGE", "list", 1, -1)
             self.assertTrue(pipeline.execute() == [elements, len(elements), elements[:-1], elements[1:]])
+
+
+class HostileArgumentsTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.node = cls.enterClassContext(Cluster(1, {"ring-partitions": 16, "request-timeout-ms": 10000})).nodes[0]
+        cls.client = connect(cls.node, decode_responses=False, socket_timeout=30)
+
+    def test_a_long_pattern_is_matched_in_linear_time_or_refused(self):
+        name, start = "a" * 600_000, "*" + "a" * 300_000
+        self.client.set(name, 1)
+        self.client.sadd("set", name)
+        listener = self.enterContext(self.client.pubsub())
+        listener.subscribe(name)
+        listener.get_message(timeout=30)
+        for find in (self.client.keys, self.client.pubsub_channels,
+                     lambda pattern: self.client.sscan("set", 0, pattern)[1],
+                     lambda pattern: self.client.eval(CALL, 0, "KEYS", pattern)):
+            self.assertEqual([len(find(start + end)) for end in ("b", "b*", "?")], [0, 0, 1])
+            self.assertRaisesRegex(redis.ResponseError, "takes too long", find, start + "?b*")
+        listener.psubscribe(start + "?b*")
+        listener.get_message(timeout=30)
+        self.client.publish(name, "message")
+        wait_until(lambda: "patterns take too long" in self.node.log(), 30, "the subscriber is disconnected")
+
+    def test_lists_of_names_and_client_names_are_bounded(self):
+        for command in ("COMMAND DOCS", "COMMAND INFO", "CONFIG GET", "LATENCY HISTOGRAM", "INFO"):
+            with self.assertRaisesRegex(redis.ResponseError, "longer than 8 KB"):
+                self.client.execute_command(*command.split(), *["client"] * 10_000)
+        for command in ("CLIENT SETNAME", "CLIENT SETINFO lib-name", "HELLO 2 SETNAME"):
+            with self.assertRaisesRegex(redis.ResponseError, "longer than 1024"):
+                self.client.execute_command(*command.split(), "n" * 1025)
+
+    def test_logged_text_is_escaped(self):
+        self.client.eval("redis.log(redis.LOG_WARNING, ARGV[1])", 0, b"<\n\x1b\xff\xc2\x9b\xc3\xa9>")
+        self.assertIn(r"<\n\x1b\xff\xc2\x9bé>", self.node.log())
+
+    def test_eval_and_script_load_work_when_the_cache_is_full(self):
+        pipeline = self.client.pipeline(transaction=False)
+        for number in range(10_000):
+            pipeline.script_load(f"return {number}")
+        pipeline.execute()
+        self.assertEqual(self.client.eval("return -1", 0), -1)
+        self.assertEqual(self.client.evalsha(self.client.script_load("return -2"), 0), -2)
+
+    def test_stream_counters_wrap_around_as_in_redis(self):
+        highest = (1 << 63) - 1
+        self.client.xadd("stream", {"f": 1}, 1)
+        self.client.xgroup_create("stream", "group", 0)
+        claim = ["XCLAIM", "stream", "group", "consumer", 0, 1]
+        self.client.execute_command(*claim, "FORCE", "RETRYCOUNT", highest)
+        self.client.execute_command(*claim, "IDLE", -highest - 1)
+        pending = self.client.xpending_range("stream", "group", "-", "+", 1)[0]
+        self.assertEqual(pending["times_delivered"], -highest - 1)
+        self.assertLess(pending["time_since_delivered"], 60_000)
+        self.client.execute_command("XSETID", "stream", 1, "ENTRIESADDED", highest)
+        self.client.xadd("stream", {"f": 1}, 2)
+        self.client.xreadgroup("group", "consumer", {"stream": ">"})
+        self.assertEqual(self.client.xinfo_groups("stream")[0]["lag"], 0)
 
 
 class SmallQuestionsTest(unittest.TestCase):
@@ -84,7 +158,9 @@ class RequestMemoryTest(unittest.TestCase):
         cls.client.hset("hash", "f", VALUE)
         cls.client.sadd("set", VALUE)
         cls.client.zadd("zset", {VALUE: 1})
-        cls.client.xadd("stream", {"f": VALUE})
+        cls.client.xadd("stream", {"f": VALUE}, "1-1")
+        cls.client.xgroup_create("stream", "group", 0)
+        cls.client.xreadgroup("group", "consumer", {"stream": ">"})
 
     def setUp(self):
         self.peaks = [peak_resident_bytes(node.pid) for node in self.cluster.nodes]
@@ -114,14 +190,48 @@ class RequestMemoryTest(unittest.TestCase):
                     "XREAD STREAMS" + " stream" * REPEATS + " 0" * REPEATS, "GEOPOS places" + " a" * 70_000,
                     "SORT names BY nosort STORE mark" + " GET *" * REPEATS, "SORT names ALPHA" + " GET *->f" * REPEATS,
                     "SRANDMEMBER set -3000", "HRANDFIELD hash -3000 WITHVALUES", "ZRANDMEMBER zset -4000000000000",
-                    "LCS string string"]
+                    "LCS string string", "HGETEX hash EX 999 FIELDS 3000" + " f" * REPEATS,
+                    "XCLAIM stream group other 0" + " 1-1" * REPEATS,
+                    "BITFIELD mark" + "".join(f" SET u8 {number << 16} 1" for number in range(REPEATS))]
         for command in commands:
-            with self.subTest(command[:40]):
-                with self.refused():
-                    self.client.execute_command(*command.split())
-                with self.refused():
-                    self.client.pipeline().set("mark", 1).execute_command(*command.split()).execute()
-                self.assertEqual(self.client.exists("mark"), 0)
+            self.check_refused(*command.split())
+
+    def check_refused(self, *command):
+        with self.subTest(repr(command)[:60]):
+            with self.refused():
+                self.client.execute_command(*command)
+            with self.refused():
+                self.client.pipeline().set("mark", 1).execute_command(*command).execute()
+            self.assertEqual(self.client.exists("mark"), 0)
+
+    def test_long_names_are_counted_for_each_pending_entry(self):
+        group, consumer = "g" * 200_000, "c" * 200_000
+        self.client.eval("for i = 1, 2000 do redis.call('XADD', KEYS[1], i, 'f', 'v') end", 1, "jobs")
+        for name in (group, "short"):
+            self.client.xgroup_create("jobs", name, 0)
+        self.client.xreadgroup("short", "first", {"jobs": ">"})
+        self.check_refused("XREADGROUP", "GROUP", group, consumer, "STREAMS", "jobs", ">")
+        self.check_refused("XAUTOCLAIM", "jobs", "short", consumer, 0, 0, "COUNT", 2000)
+        self.check_refused("XCLAIM", "jobs", "short", consumer, 0, *range(1, 2000))
+        self.check_refused("XACK", "jobs", group, *range(1, 2000))
+        with self.refused():
+            self.client.eval("for i = 1, 2000 do redis.call(unpack(ARGV)) end", 0,
+                             "XREADGROUP", "GROUP", group, consumer, "COUNT", 1, "STREAMS", "jobs", ">")
+        self.assertEqual(self.client.xreadgroup(group, consumer, {"jobs": ">"}, 1)[0][1][0][0], b"1-0")
+
+    def test_a_compressed_payload_cannot_expand_beyond_the_limit(self):
+        self.check_refused("RESTORE", "mark", 0, compressed_zeros(6_000_000))
+        self.client.restore("zeros", 0, compressed_zeros(13_200))
+        self.assertEqual(self.client.llen("zeros"), 13_201)
+
+    def test_sparse_strings_are_not_all_filled_in(self):
+        self.client.rpush("numbers", "none", *range(100))
+        for number in range(100):
+            self.client.setrange(f"sparse{number}", 8 * MB, "x")
+        self.client.setrange("vast", 200 * MB, "x")
+        self.check_refused("SORT", "numbers", "BY", "nosort", "GET", "sparse*")
+        self.check_refused("MGET", *(f"sparse{number}" for number in range(100)))
+        self.check_refused("LCS", "vast", "vast")
 
     def test_the_queue_the_replies_and_the_writes_of_a_transaction_are_bounded(self):
         self.client.execute_command("KEYSPACE", "SET", "new*", "RESOLVER", "siblings")  # Its strings are not sparse.

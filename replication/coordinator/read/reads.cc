@@ -13,6 +13,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/types/execution/staged_key.h"
+#include "replication/types/string/chunked_string.h"
 
 namespace kindred::coordinator {
 
@@ -48,6 +49,50 @@ Outcome paged_answer(const core::SharedCollection& paged, const Operation& read,
   staging.time = now_ms;
   staging.resolve = &none;
   return types::StagedKey(paged).run(read, staging);
+}
+
+/// Computes paged_answer() in the background. Many threads may read pages at once, but long strings
+/// are then assembled one at a time, because even a sparse one takes its full length in memory.
+void answer_paged_later(core::ShardCore& core, const KeyRef& key,
+                        const core::SharedCollection& paged, const Operation& read, uint64_t now_ms,
+                        const std::function<void(bool ok, Outcome&& outcome, Now now)>& then) {
+  struct Answer {
+    KeyHolder key;
+    Outcome outcome = {};
+    uint64_t string_bytes = 0;
+    pages::PageStatus status = pages::PageStatus::kOk;
+  };
+  const auto answer = std::make_shared<Answer>(Answer{KeyHolder(key)});
+  const auto work = [=] { answer->outcome = paged_answer(paged, read, now_ms); };
+  const auto done = [=](bool ok, Now now) { then(ok, std::move(answer->outcome), now); };
+  if (paged->type() != kTypeChunk ||
+      read.has_flag(op_flag::kWantAnswer | op_flag::kWithoutValues) ||
+      !core.large.has_background_threads()) {
+    return core.page_work.run_later(key, paged, work, done);
+  }
+  const auto work_if_short = [=] {
+    const auto string = types::ChunkedString::open(*paged);
+    answer->string_bytes = string ? string->size() : 0;
+    if (answer->string_bytes < kBackgroundBytesMin) {
+      work();
+    }
+  };
+  const auto assembled = [=, &core](Now now) {
+    // PageWork deals with a page that cannot be read.
+    answer->status == pages::PageStatus::kOk
+        ? done(/*ok=*/true, now)
+        : core.page_work.run_later(answer->key.ref(), paged, work, done);
+  };
+  core.page_work.run_later(key, paged, work_if_short, [=, &core](bool ok, Now now) {
+    if (!ok || answer->string_bytes < kBackgroundBytesMin) {
+      return done(ok, now);
+    }
+    core.large.run_in_background(
+        {.key_hash = answer->key.hash(),
+         .bytes = answer->string_bytes,
+         .compute = [=](const auto&) { answer->status = pages::run_blocking(work); },
+         .then = assembled});
+  });
 }
 
 }  // namespace
@@ -639,15 +684,13 @@ void Reads::answer_from_paged(Op& op, Now now) {
     return finish_paged(op, std::move(outcome), now);
   }
   op.read.phase = Phase::kComputing;
-  const auto outcome = std::make_shared<Outcome>();
-  const auto then = [this, outcome, id = op.id](bool ok, Now later) {
+  const auto then = [this, id = op.id](bool ok, Outcome&& outcome, Now later) {
     if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
-      return ok ? finish_paged(*waiting, std::move(*outcome), later)
+      return ok ? finish_paged(*waiting, std::move(outcome), later)
                 : parts_.request_router.leave(*waiting, later);
     }
   };
-  core_.page_work.run_later(
-      op.key.ref(), paged, [=] { *outcome = paged_answer(paged, read, now.cluster_ms); }, then);
+  answer_paged_later(core_, op.key.ref(), paged, read, now.cluster_ms, then);
 }
 
 void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/pages/page_access.h"
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/execution/large_strings.h"
@@ -244,6 +245,7 @@ void CollectionSubset::add_ranks(const pages::ElementTree& index, size_t first, 
 }
 
 void CollectionSubset::add_name(std::string_view name) {
+  pages::charge_work(0, name.size());
   if (all_.has_field_ttls()) {
     return add_field(name);
   }

@@ -406,8 +406,11 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   if (const auto request = element_write_of(operation)) {
     // A packed key is changed in place and cannot be interrupted, so the work is counted first.
     constexpr size_t kWorkPerElement = 4;
-    pages::charge_work(kWorkPerElement * (request->arguments + head().siblings.size()),
-                       operation.value.size());
+    const bool repeats_values = request->what == ElementRequest::What::kGetAndExpireFields;
+    pages::charge_work(
+        kWorkPerElement * (request->arguments + head().siblings.size()),
+        operation.value.size() +
+            (repeats_values ? request->arguments * kindred::value_bytes(head()) : 0));
   }
   if (std::optional<Outcome> outcome = write_large_string(operation, context, this)) {
     return std::move(*outcome);
@@ -418,6 +421,7 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
 }
 
 Outcome StagedKey::write_small(const Operation& operation, const StagingContext& context) {
+  const pages::WorkScope unlimited(pages::WorkScope::kMayBlock);  // This reads no pages.
   const bool is_private = small_.use_count() == 1;
   Mutation mutation = is_private
                           ? compute_by_moving(operation, small_.get(), OmittedElements(), context)

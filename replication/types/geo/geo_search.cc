@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "replication/pages/page_access.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/packing.h"
@@ -64,6 +65,7 @@ double enclosing_radius_m(const GeoSearch& search, const GeoPoint& center, const
 
 /// Applies the even-odd rule to a ray that leads east from the point.
 bool is_in_polygon(const std::vector<GeoPoint>& polygon, const GeoPoint& point) {
+  pages::charge_work(0, polygon.size() * sizeof(GeoPoint) / 4);
   size_t crossings = 0;
   GeoPoint from = polygon.back();
   for (const GeoPoint& to : polygon) {

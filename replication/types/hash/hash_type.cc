@@ -90,7 +90,6 @@ Outcome get_and_expire_fields(const ElementRequest& request, State* state, uint6
                               const MutationLimits& limits) {
   ElementRequest find = request;
   find.what = What::kFind;
-  find.reply_bytes_max = std::max(find.reply_bytes_max, limits.value_bytes_max);
   Outcome found = hash_type().read(find, *state, now_ms, limits);
   if (found.code != OutcomeCode::kOk) {
     return found;

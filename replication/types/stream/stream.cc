@@ -6,6 +6,7 @@
 
 #include "replication/pages/varints.h"
 #include "replication/types/data_type.h"
+#include "replication/types/integers.h"
 #include "replication/types/packing.h"
 
 namespace kindred::types {
@@ -189,7 +190,7 @@ int64_t Stream::entries_up_to(const StreamId& id) const {
   if (id > metadata.last_id || id > first_id() || has_gaps) {
     return StreamGroup::kUnknown;
   }
-  return added - static_cast<int64_t>(length) + (id == first_id() ? 1 : 0);
+  return static_cast<int64_t>(metadata.entries_added - length + (id == first_id() ? 1 : 0));
 }
 
 bool Stream::has_gap_after(const StreamId& id) const {
@@ -207,7 +208,7 @@ std::optional<int64_t> Stream::lag_of(const StreamGroup& group) const {
   if (read == StreamGroup::kUnknown) {
     return std::nullopt;
   }
-  return static_cast<int64_t>(metadata.entries_added) - read;
+  return wrapping_subtract(static_cast<int64_t>(metadata.entries_added), read);
 }
 
 StreamGroup& StreamReader::group_of(std::string_view name) {

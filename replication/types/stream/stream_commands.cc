@@ -167,7 +167,7 @@ class EntryRemoval {
       return EntryDeletion::kStillNeeded;
     }
     if (has_stream_flag(request_, stream_flag::kDropsReferences) &&
-        change_.remove_references(stream_, id)) {
+        dereferenced_.insert(id).second && change_.remove_references(stream_, id)) {
       acknowledged_.insert(id);
     }
     const bool is_deleted = stream_.find_entry(id) != nullptr && deleted_.insert(id).second;
@@ -197,6 +197,7 @@ class EntryRemoval {
   Stream stream_;
   StreamChange change_;
   std::set<StreamId> deleted_;
+  std::set<StreamId> dereferenced_;  // A repeated id must not copy the groups' names again.
   std::set<StreamId> acknowledged_;  // The ids that some group no longer has pending.
 };
 

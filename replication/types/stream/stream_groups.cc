@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "replication/types/integers.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/stream/stream_outcomes.h"
 
@@ -127,7 +128,7 @@ class GroupWrite {
       note_read(entry.id);
       encode_stream_entry(entry, &items);
       if (!has_flag(stream_flag::kNotPending)) {
-        change_.put_pending(name_, {entry.id, consumer(), now_ms_, 1});
+        delivered_.push_back({entry.id, consumer(), now_ms_, 1});
       }
     }
     change_.put_group(name_, group_);
@@ -169,15 +170,15 @@ class GroupWrite {
       } else if (!claim.is_forced) {
         continue;
       }
+      if (again != claimed.end() && items.size() > request_.reply_bytes_max) {
+        return failure(OutcomeCode::kRequestTooLarge);
+      }
       take_over(claim, &pending);
       claimed[id] = pending;
       encode_claimed(claim, *entry, &items);
-      if (items.bytes().size() > limits_.value_bytes_max) {
-        return failure(OutcomeCode::kTooLong);
-      }
     }
     for (const auto& [id, pending] : claimed) {
-      change_.put_pending(name_, pending);
+      delivered_.push_back(pending);
     }
     return finish_attempt(!claimed.empty(), value_outcome(items.bytes()));
   }
@@ -206,7 +207,7 @@ class GroupWrite {
       } else if (is_idle_for(claim.idle_min_ms, *next)) {
         PendingEntry pending = *next;
         take_over(claim, &pending);
-        change_.put_pending(name_, pending);
+        delivered_.push_back(pending);
         encode_claimed(claim, *entry, &entries);
         ++claimed_count;
         --left;
@@ -229,6 +230,12 @@ class GroupWrite {
     return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
   }
   Outcome done(Outcome outcome) {
+    if (delivery_bytes(delivered_.size(), name_, consumer()) > request_.reply_bytes_max) {
+      return failure(OutcomeCode::kRequestTooLarge);
+    }
+    for (const PendingEntry& pending : delivered_) {
+      change_.put_pending(name_, pending);
+    }
     outcome.effects = has_new_consumer_ ? effect::kSecondaryChange : 0;
     return apply_stream_change(change_, std::move(outcome), state_, now_ms_, limits_);
   }
@@ -263,7 +270,7 @@ class GroupWrite {
   void note_read(const StreamId& id) {
     if (group_.entries_read != StreamGroup::kUnknown && group_.last_id >= stream_.first_id() &&
         !stream_.has_gap_after(group_.last_id)) {
-      ++group_.entries_read;
+      group_.entries_read = wrapping_add(group_.entries_read, 1);
     } else {
       group_.entries_read = stream_.entries_up_to(id);
     }
@@ -281,8 +288,8 @@ class GroupWrite {
       --left;
       if (const StreamEntry* entry = stream_.find_entry(existing.id); entry != nullptr) {
         encode_stream_entry(*entry, &items);
-        change_.put_pending(name_,
-                            {existing.id, existing.consumer, now_ms_, existing.deliveries + 1});
+        delivered_.push_back(
+            {existing.id, existing.consumer, now_ms_, wrapping_add(existing.deliveries, 1)});
       } else {
         items.add(bytes_of(existing.id));
         items.add_missing();
@@ -294,14 +301,15 @@ class GroupWrite {
 
   void take_over(const StreamClaim& claim, PendingEntry* pending) const {
     const auto now_ms = static_cast<int64_t>(now_ms_);
-    int64_t delivered_ms =
-        claim.idle_ms ? now_ms - *claim.idle_ms : claim.delivered_ms.value_or(now_ms);
+    int64_t delivered_ms = claim.idle_ms ? wrapping_subtract(now_ms, *claim.idle_ms)
+                                         : claim.delivered_ms.value_or(now_ms);
     if (delivered_ms < 0 || delivered_ms > now_ms) {
       delivered_ms = now_ms;
     }
     pending->consumer = consumer();
     pending->delivered_ms = static_cast<uint64_t>(delivered_ms);
-    pending->deliveries = claim.deliveries.value_or(pending->deliveries + (claim.ids_only ? 0 : 1));
+    pending->deliveries =
+        claim.deliveries.value_or(wrapping_add(pending->deliveries, claim.ids_only ? 0 : 1));
   }
 
   static void encode_claimed(const StreamClaim& claim, const StreamEntry& entry,
@@ -345,6 +353,7 @@ class GroupWrite {
   bool has_new_consumer_ = false;
   StreamGroup group_;  // The working copy of the group.
   StreamChange change_;
+  std::vector<PendingEntry> delivered_;  // done() adds these to `change_`.
   bool has_changed_ = false;
 };
 

@@ -80,6 +80,13 @@ inline size_t entries_wanted(const ElementRequest& request) {
   return request.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
 }
 
+/// Estimates the memory that it takes to make entries pending. Each repeats the names of its group
+/// and consumer, which are copied into two indexes, the log and the messages to the replicas.
+inline uint64_t delivery_bytes(size_t entries, std::string_view group, std::string_view consumer) {
+  constexpr uint64_t kCopies = 8;
+  return kCopies * entries * (group.size() + consumer.size());
+}
+
 /// The trimming options of XADD and XTRIM.
 struct StreamTrim {
   enum class By : uint8_t { kNothing, kLength, kId };

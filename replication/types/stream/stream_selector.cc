@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "replication/pages/page_access.h"
 #include "replication/types/stream/stream_commands.h"
 
 namespace kindred::types {
@@ -119,6 +120,7 @@ void StreamSelector::add_groups() {
 bool StreamSelector::add_references(const StreamId& id) {
   bool is_pending = false;
   for (const std::string& group : groups_) {
+    pages::charge_work(0, group.size());
     subset_->source().visit_versions(pending_name(group, id), [&](const Sibling& version) {
       subset_->add_element(version);
       is_pending = true;

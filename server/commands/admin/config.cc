@@ -4,6 +4,7 @@
 
 #include "protocol/command/errors.h"
 #include "server/commands/common/node_requests.h"
+#include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 #include "server/session/task.h"
 
@@ -12,6 +13,9 @@ namespace kindred::commands {
 namespace {
 
 void run_config_get(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   const std::vector<std::string> patterns(call.args().begin() + 2, call.args().end());
   const auto settings = call.service().config_get(patterns);
   resp::ReplyWriter& reply = call.reply();

@@ -2,6 +2,7 @@
 
 #include <span>
 
+#include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 
 namespace kindred::commands {
@@ -17,14 +18,23 @@ void run_command_count(Call& call) {
 }
 
 void run_command_docs(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   write_command_docs(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_info(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   write_command_info(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_list(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   write_command_list(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 

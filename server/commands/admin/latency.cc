@@ -5,6 +5,7 @@
 
 #include "protocol/command/command_table.h"
 #include "server/commands/common/node_requests.h"
+#include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 
 // Implements LATENCY. Kindred does not monitor latency spikes, so only HISTOGRAM returns data.
@@ -65,6 +66,9 @@ void add_with_subcommands(const CommandSpec& spec, std::vector<const CommandSpec
 }
 
 void run_latency_histogram(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   std::vector<const CommandSpec*> specs;
   if (call.arg_count() == 2) {
     for (const CommandSpec* spec : all_commands()) {

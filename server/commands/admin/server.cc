@@ -13,6 +13,9 @@ namespace kindred::commands {
 namespace {
 
 void run_info(Call& call) {
+  if (has_too_many_names(call)) {
+    return;
+  }
   if (call.session().info().is_sentinel) {
     return run_sentinel_port_info(call);
   }

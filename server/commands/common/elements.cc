@@ -86,6 +86,11 @@ Operation request_operation(const KeyRef& key, const types::ElementRequest& requ
 void submit_request(Call& call, types::ElementRequest request, session::OutcomeRenderer render,
                     size_t key_index) {
   request.reply_bytes_max = call.memory_limit();
+  // The name of a consumer group, which is the second argument, is looked up with each entry id.
+  if (request.type == kTypeStream && request.arguments.size() > 3 &&
+      call.lacks_memory_for(request.arguments.size() * request.arguments[1].size())) {
+    return;
+  }
   if (is_slow_to_encode(call, request)) {
     if (!call.stall_until_first()) {
       call.start(std::make_unique<LargeElementWrite>(request, render, key_index));
@@ -215,8 +220,13 @@ void write_matching(std::string_view sent, bool names_only, const Outcome& outco
   const size_t stride = types::data_type(request.type).traits().items_per_element();
   std::vector<std::string_view> matching;
   std::deque<std::string> scores;  // Owns the formatted scores.
+  resp::GlobMatcher glob;
   for (size_t i = 1; i + stride <= items.size(); i += stride) {
-    if (!resp::glob_match(request.arguments.front(), items[i])) {
+    const resp::GlobMatch match = glob.match(request.arguments.front(), items[i]);
+    if (match == resp::GlobMatch::kTooCostly) {
+      return reply.error(resp::kGlobTooCostlyError);
+    }
+    if (match == resp::GlobMatch::kNo) {
       continue;
     }
     matching.push_back(items[i]);

@@ -64,7 +64,7 @@ void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   }
   if (keeps_values()) {
     count_memory(batch_begin_ + part, outcome);
-    is_over_limit_ |= memory_.exceeds(call.memory_limit());
+    is_over_limit_ |= call.stops_for_memory(memory_);
   }
   if (!is_over_limit_) {
     record_outcome(call, batch_begin_ + part, outcome);

@@ -44,6 +44,18 @@ std::optional<int64_t> integer_argument(Call& call, size_t index) {
   return value;
 }
 
+bool has_too_many_names(Call& call) {
+  constexpr size_t kNamesBytesMax = 8192;
+  size_t bytes = 0;
+  for (const std::string_view name : call.args()) {
+    bytes += 1 + name.size();
+  }
+  if (bytes > kNamesBytesMax) {
+    call.error("ERR the names and patterns are longer than 8 KB in total; ask for fewer at a time");
+  }
+  return bytes > kNamesBytesMax;
+}
+
 std::optional<uint64_t> cursor_argument(Call& call, size_t index) {
   const std::string text(call.arg(index));
   char* end = nullptr;

@@ -28,6 +28,9 @@ struct TimeArgument {
 /// Parses an argument as an integer. On failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<int64_t> integer_argument(Call& call, size_t index);
 
+/// Checks the arguments of a command that looks up or matches each of them in a built-in table,
+/// such as COMMAND DOCS. If they are too long, writes an error reply and returns true.
+[[nodiscard]] bool has_too_many_names(Call& call);
 /// Parses a SCAN cursor as Redis does, with strtoul() but without leading whitespace. On failure,
 /// writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> cursor_argument(Call& call, size_t index);

@@ -25,6 +25,7 @@ void Stages::submit_all(Call& call, std::span<const Operation> operations, Next 
                  "A command can have at most kPartsMax operations in flight at once.");
   next_ = std::move(next);
   missing_ = operations.size();
+  read_memory_ = {};
   outcomes_.clear();
   outcomes_.resize(operations.size());
   // An operation may complete inside call.ask(). This flag keeps operation_done() from starting the
@@ -40,6 +41,12 @@ void Stages::submit_all(Call& call, std::span<const Operation> operations, Next 
 }
 
 void Stages::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  if (outcome.dot.is_zero()) {
+    read_memory_.add_value(outcome.value.size() + value_bytes(outcome.state));
+    if (call.stops_for_memory(read_memory_)) {
+      outcome = failure(OutcomeCode::kRequestTooLarge);
+    }
+  }
   outcomes_[part] = std::move(outcome);
   outcomes_[part].value.own();
   outcomes_[part].state.own();

@@ -74,6 +74,7 @@ class Stages : public session::Task {
 
   std::span<const std::string_view> args_;
   std::vector<Outcome> outcomes_;
+  session::RequestMemory read_memory_;  // What the reads among `outcomes_` hold.
   size_t missing_ = 0;
   bool is_submitting_ = false;
   /// While advance() runs, this points to one of its local variables. The destructor sets that

@@ -28,7 +28,7 @@ bool is_client_type(std::string_view text) {
 
 /// The filters of CLIENT KILL and CLIENT LIST. An empty filter matches every client.
 struct ClientFilter {
-  std::vector<uint64_t> ids;
+  std::vector<uint64_t> ids;  // Sorted.
   std::string peer_address;
   std::string local_address;
   std::string user;
@@ -39,7 +39,7 @@ struct ClientFilter {
 
   bool matches(const session::Session& session) const {
     const session::ClientInfo& info = session.info();
-    const bool id_matches = ids.empty() || std::find(ids.begin(), ids.end(), info.id) != ids.end();
+    const bool id_matches = ids.empty() || std::ranges::binary_search(ids, info.id);
     return !matches_nothing && id_matches && info.created_ms <= created_by_ms &&
            (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
            (peer_address.empty() || peer_address == info.peer_address) &&
@@ -137,6 +137,7 @@ std::optional<ClientFilter> list_filter(Call& call) {
       }
       filter.ids.push_back(static_cast<uint64_t>(*id));
     }
+    std::ranges::sort(filter.ids);
     return filter;
   }
   return reject_arguments(call, error_text::kSyntax);

@@ -30,17 +30,19 @@ bool authenticate(Call& call, std::string_view name, std::string_view password) 
   return true;
 }
 
-bool is_printable_name(std::string_view name) {
-  return std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
-}
-
-/// If the name is not valid for a client, writes an error reply and returns false.
-bool check_client_name(Call& call, std::string_view name) {
-  if (!is_printable_name(name)) {
-    call.error("ERR Client names cannot contain spaces, newlines or special characters.");
-    return false;
+/// Checks a name that CLIENT LIST, SLOWLOG and the log will repeat. If it is not valid, writes an
+/// error reply about `what` and returns false.
+bool check_client_name(Call& call, std::string_view name, std::string_view what = "Client names") {
+  constexpr size_t kClientNameBytesMax = 1024;
+  const bool is_printable =
+      std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
+  if (is_printable && name.size() <= kClientNameBytesMax) {
+    return true;
   }
-  return true;
+  call.error("ERR " + std::string(what) +
+             (is_printable ? " cannot be longer than 1024 characters."
+                           : " cannot contain spaces, newlines or special characters."));
+  return false;
 }
 
 void render_hello(Call& call) {
@@ -254,9 +256,8 @@ void run_client_setinfo(Call& call) {
   if (!is_name && !is_word(call.arg(2), "lib-ver")) {
     return call.error("ERR Unrecognized option '" + std::string(call.arg(2)) + "'");
   }
-  if (!is_printable_name(call.arg(3))) {
-    return call.error("ERR " + std::string(call.arg(2)) +
-                      " cannot contain spaces, newlines or special characters.");
+  if (!check_client_name(call, call.arg(3), call.arg(2))) {
+    return;
   }
   session::ClientInfo& info = call.session().info();
   (is_name ? info.lib_name : info.lib_version) = call.arg(3);

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -5,6 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
+#include "protocol/resp/glob.h"
 #include "server/commands/handlers.h"
 
 // Implements the pub/sub commands.
@@ -81,6 +83,11 @@ class PubSubQuery final : public session::Task {
 
   void keys_done(Call& call, std::vector<std::string>& packed) override {
     notifications::Tally tally = notifications::unpack_tally(packed);
+    if (std::ranges::any_of(tally, [](const auto& channel) {
+          return channel.second >= session::PubSub::kUndecided;
+        })) {
+      return call.error(resp::kGlobTooCostlyError);
+    }
     resp::ReplyWriter& reply = call.reply();
     switch (query_.kind) {
       case notifications::PollQuery::Kind::kChannels:

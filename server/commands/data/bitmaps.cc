@@ -2,11 +2,13 @@
 #include <bit>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/types/collections/collection.h"
 #include "replication/types/string/bitfield.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -296,8 +298,18 @@ void run_bitfield_command(Call& call) {
   }
   const std::string program = types::encode_bitfield(*ops);
   if (types::bytes_written(*ops) > 0) {
-    call.submit(call.modification(types::string_change::EditBits{.program = program}),
-                render_bitfield_results);
+    // Each write may fill a whole chunk of a sparse string.
+    const uint64_t chunk_bytes = types::PagingLimits().chunk_bytes;
+    std::set<uint64_t> chunks;
+    for (const types::BitfieldOp& op : *ops) {
+      if (op.writes()) {
+        chunks.insert(op.first_byte() / chunk_bytes);
+      }
+    }
+    if (!call.lacks_memory_for((chunks.size() - 1) * chunk_bytes)) {
+      call.submit(call.modification(types::string_change::EditBits{.program = program}),
+                  render_bitfield_results);
+    }
     return;
   }
   submit_string_query(call, {.what = types::StringQuery::What::kBitfield, .program = program});

@@ -96,6 +96,11 @@ class CombineKeys final : public StoreCollection {
       return options_.only_counts ? finish_count(call) : finish(call);
     }
     const Source& source = sources_[next_];
+    // Each repetition of a key costs one addition for each member, which counts as a byte.
+    if (call.lacks_memory_for((filters ? result_->size() : source.size) *
+                              (source.weights.size() - 1))) {
+      return;
+    }
     if (filters && source.size > result_->size() * kProbeRatio) {
       return make_value(
           call, result_->memory_bytes(),

@@ -100,6 +100,11 @@ std::optional<size_t> read_polygon(Call& call, size_t index, types::GeoSearch* s
   if (*count < 3 || static_cast<size_t>(*count) > (call.arg_count() - index - 1) / 2) {
     return reject_arguments(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
   }
+  constexpr int64_t kVerticesMax = 10'000;  // Each member is compared with each edge.
+  if (*count > kVerticesMax) {
+    return reject_arguments(
+        call, "ERR GEOSEARCH BYPOLYGON may have at most 10000 vertices; simplify the polygon");
+  }
   for (size_t at = index + 1; std::ssize(search->polygon) < *count; at += 2) {
     const auto vertex = point_argument(call, at);
     if (!vertex) {

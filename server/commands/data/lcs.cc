@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
@@ -16,6 +17,8 @@
 namespace kindred::commands {
 
 namespace {
+
+constexpr std::string_view kLcsNeedsStrings = "ERR The specified keys must contain string values";
 
 struct LcsOptions {
   bool only_length = false;
@@ -95,7 +98,27 @@ class Lcs final : public Stages {
   explicit Lcs(LcsOptions options) : options_(options) {}
 
  private:
+  /// Measures the strings first, because a sparse one takes memory only when it is read.
   void begin(Call& call) override {
+    const std::array sizes = {
+        query_operation(key_argument(call, 1), types::StringQuery::What::kSize),
+        query_operation(key_argument(call, 2), types::StringQuery::What::kSize)};
+    submit_all(call, sizes, [this](Call& later, std::vector<Outcome>& outcomes) {
+      uint64_t bytes = sizeof(uint32_t);
+      for (const Outcome& size : outcomes) {
+        const Sibling* found = found_sibling(size, later.now_ms());
+        if (found != nullptr && found->type != kTypeString) {
+          return later.error(kLcsNeedsStrings);
+        }
+        bytes *= 1 + static_cast<uint64_t>(resp::parse_int64(size.value.bytes()).value_or(0));
+      }
+      if (!any_failed(later, outcomes, false) && !later.lacks_memory_for(bytes)) {
+        read(later);
+      }
+    });
+  }
+
+  void read(Call& call) {
     const std::array reads = {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
     submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
       write_reply(later, outcomes);
@@ -110,7 +133,7 @@ class Lcs final : public Stages {
     for (size_t i = 0; i < 2; ++i) {
       const Sibling* found = found_sibling(outcomes[i], call.now_ms());
       if (found != nullptr && found->type != kTypeString) {
-        return call.error("ERR The specified keys must contain string values");
+        return call.error(kLcsNeedsStrings);
       }
       values[i] = found != nullptr ? found->value : Value();
     }

@@ -5,6 +5,7 @@
 #include <memory>
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
+#include "protocol/rdb/value_type.h"
 #include "protocol/record/dump.h"
 #include "replication/types/data_type.h"
 #include "replication/types/hash/field_requests.h"
@@ -129,59 +130,73 @@ bool read_elements(uint8_t type, std::string_view value, types::ElementRequest* 
   return types::data_type(type).can_restore(request->arguments);
 }
 
-/// Returns the error reply for a payload that could not be decoded.
-std::string error_of(rdb::DecodeError error, std::string_view payload) {
-  Outcome outcome;
-  switch (error) {
-    case rdb::DecodeError::kUnknownType:
-      return "ERR Bad data format: " + rdb::describe_unsupported_value(payload) +
-             " is not supported";
-    case rdb::DecodeError::kTooLong:
-      outcome.code = OutcomeCode::kTooLong;
-      break;
-    case rdb::DecodeError::kTooManyElements:
-      outcome.code = OutcomeCode::kTooManyElements;
-      break;
-    default:
-      return "ERR Bad data format";
-  }
-  return session::outcome_error(outcome, true, 0);
-}
-
 /// A decoded RESTORE payload.
 struct Restored {
-  std::string error = {};  // The error reply, or empty on success.
+  std::string error = {};                   // The error reply for a malformed payload.
+  OutcomeCode exceeded = OutcomeCode::kOk;  // The limit that the value exceeds.
   bool is_string = true;
   bool has_field_ttls = false;
   Value value = {};  // The string, or the request that writes the collection.
 };
 
+/// Allows twice the usual number of elements, because streams have that higher limit. Other types
+/// are checked against the usual limit later, when the key is written.
+constexpr size_t kRestoredElementsMax = 2 * types::kElementsMax;
+
+/// Returns how far a payload may expand. A collection may take as much memory as an ordinary
+/// command of the payload's size can, and request-memory-limit on top of that.
+rdb::ContentLimits expansion_limits(Call& call, std::string_view payload) {
+  constexpr uint64_t kMemoryPerPayloadByte = 32;
+  constexpr uint64_t kMemoryPerElement = 256;
+  constexpr uint64_t kMemoryPerByte = 4;
+  const uint64_t value_bytes_max = call.hub().settings().value_bytes_max();
+  if (payload.starts_with(static_cast<char>(rdb::ValueType::kString))) {
+    return {value_bytes_max, 0};
+  }
+  const uint64_t memory = call.memory_limit() + kMemoryPerPayloadByte * payload.size();
+  return {std::min(value_bytes_max, memory / kMemoryPerByte),
+          std::min<uint64_t>(kRestoredElementsMax, memory / kMemoryPerElement)};
+}
+
 /// Any thread may call this. A string in the result may refer to the payload's memory.
-Restored decode_restored(const Value& payload, uint64_t bytes_max) {
+Restored decode_restored(const Value& payload, const rdb::ContentLimits& limits,
+                         uint64_t value_bytes_max) {
   rdb::Contents contents;
   std::string_view items;
+  rdb::DecodeError error = rdb::DecodeError::kNone;
   if (uint8_t type = kTypeString; record::decode_native_dump(payload.bytes(), &type, &items)) {
     contents.type = type;
     contents.string = items;
+    if (type != kTypeString &&
+        types::ItemReader(items).count() / types::data_type(type).traits().items_per_element() >
+            limits.elements_max) {
+      error = rdb::DecodeError::kTooManyElements;
+    }
   } else if (!rdb::is_payload(payload.bytes())) {
     return {"ERR DUMP payload version or checksum are wrong"};
   } else {
-    // Allow twice the usual number of elements here, because streams have that higher limit. Other
-    // types are checked against the usual limit later, when the key is written.
-    const rdb::DecodeError error =
-        rdb::decode_payload(payload.bytes(), {bytes_max, 2 * types::kElementsMax}, &contents);
-    if (error != rdb::DecodeError::kNone) {
-      return {error_of(error, payload.bytes())};
-    }
+    error = rdb::decode_payload(payload.bytes(), limits, &contents);
     items = contents.items.bytes();
   }
-  if (contents.type == kTypeString) {
+  if (error == rdb::DecodeError::kTooLong) {
+    return {.exceeded = limits.bytes_max < value_bytes_max ? OutcomeCode::kRequestTooLarge
+                                                           : OutcomeCode::kTooLong};
+  }
+  if (error == rdb::DecodeError::kTooManyElements) {
+    return {.exceeded = limits.elements_max < kRestoredElementsMax ? OutcomeCode::kRequestTooLarge
+                                                                   : OutcomeCode::kTooManyElements};
+  }
+  if (error == rdb::DecodeError::kUnknownType) {
+    return {"ERR Bad data format: " + rdb::describe_unsupported_value(payload.bytes()) +
+            " is not supported"};
+  }
+  if (error == rdb::DecodeError::kNone && contents.type == kTypeString) {
     return {.value = contents.unpacked.empty() ? payload.slice(contents.string)
                                                : Value::taken(std::move(contents.unpacked))};
   }
   types::ElementRequest request;
-  if (!read_elements(contents.type, items, &request)) {
-    return {error_of(rdb::DecodeError::kMalformed, payload.bytes())};
+  if (error != rdb::DecodeError::kNone || !read_elements(contents.type, items, &request)) {
+    return {"ERR Bad data format"};
   }
   return {.is_string = false,
           .has_field_ttls =
@@ -191,6 +206,9 @@ Restored decode_restored(const Value& payload, uint64_t bytes_max) {
 
 /// If the value cannot be restored, writes an error reply and returns true.
 bool refuses_to_restore(Call& call, const Restored& restored) {
+  if (restored.exceeded != OutcomeCode::kOk) {
+    return call.failed(failure(restored.exceeded));
+  }
   if (!restored.error.empty()) {
     call.error(restored.error);
     return true;
@@ -224,10 +242,12 @@ class StagedRestore final : public Stages {
   void begin(Call& call) override {
     const auto restored = std::make_shared<Restored>();
     const auto decode = [restored, payload = Value::kept(arg(3)),
+                         limits = expansion_limits(call, arg(3)),
                          bytes_max = call.hub().settings().value_bytes_max()] {
-      *restored = decode_restored(payload, bytes_max);
+      *restored = decode_restored(payload, limits, bytes_max);
     };
-    call.compute(arg(3).size(), decode, [this, restored](Call& later) {
+    constexpr size_t kExpansionMax = 88;  // The best ratio of LZF.
+    call.compute(kExpansionMax * arg(3).size(), decode, [this, restored](Call& later) {
       if (refuses_to_restore(later, *restored)) {
         return;
       }
@@ -252,14 +272,19 @@ class StagedRestore final : public Stages {
 /// commands have finished. A pipeline therefore cannot hold many large decoded values at once.
 void restore_payload(Call& call, const Operation& write, std::optional<KeyUse> usage) {
   const std::string_view payload = call.arg(3);
-  if (usage || payload.size() > Call::kInlineBytesMax) {
+  const bool is_small = !usage && payload.size() <= Call::kInlineBytesMax;
+  // The event loop gives up as soon as a small payload turns out to hold a large value.
+  rdb::ContentLimits limits = expansion_limits(call, payload);
+  limits = {std::min<uint64_t>(limits.bytes_max, 8 * Call::kInlineBytesMax),
+            std::min(limits.elements_max, Call::kInlineBytesMax / 4)};
+  Restored restored =
+      is_small ? decode_restored(Value::borrowed(payload), limits, limits.bytes_max) : Restored();
+  if (!is_small || restored.exceeded != OutcomeCode::kOk) {
     if (!call.stall_until_first()) {
       call.start(std::make_unique<StagedRestore>(write, usage));
     }
     return;
   }
-  Restored restored =
-      decode_restored(Value::borrowed(payload), call.hub().settings().value_bytes_max());
   if (refuses_to_restore(call, restored)) {
     return;
   }

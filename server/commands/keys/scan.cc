@@ -67,8 +67,10 @@ class KeyScan : public session::Task {
     for (ScannedKey& key : page.keys) {
       if (database_of(key.key) == database) {
         key.key.erase(0, key.key.size() - key_name(key.key).size());
-        if (!call.session().info().is_console || call.session().user().may_read_key(key.key)) {
-          take(key);
+        if ((!call.session().info().is_console || call.session().user().may_read_key(key.key)) &&
+            !take(key)) {
+          ended_ = true;
+          return call.error(resp::kGlobTooCostlyError);
         }
         ++seen_;
       } else {
@@ -91,7 +93,8 @@ class KeyScan : public session::Task {
   /// Returns whether half the timeout has passed, so that another page might not finish in time.
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
-  virtual void take(ScannedKey& key) = 0;
+  /// Returns false if the key takes too long to match.
+  virtual bool take(ScannedKey& key) = 0;
   /// Returns a prefix that all wanted keys have.
   virtual std::string key_prefix() const { return {}; }
   /// Returns the size of the keys that have been collected for the reply.
@@ -151,14 +154,9 @@ class KeyScan : public session::Task {
 };
 
 struct Filter {
-  std::optional<std::string> pattern;
+  std::string pattern = "*";
   std::optional<uint8_t> type;
   bool matches_nothing = false;  // Set if TYPE names an unknown type, which matches no key.
-
-  bool passes(const ScannedKey& key) const {
-    return !matches_nothing && (!type || key.type == *type) &&
-           (!pattern || resp::glob_match(*pattern, key.key));
-  }
 };
 
 /// A scan that replies with the keys that pass a filter.
@@ -175,18 +173,25 @@ class FilteredScan : public KeyScan {
   }
 
  private:
-  void take(ScannedKey& key) final {
-    if (filter_.passes(key)) {
+  bool take(ScannedKey& key) final {
+    if (filter_.matches_nothing || (filter_.type && key.type != *filter_.type)) {
+      return true;
+    }
+    const resp::GlobMatch match = glob_.match(filter_.pattern, key.key);
+    if (match == resp::GlobMatch::kYes) {
       keys_.add(key.key);
     }
+    return match != resp::GlobMatch::kTooCostly;
   }
   std::string key_prefix() const final {
-    return filter_.pattern ? filter_.pattern->substr(0, filter_.pattern->find_first_of("*?[\\"))
-                           : "";
+    constexpr size_t kPrefixBytesMax = 1024;  // It is sent again for each page.
+    const std::string start = filter_.pattern.substr(0, kPrefixBytesMax);
+    return start.substr(0, start.find_first_of("*?[\\"));
   }
   size_t kept_bytes() const final { return keys_.size(); }
 
   Filter filter_;
+  resp::GlobMatcher glob_;
   types::ItemWriter keys_;
 };
 
@@ -233,7 +238,10 @@ class RandomKey final : public KeyScan {
  private:
   static constexpr uint32_t kPageKeys = 16;
 
-  void take(ScannedKey& key) override { keys_.push_back(std::move(key.key)); }
+  bool take(ScannedKey& key) override {
+    keys_.push_back(std::move(key.key));
+    return true;
+  }
   bool wants_more() const override {
     // The scan starts at a random cursor, so it has seen all keys only when it reaches the end for
     // the second time.

@@ -258,7 +258,10 @@ class Sort final : public StoreCollection {
     patterns_ = patterns;
     after_lookups_ = next;
     batch_size_ = 1;
-    memory_.add(table_->rows.size() * patterns.size() * kItemBytes);
+    for (const std::string_view pattern : patterns) {
+      // The keys that a pattern names stay locked until the command ends.
+      memory_.add(table_->rows.size() * (kItemBytes + pattern.size()));
+    }
     if (!call.lacks_memory(memory_)) {
       look_up_from(call, 0);
     }
@@ -275,13 +278,15 @@ class Sort final : public StoreCollection {
     if (count == 0) {
       return (this->*after_lookups_)(call);
     }
-    lookups_.resize(count);
+    lookups_.clear();
     std::vector<std::string> requests(count);
     std::vector<Operation> reads;
-    for (size_t i = 0; i < count; ++i) {
-      lookups_[i] = lookup_of(pattern_at(first + i), element_at(first + i));
-      if (lookups_[i]) {
-        reads.push_back(read_of(call, *lookups_[i], &requests[i]));
+    lookups_.reserve(count);  // The reads point into it.
+    for (size_t i = 0, bytes = 0; i < count && bytes <= Call::kInlineBytesMax; ++i) {
+      bytes += pattern_at(first + i).size() + element_at(first + i).size();
+      if (const auto& lookup =
+              lookups_.emplace_back(lookup_of(pattern_at(first + i), element_at(first + i)))) {
+        reads.push_back(read_of(call, *lookup, &requests[i]));
       }
     }
     submit_all(call, reads, [this, first](Call& later, std::vector<Outcome>& outcomes) {
@@ -309,7 +314,7 @@ class Sort final : public StoreCollection {
           return;
         }
         value = value_of(*outcome++, call.now_ms());
-        memory_.add(lookups_[i]->key.size());  // The key stays locked until the command ends.
+        memory_.add(element_at(first + i).size());  // It is part of the key's name.
       } else if (pattern_at(first + i) == "#") {
         value = element_at(first + i);
       }
@@ -320,7 +325,7 @@ class Sort final : public StoreCollection {
       }
       value ? table_->found.add(*value) : table_->found.add_missing();
       largest_bytes_ = std::max(largest_bytes_, bytes);
-      work += kLookupBytes + bytes;
+      work += kLookupBytes + bytes + pattern_at(first + i).size() + element_at(first + i).size();
     }
     batch_size_ = read_window(largest_bytes_);
     call.pace(work,

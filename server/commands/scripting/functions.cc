@@ -173,8 +173,13 @@ void run_function_list(Call& call) {
   const auto table = call.hub().scripts().catalog().table();
   std::vector<const catalog::Library*> wanted;
   wanted.reserve(table->libraries.size());
+  resp::GlobMatcher glob(resp::GlobMatcher::Many::kTexts, resp::GlobCase::kInsensitive);
   for (const auto& [name, library] : table->libraries) {
-    if (!pattern || resp::glob_match(*pattern, name, resp::GlobCase::kInsensitive)) {
+    const resp::GlobMatch match = glob.match(pattern.value_or("*"), name);
+    if (match == resp::GlobMatch::kTooCostly) {
+      return call.error(resp::kGlobTooCostlyError);
+    }
+    if (match == resp::GlobMatch::kYes) {
       wanted.push_back(library.get());
     }
   }

@@ -59,7 +59,7 @@ bool may_await_other_nodes(Call& call) {
 
 void run_script_load(Call& call) {
   const bool was_loaded = call.hub().scripts().catalog().is_loaded(scripts::sha1_hex(call.arg(2)));
-  std::string error(session::kScriptCacheFull);
+  std::string error = "ERR the script is larger than 64 MB; pass its data as arguments";
   const std::shared_ptr<const catalog::Script> script =
       session::cache_script(call.hub().scripts(), call.arg(2), &error);
   std::optional<catalog::CatalogUpdate> update;

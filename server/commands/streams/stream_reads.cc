@@ -86,6 +86,7 @@ class ReadStreams final : public Stages {
       std::iota(keys_.begin(), keys_.end(), 0);
     }
     results_.assign(options_.keys, Outcome{});
+    has_delivered_ = false;
     memory_ = call.memory();
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
     const bool needs_metadata =
@@ -121,6 +122,7 @@ class ReadStreams final : public Stages {
     } else if (what == What::kReadGroup) {
       request.arguments = {arg(index), arg(options_.group), arg(options_.group + 1)};
       request.cursor = group_read_flags(call);
+      request.reply_bytes_max = call.memory_limit() / std::min(keys_.size(), batch_size(call));
       if (id) {
         request.arguments.push_back(types::bytes_of(*id));
       }
@@ -130,12 +132,12 @@ class ReadStreams final : public Stages {
     return request_operation(key_argument(call, index), request, bytes);
   }
 
+  /// A batch is limited because each read may scan a long stream.
+  static size_t batch_size(Call& call) { return call.session().internal().is_in_procedure ? 1 : 8; }
+
   /// Submits the next batch of requests, starting at position `first` of `keys_`.
   void submit_batch(Call& call, size_t first, What what) {
-    constexpr size_t kBatchSize =
-        8;  // The batch is limited because each read may scan a long stream.
-    const size_t end = std::min(
-        keys_.size(), first + (call.session().internal().is_in_procedure ? 1 : kBatchSize));
+    const size_t end = std::min(keys_.size(), first + batch_size(call));
     std::vector<std::string> bytes(end - first);
     std::vector<Operation> operations;
     operations.reserve(end - first);
@@ -187,12 +189,12 @@ class ReadStreams final : public Stages {
   /// Returns whether XREADGROUP has already assigned entries of any stream to the consumer. No
   /// other consumer will receive those entries, so the reply must include them even if reading
   /// another stream fails.
-  bool has_delivered(const std::vector<Outcome>& outcomes) const {
+  bool has_delivered(const std::vector<Outcome>& outcomes) {
     const auto has_entries = [](const Outcome& outcome) {
       return outcome.code == OutcomeCode::kOk && outcome.has_value && outcome.value.size() > 0;
     };
-    return std::any_of(outcomes.begin(), outcomes.end(), has_entries) ||
-           std::any_of(results_.begin(), results_.end(), has_entries);
+    has_delivered_ = has_delivered_ || std::ranges::any_of(outcomes, has_entries);
+    return has_delivered_;
   }
   static void leave_out_failed(std::vector<Outcome>* outcomes) {
     for (Outcome& outcome : *outcomes) {
@@ -229,6 +231,13 @@ class ReadStreams final : public Stages {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
       memory_.add_value(outcomes[i].value.size());
+      if (is_group_read() && outcomes[i].applied) {
+        const size_t entries =
+            options_.no_ack ? 0 : types::ItemReader(outcomes[i].value.bytes()).count() / 2;
+        // A stream without entries still stores the consumer.
+        memory_.add(types::delivery_bytes(std::max<size_t>(entries, 1), arg(options_.group),
+                                          arg(options_.group + 1)));
+      }
       results_[key] = std::move(outcomes[i]);
     }
   }
@@ -285,6 +294,7 @@ class ReadStreams final : public Stages {
   std::vector<uint32_t> keys_;     // The keys of the current attempt.
   std::vector<Outcome> results_;   // The outcome for each key.
   session::RequestMemory memory_;  // Includes the values in `results_`.
+  bool has_delivered_ = false;
   std::optional<KeyWait> wait_;
   // Whether this attempt only checks that the streams and groups still exist. A blocked XREADGROUP
   // checks periodically, because deleting a stream or group does not wake it.

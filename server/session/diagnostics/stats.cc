@@ -21,11 +21,21 @@ uint64_t LatencyHistogram::bound_of(uint64_t per_mille) const {
 
 void SessionStats::count_error(std::string_view text, uint64_t count) {
   error_replies += count;
-  const std::string_view prefix = text.substr(0, text.find(' '));
+  // A script can return any text as an error, and the prefix becomes a name in INFO and /metrics.
+  constexpr size_t kPrefixBytesMax = 48;
+  text = text.substr(0, kPrefixBytesMax);
+  std::string prefix(text.substr(0, text.find(' ')));
+  std::ranges::replace_if(
+      prefix,
+      [](char byte) {
+        return byte < '!' || byte > '~' ||
+               std::string_view("#:,=\"\\").find(byte) != std::string_view::npos;
+      },
+      '_');
   if (const auto known = std::ranges::find(errors, prefix, &Error::prefix); known != errors.end()) {
     known->count += count;
   } else if (errors.size() < kErrorPrefixesMax) {
-    errors.push_back({std::string(prefix), count});
+    errors.push_back({std::move(prefix), count});
   }
 }
 

@@ -7,6 +7,22 @@
 
 namespace kindred::session {
 
+/// A subscriber whose pattern takes too long would miss the message, so it is disconnected, like
+/// one that reads too slowly.
+void PubSub::visit_matching(std::string_view channel, const auto& visit) {
+  resp::GlobMatcher glob(resp::GlobMatcher::Many::kPatterns);
+  for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
+    const resp::GlobMatch match = glob.match(pattern, channel);
+    if (match == resp::GlobMatch::kYes) {
+      visit(pattern, listeners);
+    } else if (match == resp::GlobMatch::kTooCostly && kill_) {
+      for (const SessionId id : listeners) {
+        kill_(id, "its PSUBSCRIBE patterns take too long to match; use fewer or simpler ones");
+      }
+    }
+  }
+}
+
 size_t PubSub::publish(const Publication& publication) {
   size_t receivers = 0;
   const auto deliver = [&](const std::vector<SessionId>& listeners, std::string_view kind,
@@ -31,11 +47,9 @@ size_t PubSub::publish(const Publication& publication) {
     deliver(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
   }
   if (!publication.to_shard_channel) {
-    for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
-      if (resp::glob_match(pattern, publication.channel)) {
-        deliver(listeners, "pmessage", &pattern);
-      }
-    }
+    visit_matching(publication.channel, [&](const std::string& pattern, const auto& listeners) {
+      deliver(listeners, "pmessage", &pattern);
+    });
   }
   return receivers;
 }
@@ -55,18 +69,25 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
       break;
     case notifications::PollQuery::Kind::kReceivers:
       tally[""] = listeners_of(words[0]);
-      for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
-        tally[""] +=
-            !query.of_shard_channels && resp::glob_match(pattern, words[0]) ? listeners.size() : 0;
+      if (!query.of_shard_channels) {
+        visit_matching(words[0], [&](const std::string&, const auto& listeners) {
+          tally[""] += listeners.size();
+        });
       }
       break;
-    case notifications::PollQuery::Kind::kChannels:
+    case notifications::PollQuery::Kind::kChannels: {
+      resp::GlobMatcher glob;
       for (const auto& [name, listeners] : channels_.of(kind)) {
-        if (resp::glob_match(words[0], name)) {
+        const resp::GlobMatch match = glob.match(words[0], name);
+        if (match == resp::GlobMatch::kTooCostly) {
+          return {{name, kUndecided}};
+        }
+        if (match == resp::GlobMatch::kYes) {
           tally[name] = listeners.size();
         }
       }
       break;
+    }
     case notifications::PollQuery::Kind::kListeners:
       for (const std::string& name : words) {
         tally[name] = listeners_of(name);

@@ -17,13 +17,18 @@ namespace kindred::session {
 /// Delivers pub/sub messages, keyspace events and MONITOR lines to the clients of one worker.
 class PubSub {
  public:
+  /// The count of a channel in an answer to PUBSUB CHANNELS if the pattern took too long to match.
+  static constexpr uint64_t kUndecided = uint64_t{1} << 40;
+
   using Write = std::function<void(resp::ReplyWriter&)>;
   /// Sends a push message to a session by calling the given function with the session's writer.
   using Push = std::function<void(SessionId, const Write&)>;
+  /// Disconnects a session for the given reason.
+  using Kill = std::function<void(SessionId, std::string_view)>;
 
   /// `node_monitors` counts the MONITOR clients of all workers and must outlive this object.
-  PubSub(std::atomic<uint32_t>& node_monitors, Push push)
-      : node_monitors_(node_monitors), push_(std::move(push)) {}
+  PubSub(std::atomic<uint32_t>& node_monitors, Push push, Kill kill = {})
+      : node_monitors_(node_monitors), push_(std::move(push)), kill_(std::move(kill)) {}
 
   Channels& channels() { return channels_; }
   /// Delivers a message to this worker's subscribers and returns their number.
@@ -41,8 +46,12 @@ class PubSub {
   void send_to_monitors(std::string_view line);
 
  private:
+  /// Calls `visit(pattern, listeners)` for each subscribed pattern that matches the channel.
+  void visit_matching(std::string_view channel, const auto& visit);
+
   std::atomic<uint32_t>& node_monitors_;
   Push push_;
+  Kill kill_;
   Channels channels_;
   std::vector<SessionId> monitors_;
 };

@@ -76,9 +76,8 @@ std::shared_ptr<const catalog::Script> cache_script(WorkerScripts& scripts, std:
     *error = "ERR " + reason;
   } else if (!scripts.engine().compile(*known, &reason)) {
     *error = "ERR Error compiling script (new function): " + reason;
-  } else if (!scripts.catalog().cache_script(known)) {
-    *error = kScriptCacheFull;
   } else {
+    scripts.catalog().cache_script(known);
     return known;
   }
   return nullptr;
@@ -122,8 +121,7 @@ bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
     if (request->script == nullptr || request->script->sha != request->sha) {
       return false;
     }
-    // The script runs even if the cache is full.
-    static_cast<void>(scripts.catalog().cache_script(request->script));
+    scripts.catalog().cache_script(request->script);
   }
   return scripts.engine().compile(*request->script, &error);
 }

@@ -45,7 +45,4 @@ struct ScriptRequest {
 /// does not have the code, in which case the request must be sent again with the source.
 [[nodiscard]] bool find_script_code(WorkerScripts& scripts, ScriptRequest* request);
 
-inline constexpr std::string_view kScriptCacheFull =
-    "OOM the script cache is full; see SCRIPT FLUSH";
-
 }  // namespace kindred::session

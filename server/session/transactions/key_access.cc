@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/types/element_request.h"
 #include "replication/types/execution/large_strings.h"
+#include "replication/types/stream/stream_requests.h"
 #include "replication/types/string/bitfield.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
@@ -17,6 +19,29 @@ namespace {
 /// the leader.
 constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
+
+/// Returns the memory that a write keeps until the commit.
+uint64_t written_bytes(const Operation& write) {
+  constexpr uint64_t kElementOverheadBytes = 64;
+  const auto elements = types::element_write_of(write);
+  return write.value.size() + (elements ? kElementOverheadBytes * elements->arguments : 0);
+}
+
+/// Returns the memory of the entries that XREADGROUP, XCLAIM or XAUTOCLAIM has made pending.
+uint64_t pending_bytes(const Operation& write, const Outcome& outcome) {
+  using enum types::ElementRequest::What;
+  const auto head = types::element_write_of(write);
+  types::ElementRequest request;
+  if (!head || (head->what != kReadGroup && head->what != kClaim && head->what != kClaimNext) ||
+      !types::decode_request(write.value.bytes(), &request)) {
+    return 0;
+  }
+  // The reply has two items for each entry, or one with JUSTID.
+  const size_t items = types::ItemReader(outcome.value.bytes()).count();
+  return types::delivery_bytes(head->what == kReadGroup ? items / 2 : items,
+                               types::stream_argument(request, 1),
+                               types::stream_argument(request, 2));
+}
 
 /// Returns the byte offsets at which SETRANGE, SETBIT or BITFIELD writes.
 std::vector<uint64_t> edited_offsets(const Operation& write) {
@@ -136,7 +161,7 @@ bool KeyAccess::has_memory_for(const Operation& operation) {
   }
   count_padding(operation);
   RequestMemory after = memory_;
-  after.add_value(is_write(operation.kind) ? operation.value.size() : 0);
+  after.add_value(is_write(operation.kind) ? written_bytes(operation) : 0);
   if (after.exceeds(hub_.settings().request_memory_bytes_max)) {
     refuse_as_too_large();
     return false;
@@ -188,8 +213,8 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
     last_dot_ = outcome.dot;
     last_written_.database = key.database;
     last_written_.name = key.key;
-    memory_.add(kWriteOverheadBytes + key.key.size());
-    memory_.add_value(operation.value.size());
+    memory_.add(kWriteOverheadBytes + key.key.size() + pending_bytes(operation, outcome));
+    memory_.add_value(written_bytes(operation));
     if ((request_.wanted_changes & notifications::kWantChangedKeys) != 0) {
       changed_.insert(last_written_);
     }

@@ -19,7 +19,7 @@ std::shared_ptr<const catalog::Script> script(const std::string& body) {
 
 TEST(CatalogScripts, FindsByDigestInAnyCase) {
   scripting::SharedCatalog store;
-  EXPECT_TRUE(store.cache_script(script("return 5")));
+  store.cache_script(script("return 5"));
   EXPECT_EQ(store.find_script("4CA238F611C9D0AE4E9A75A5DBAC22AEDC379801")->body, "return 5");
   EXPECT_EQ(store.find_script("4ca238f6"), nullptr);
 }
@@ -29,7 +29,7 @@ TEST(CatalogScripts, EvictsUnusedScriptsButKeepsLoadedOnes) {
   const std::string large(1 << 20, ' ');
   EXPECT_TRUE(store.load_script(script("loaded"), 10));
   for (int i = 0; i < 100; ++i) {
-    EXPECT_TRUE(store.cache_script(script(std::to_string(i) + large)));
+    store.cache_script(script(std::to_string(i) + large));
     EXPECT_NE(store.find_script(scripts::sha1_hex("0" + large)), nullptr);
   }
   EXPECT_TRUE(store.has_script(scripts::sha1_hex("loaded")));
@@ -38,17 +38,16 @@ TEST(CatalogScripts, EvictsUnusedScriptsButKeepsLoadedOnes) {
   EXPECT_LE(store.script_count(), 64U);
 }
 
-TEST(CatalogScripts, LoadFailsWhenFull) {
+TEST(CatalogScripts, LoadEvictsTheOldestScriptsWhenFull) {
   scripting::SharedCatalog store;
   const std::string large(1 << 24, ' ');
-  for (int i = 0; i < 3; ++i) {
-    EXPECT_TRUE(store.load_script(script(std::to_string(i) + large), 10));
+  for (uint64_t i = 0; i < 4; ++i) {
+    EXPECT_TRUE(store.load_script(script(std::to_string(i) + large), 10 + i));
   }
-  EXPECT_FALSE(store.load_script(script("3" + large), 10));
-  EXPECT_TRUE(store.load_script(script("small"), 10));
-  store.flush_scripts(10);
-  EXPECT_EQ(store.script_count(), 0U);
-  EXPECT_TRUE(store.load_script(script("3" + large), 10));
+  EXPECT_EQ(store.script_count(), 2U);
+  EXPECT_TRUE(store.has_script(scripts::sha1_hex("2" + large)));
+  EXPECT_FALSE(store.load_script(script(std::string(catalog::Catalog::kBytesMax, ' ')), 20));
+  EXPECT_EQ(store.script_count(), 2U);
 }
 
 void send_scripts(scripting::SharedCatalog& from, scripting::SharedCatalog& to) {
@@ -57,11 +56,33 @@ void send_scripts(scripting::SharedCatalog& from, scripting::SharedCatalog& to) 
   }));
 }
 
+TEST(CatalogScripts, AFullCatalogStopsNeitherEvalNorLoadOnAnyNode) {
+  scripting::SharedCatalog store;
+  scripting::SharedCatalog peer;
+  scripting::SharedCatalog away;
+  for (uint64_t i = 0; i < catalog::Catalog::kEntriesMax; ++i) {
+    peer.merge(store.load_script(script(std::to_string(i)), 10 + i / 100).value());
+  }
+  send_scripts(store, away);
+  store.cache_script(script("evaluated"));
+  EXPECT_TRUE(store.has_script(scripts::sha1_hex("evaluated")));
+  peer.merge(store.load_script(script("by a slower clock"), 5).value());
+  send_scripts(away, store);
+  send_scripts(store, away);
+  for (scripting::SharedCatalog* node : {&store, &peer, &away}) {
+    EXPECT_TRUE(node->has_script(scripts::sha1_hex("by a slower clock")));
+    EXPECT_TRUE(node->has_script(scripts::sha1_hex("2500")));
+    EXPECT_FALSE(node->has_script(scripts::sha1_hex("0")));
+    EXPECT_EQ(node->with_lock(catalog::CatalogSync::compare),
+              store.with_lock(catalog::CatalogSync::compare));
+  }
+}
+
 TEST(CatalogScripts, LoadingACachedScriptCountsItOnce) {
   scripting::SharedCatalog store;
   scripting::SharedCatalog other;
-  EXPECT_TRUE(store.cache_script(script("both")));
-  EXPECT_TRUE(other.cache_script(script("both")));
+  store.cache_script(script("both"));
+  other.cache_script(script("both"));
   other.merge(store.load_script(script("both"), 10).value());
   EXPECT_EQ(store.script_count(), 1U);
   EXPECT_EQ(other.script_count(), 1U);
