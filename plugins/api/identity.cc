@@ -85,8 +85,7 @@ Status read_identity(const std::string& dir, Identity* identity) {
       layout_word >> identity->host_layout;
   const std::string text = text_of(*identity);
   // Comparing the file with the re-encoded identity also validates the header and field names.
-  // Also accept a file without a checksum line, because the first release did not write one.
-  if (!lines || (content != text + checksum_line(text) && content != text)) {
+  if (!lines || content != text + checksum_line(text)) {
     return malformed(path);
   }
   return Status();

@@ -191,9 +191,6 @@ struct CommandSpec {
   /// True if each use is logged with the user and the address, because the command can destroy data
   /// or changes how the node or cluster runs.
   bool audited = false;
-  /// True for a command on keys that a leader running Kindred 0.9 would not recognize. This is set
-  /// automatically from `since`.
-  bool needs_protocol8 = false;
 
   // Returns true if `count` arguments, including the command names, satisfy the arity.
   constexpr bool accepts_arg_count(size_t count) const {

@@ -89,7 +89,6 @@ void fill_defaults(CommandSpec& spec, std::string_view default_group) {
   }
   const KeyPositions& keys = spec.keys;
   spec.needs_cluster |= keys.first != 0 && !keys.flags.has(KeyFlag::kNotKey);
-  spec.needs_protocol8 = keys.first != 0 && spec.since >= "7.4";
   if (keys.count_at != 0 || keys.store_from != 0 || keys.are_streams) {
     spec.flags.add(CommandFlag::kMovablekeys);
   }

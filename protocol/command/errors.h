@@ -57,10 +57,6 @@ inline constexpr std::string_view kNoKeyArguments = "ERR The command has no key 
 inline constexpr std::string_view kInvalidCommand = "ERR Invalid command specified";
 inline constexpr std::string_view kInvalidArgCount =
     "ERR Invalid number of arguments specified for command";
-
-inline constexpr std::string_view kUpgradeUnfinished =
-    "ERR this command or option is not available until every node of the cluster has been "
-    "upgraded; finish the rolling upgrade first";
 }  // namespace error_text
 
 // Returns "ERR unknown command 'FOO', with args beginning with: 'a' 'b' ". `args` starts with the

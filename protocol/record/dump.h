@@ -7,7 +7,7 @@
 namespace kindred::record {
 
 // Kindred's own DUMP format: magic, version, type tag, value and checksum. DUMP uses it for a type
-// that has no encoding in Redis's format (protocol/rdb). Early releases used it for all types.
+// that has no encoding in Redis's format (protocol/rdb).
 
 [[nodiscard]] std::string encode_native_dump(uint8_t type, std::string_view value);
 /// Returns false if the input is invalid. `value` points into `dump`.

@@ -19,7 +19,6 @@ enum class StoredKind : uint8_t {
   kHint = 2,
   kRoundMark = 3,
   kSave = 4,
-  kElement = 5,  // Only earlier versions wrote these; see collection_record.h.
   kLogRecord = 7,
   kPage = 8,  // See page_record.h.
   kPageOwner = 9,

@@ -1,11 +1,11 @@
 #include "protocol/record/node_file.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "protocol/record/bytes.h"
+#include "protocol/record/conversion.h"
 #include "protocol/record/hash.h"
 
 namespace kindred::record {
@@ -14,18 +14,9 @@ namespace {
 
 constexpr std::string_view kNodeFileMagic = "KINDREDC";
 constexpr uint16_t kNodeFileVersion = 7;
-// These older versions are still written if no newer field is needed.
-constexpr uint16_t kVersionWithoutSettings = 6;
-constexpr uint16_t kVersionWithoutSites = 5;
-constexpr uint16_t kVersionWithoutDatabases = 4;
-// Format versions 1 to 3 can still be read but are never written.
-constexpr uint16_t kVersionWithoutLayers = 3;
-constexpr uint16_t kVersionWithoutKeyspaces = 2;
-constexpr uint16_t kVersionWithoutMoves = 1;
 // The smallest encoded member has two ids, four empty strings, two ports and a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
-constexpr uint8_t kMemberIsLeaving = 1;  // A bit in a member's flag byte.
-constexpr uint8_t kHasRegisters = 1;     // The bits in a keyspace's flag byte.
+constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 
 void write_address(ByteWriter& writer, const membership::Address& address) {
@@ -128,15 +119,6 @@ void write_users(ByteWriter& writer, const std::vector<membership::CommittedUser
   }
 }
 
-/// Returns true if the configuration uses databases, colocation or key migration, which need
-/// format 5.
-bool needs_databases(const membership::ClusterConfig& cluster) {
-  return !cluster.databases.empty() || cluster.key_migration.is_under_way() ||
-         std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
-           return keyspace.together || has_key_prefix(keyspace.pattern);
-         });
-}
-
 void write_databases(ByteWriter& writer, const membership::ClusterConfig& cluster) {
   writer.varint(cluster.databases.size());
   for (const membership::Database& database : cluster.databases) {
@@ -150,8 +132,8 @@ void write_databases(ByteWriter& writer, const membership::ClusterConfig& cluste
   write_keyspaces(writer, key_migration.other);
 }
 
-/// Calls `visit` for each field that format 6 added, in the order of their encoding. All of them
-/// default to zero or empty.
+/// Calls `visit` for the protocol version and for the fields that describe replication factors and
+/// data centres, in the order of their encoding.
 void visit_site_fields(auto& cluster, const auto& visit) {
   visit(cluster.protocol_version);
   visit(cluster.default_layer.max_replicas);
@@ -174,13 +156,6 @@ void visit_site_fields(auto& cluster, const auto& visit) {
   }
 }
 
-/// Returns true if the configuration has directives or eviction rules, which need format 7.
-bool needs_settings(const membership::ClusterConfig& cluster) {
-  const auto has_rule = [](const Keyspace& keyspace) { return keyspace.evict.has_value(); };
-  return !cluster.settings.empty() || std::ranges::any_of(cluster.keyspaces, has_rule) ||
-         std::ranges::any_of(cluster.key_migration.other, has_rule);
-}
-
 void write_settings(ByteWriter& writer, const membership::ClusterConfig& cluster) {
   writer.varint(cluster.settings.size());
   for (const membership::CommittedSetting& setting : cluster.settings) {
@@ -195,23 +170,6 @@ void write_settings(ByteWriter& writer, const membership::ClusterConfig& cluster
       }
     }
   }
-}
-
-/// Returns the oldest format that can hold the configuration.
-uint16_t version_for(const membership::ClusterConfig& cluster) {
-  if (needs_settings(cluster)) {
-    return kNodeFileVersion;
-  }
-  bool has_sites = std::ranges::any_of(cluster.staged, [](const auto& change) {
-    return change.kind > membership::ChangeKind::kReplace;
-  });
-  visit_site_fields(cluster, [&]<typename Field>(const Field& field) {
-    has_sites = has_sites || field != Field{};
-  });
-  if (has_sites) {
-    return kVersionWithoutSettings;
-  }
-  return needs_databases(cluster) ? kVersionWithoutSites : kVersionWithoutDatabases;
 }
 
 struct SiteFieldWriter {
@@ -367,12 +325,12 @@ std::vector<membership::Ancestor> read_ancestors(ByteReader& reader) {
   return ancestors;
 }
 
-Keyspaces read_keyspaces(ByteReader& reader, uint16_t version) {
+Keyspaces read_keyspaces(ByteReader& reader) {
   constexpr size_t kKeyspaceBytesMin = 2 + 3 + 2 + 8;
   Keyspaces keyspaces(reader.count(kKeyspaceBytesMin, kKeyspacesMax));
   for (Keyspace& keyspace : keyspaces) {
     keyspace.pattern = read_text(reader);
-    keyspace.replicas = version > kVersionWithoutLayers ? reader.u8() : 0;
+    keyspace.replicas = reader.u8();
     keyspace.read = reader.u8();
     keyspace.write = reader.u8();
     const uint8_t flags = reader.u8();
@@ -431,7 +389,7 @@ void read_databases(ByteReader& reader, membership::ClusterConfig* cluster) {
   }
   key_migration.since_epoch = reader.u64();
   key_migration.driver = reader.u64();
-  key_migration.other = read_keyspaces(reader, kNodeFileVersion);
+  key_migration.other = read_keyspaces(reader);
 }
 
 void read_settings(ByteReader& reader, membership::ClusterConfig* cluster) {
@@ -449,47 +407,7 @@ void read_settings(ByteReader& reader, membership::ClusterConfig* cluster) {
   }
 }
 
-/// Reads the fields that successive format versions appended after the ring.
-void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
-                       membership::ClusterConfig* cluster) {
-  if (version == kVersionWithoutMoves) {
-    return;
-  }
-  for (membership::Member& member : cluster->members) {
-    const uint8_t flags = reader.u8();
-    member.is_leaving = flags == kMemberIsLeaving;
-    if (flags > kMemberIsLeaving) {
-      reader.fail();
-    }
-  }
-  cluster->moves = read_moves(reader);
-  cluster->epochs = read_epochs(reader, partition_count);
-  cluster->staged = read_staged(reader);
-  cluster->ancestors = read_ancestors(reader);
-  if (version == kVersionWithoutKeyspaces) {
-    return;
-  }
-  cluster->keyspaces = read_keyspaces(reader, version);
-  cluster->users = read_users(reader);
-  if (version == kVersionWithoutLayers) {
-    return;
-  }
-  cluster->layers = read_layers(reader);
-  if (version > kVersionWithoutDatabases) {
-    read_databases(reader, cluster);
-  }
-  if (version > kVersionWithoutSites) {
-    visit_site_fields(*cluster, SiteFieldReader{reader});
-  }
-  if (version > kVersionWithoutSettings) {
-    read_settings(reader, cluster);
-  }
-  if (version != version_for(*cluster)) {
-    reader.fail();
-  }
-}
-
-void read_fields(ByteReader& reader, uint16_t version, membership::ClusterConfig* cluster) {
+void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
   cluster->cluster_id = reader.u64();
   cluster->generation = reader.u32();
   cluster->epoch = reader.u64();
@@ -505,7 +423,18 @@ void read_fields(ByteReader& reader, uint16_t version, membership::ClusterConfig
     cluster->tag_keys.push_back(read_tag_key(reader));
   }
   RingFields ring = read_ring(reader);
-  read_later_fields(reader, version, ring.partition_count, cluster);
+  for (membership::Member& member : cluster->members) {
+    member.is_leaving = reader.boolean();
+  }
+  cluster->moves = read_moves(reader);
+  cluster->epochs = read_epochs(reader, ring.partition_count);
+  cluster->staged = read_staged(reader);
+  cluster->ancestors = read_ancestors(reader);
+  cluster->keyspaces = read_keyspaces(reader);
+  cluster->users = read_users(reader);
+  cluster->layers = read_layers(reader);
+  read_databases(reader, cluster);
+  visit_site_fields(*cluster, SiteFieldReader{reader});
   cluster->ring = make_ring(reader, std::move(ring), 1 + cluster->layers.size());
 }
 
@@ -514,8 +443,7 @@ void read_fields(ByteReader& reader, uint16_t version, membership::ClusterConfig
 void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) {
   out->assign(kNodeFileMagic);
   ByteWriter writer(out);
-  const uint16_t version = version_for(cluster);
-  writer.u16(version);
+  writer.u16(kNodeFileVersion);
   writer.u64(cluster.cluster_id);
   writer.u32(cluster.generation);
   writer.u64(cluster.epoch);
@@ -531,7 +459,7 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   }
   write_ring(writer, cluster.ring);
   for (const membership::Member& member : cluster.members) {
-    writer.u8(member.is_leaving ? kMemberIsLeaving : 0);
+    writer.boolean(member.is_leaving);
   }
   write_moves(writer, cluster.moves);
   write_epochs(writer, cluster.epochs);
@@ -540,15 +468,9 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_keyspaces(writer, cluster.keyspaces);
   write_users(writer, cluster.users);
   write_layers(writer, cluster.layers);
-  if (version > kVersionWithoutDatabases) {
-    write_databases(writer, cluster);
-  }
-  if (version > kVersionWithoutSites) {
-    visit_site_fields(cluster, SiteFieldWriter{writer});
-  }
-  if (version > kVersionWithoutSettings) {
-    write_settings(writer, cluster);
-  }
+  write_databases(writer, cluster);
+  visit_site_fields(cluster, SiteFieldWriter{writer});
+  write_settings(writer, cluster);
   writer.u64(hash64(*out));
 }
 
@@ -564,12 +486,18 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   if (version > kNodeFileVersion) {
     return ClusterBytes::kVersionNewer;
   }
+  if (version < kClusterFormatWithoutSettings) {
+    return ClusterBytes::kVersionOlder;
+  }
   *cluster = membership::ClusterConfig{};
-  if (version < kVersionWithoutMoves) {
+  read_fields(reader, cluster);
+  if (version != kClusterFormatWithoutSettings) {
+    read_settings(reader, cluster);
+  }
+  if (!reader.complete()) {
     return ClusterBytes::kDamaged;
   }
-  read_fields(reader, version, cluster);
-  return reader.complete() ? ClusterBytes::kValid : ClusterBytes::kDamaged;
+  return convert_cluster(cluster) ? ClusterBytes::kValid : ClusterBytes::kVersionOlder;
 }
 
 }  // namespace kindred::record

@@ -22,11 +22,12 @@ enum class ClusterBytes : uint8_t {
   kValid,
   kForeign,       // The bytes are not a cluster configuration.
   kVersionNewer,  // The configuration was written by a newer version of Kindred.
+  kVersionOlder,  // The configuration was written by a version before 0.10.
   kDamaged,       // The input is truncated, fails its checksum or has invalid fields.
 };
 
-/// Decodes a cluster configuration. `cluster` is unspecified unless the result is kValid.
-/// Thread-safe.
+/// Decodes a cluster configuration, and converts one that Kindred 0.10 stored. `cluster` is
+/// unspecified unless the result is kValid. Thread-safe.
 [[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes,
                                           membership::ClusterConfig* cluster);
 

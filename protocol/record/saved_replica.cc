@@ -14,7 +14,7 @@ namespace {
 // The format version. Also increase it if the digest of a key's state or the order of Merkle leaves
 // changes, because that makes saved trees invalid.
 constexpr uint8_t kSaveVersion = 4;
-// The marker has its own version, so that other releases still recognise a clean shutdown.
+// The marker has its own version, so that a change to the trees does not hide a clean shutdown.
 constexpr uint8_t kMarkerVersion = 3;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
 constexpr uint8_t kSaveLevelMax = 22;

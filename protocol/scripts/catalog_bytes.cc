@@ -1,10 +1,8 @@
 #include "protocol/scripts/catalog_bytes.h"
 
 #include <utility>
-#include <vector>
 
 #include "protocol/record/hash.h"
-#include "protocol/resp/number.h"
 #include "protocol/scripts/library.h"
 
 namespace kindred::scripts {
@@ -123,55 +121,6 @@ catalog::CatalogUpdate read_entries(record::ByteReader& reader, catalog::Catalog
   return update;
 }
 
-/// Consumes the next script from a file in the old format. Returns null if no valid script follows.
-std::shared_ptr<const catalog::Script> next_script(std::string_view* file) {
-  const size_t line = file->find('\n');
-  const size_t blank = file->find(' ');
-  if (line == std::string_view::npos || blank > line) {
-    return nullptr;
-  }
-  const auto size = resp::parse_int64(file->substr(blank + 1, line - blank - 1));
-  const std::string_view rest = file->substr(line + 1);
-  if (!size || *size < 0 || static_cast<uint64_t>(*size) > rest.size()) {
-    return nullptr;
-  }
-  std::string reason;
-  std::shared_ptr<const catalog::Script> script =
-      make_script(rest.substr(0, static_cast<size_t>(*size)), &reason);
-  if (script == nullptr || script->sha != file->substr(0, blank)) {
-    return nullptr;
-  }
-  file->remove_prefix(line + 1 + script->body.size());
-  return script;
-}
-
-/// Decodes a scripts file that an earlier Kindred version wrote. Each script is a line with its
-/// SHA-1 and size, followed by its source. The timestamps of the last flush and of each script may
-/// follow. Without them, the scripts count as older than any flush.
-bool decode_old_scripts_file(std::string_view file, catalog::CatalogUpdate* contents) {
-  constexpr std::string_view kStampsLine = "stamps\n";
-  std::vector<catalog::CatalogEntry*> in_file_order;
-  while (const auto script = next_script(&file)) {
-    catalog::CatalogEntry& entry = contents->entries[script->sha];
-    entry = {{1}, false, script};
-    in_file_order.push_back(&entry);
-  }
-  if (!file.starts_with(kStampsLine)) {
-    return file.empty() && !in_file_order.empty();
-  }
-  file.remove_prefix(kStampsLine.size());
-  if (!record::strip_checksum(&file) ||
-      file.size() != (1 + in_file_order.size()) * sizeof(uint64_t)) {
-    return false;
-  }
-  record::ByteReader reader(file);
-  contents->flushed.ms = reader.u64();
-  for (catalog::CatalogEntry* entry : in_file_order) {
-    entry->stamp.ms = reader.u64();
-  }
-  return true;
-}
-
 enum CatalogMessageType : uint8_t { kDigestMessage, kInventoryMessage, kUpdateMessage };
 
 }  // namespace
@@ -222,11 +171,7 @@ std::string encode_catalog_file(const catalog::CatalogUpdate& contents) {
 }
 
 bool decode_catalog_file(std::string_view file, catalog::CatalogUpdate* contents) {
-  if (!file.starts_with(char{kFormat})) {
-    return contents->kind == catalog::CatalogKind::kScripts &&
-           decode_old_scripts_file(file, contents);
-  }
-  if (!record::strip_checksum(&file) || file.empty()) {
+  if (!record::strip_checksum(&file) || !file.starts_with(char{kFormat})) {
     return false;
   }
   record::ByteReader reader(file.substr(1));

@@ -14,8 +14,8 @@ void write_catalog_message(record::ByteWriter& writer, const catalog::CatalogMes
 
 /// Encodes the file that stores one section of the catalog: its entries, then a checksum.
 [[nodiscard]] std::string encode_catalog_file(const catalog::CatalogUpdate& contents);
-/// Decodes the file of the section `contents->kind`. Returns false if the file is damaged.
-/// `contents` then holds only the entries, if any, that are known to be intact.
+/// Decodes the file of the section `contents->kind`. Returns false, and leaves `contents`
+/// unchanged, if the file is damaged.
 [[nodiscard]] bool decode_catalog_file(std::string_view file, catalog::CatalogUpdate* contents);
 
 }  // namespace kindred::scripts

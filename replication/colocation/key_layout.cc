@@ -5,22 +5,13 @@
 namespace kindred::colocation {
 namespace {
 
-/// If only the basic databases have been swapped, the result lists their ids as hexadecimal digits,
-/// as protocol version 7 requires. Otherwise it is a hash.
 uint64_t digest_of_order(const std::array<DatabaseId, kDatabases>& ids) {
   constexpr uint64_t kFnvPrime = 0x100000001b3;
-  uint64_t digits = 0;
   uint64_t hash = 0;
-  bool is_basic = true;
-  for (unsigned number = 0; number < kDatabases; ++number) {
-    hash = (hash ^ ids[number]) * kFnvPrime;
-    if (number < kBasicDatabases) {
-      digits = digits * kBasicDatabases + ids[number];
-    } else if (ids[number] != number) {
-      is_basic = false;
-    }
+  for (const DatabaseId id : ids) {
+    hash = (hash ^ id) * kFnvPrime;
   }
-  return is_basic ? digits : hash;
+  return hash;
 }
 
 }  // namespace
@@ -39,7 +30,6 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& clu
   moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : DatabaseSet();
   migrated_ =
       key_migration.phase == membership::KeyMigration::Phase::kMigrating ? moving_ : DatabaseSet();
-  // A list of ids with its lowest bit flipped is no other valid list, because it has an id twice.
   digest_ = digest_of_order(ids_) ^ (moving_.any() ? 1 : 0);
   is_plain_ =
       ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);

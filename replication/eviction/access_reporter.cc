@@ -21,8 +21,7 @@ void append_use(const KeyUse& use, std::vector<KeyUse>* uses) {
 }  // namespace
 
 void AccessReporter::add(uint16_t partition, const KeyUse& use, Now now) {
-  if (core_.topology.write_targets(partition).empty() ||
-      !core_.topology.cluster().supports(membership::kProtocolVersion8)) {
+  if (core_.topology.write_targets(partition).empty()) {
     return;
   }
   if (queued_.empty()) {

@@ -16,12 +16,8 @@ void Evictor::reconfigure() {
   }
   const CacheSettings& settings = core_.config.cache;
   const membership::ClusterConfig& cluster = core_.topology.cluster();
-  Rules rules{settings.evicts() && cluster.supports(membership::kProtocolVersion8),
-              settings.is_volatile(),
-              core_.replicas.size(),
-              cluster.flush_stamp,
-              cluster.keyspaces,
-              cluster.key_migration};
+  Rules rules{settings.evicts(),   settings.is_volatile(), core_.replicas.size(),
+              cluster.flush_stamp, cluster.keyspaces,      cluster.key_migration};
   if (rules != rules_) {
     victims_.reset();
     candidates_.reset();

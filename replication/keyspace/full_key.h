@@ -20,7 +20,7 @@ namespace kindred {
 using DatabaseId = uint8_t;
 /// Every node can store this many databases. The `databases` directive limits only its clients.
 inline constexpr unsigned kDatabases = 256;
-/// The number of databases in protocol version 7, and the default of the `databases` directive.
+/// The number of databases whose keys have the short prefix.
 inline constexpr unsigned kBasicDatabases = 16;
 
 /// A set of databases, in which bit i stands for the database with id i.

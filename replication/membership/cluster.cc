@@ -79,8 +79,7 @@ bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
     }
   }
   return numbers.count() == databases.size() &&
-         (databases.empty() || databases.size() == kBasicDatabases ||
-          databases.size() == kDatabases);
+         (databases.empty() || databases.size() == kDatabases);
 }
 
 }  // namespace

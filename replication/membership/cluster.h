@@ -190,14 +190,13 @@ struct ClusterConfig {
   std::vector<Layer> layers;
   std::vector<CommittedUser> users;  // Sorted by name, without duplicates.
   /// The state of each database, indexed by DatabaseId. An empty vector means that each database's
-  /// SELECT index equals its id and its flush timestamp equals `flush_stamp`. A vector from
-  /// protocol version 7 has only kBasicDatabases entries, and the others have never been flushed.
+  /// SELECT index equals its id and its flush timestamp equals `flush_stamp`.
   std::vector<Database> databases;
   KeyMigration key_migration;
   /// The history of `replicas`. Its fields are all empty until that setting is first changed.
   Layer default_layer = {};
-  /// The peer protocol version that all members support, or 0 if none has been recorded yet.
-  ProtocolVersion protocol_version = 0;
+  /// The peer protocol version that all members support.
+  ProtocolVersion protocol_version = kSupportedProtocols.newest;
   std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
@@ -215,12 +214,7 @@ struct ClusterConfig {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
   Database database(DatabaseId id) const {
-    return id < databases.size() ? databases[id]
-                                 : Database{id, databases.empty() ? flush_stamp : 0};
-  }
-  /// Returns the number of databases that every member can store.
-  unsigned supported_databases() const {
-    return supports(kProtocolVersion8) ? kDatabases : kBasicDatabases;
+    return id < databases.size() ? databases[id] : Database{id, flush_stamp};
   }
   /// Returns the id of the database with this SELECT number.
   DatabaseId database_numbered(uint8_t number) const;

@@ -36,8 +36,8 @@ std::string describe_change(const ClusterConfig& before, const ClusterConfig& af
   if (after.replicas != before.replicas) {
     text += ", N is now " + std::to_string(after.replicas);
   }
-  if (protocol_of(after) != protocol_of(before)) {
-    text += ", protocol version " + std::to_string(protocol_of(after));
+  if (after.protocol_version != before.protocol_version) {
+    text += ", protocol version " + std::to_string(after.protocol_version);
   }
   text += ": " + std::to_string(after.members.size()) + " members, " +
           std::to_string(after.moves.size()) + " partitions moving";

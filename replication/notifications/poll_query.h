@@ -38,7 +38,7 @@ struct PollQuery {
     /// The response to kScriptRuns for the request ID `number`. `words[0]` is the reason to abort
     /// the script, or an empty string to let it continue.
     kScriptVerdict,
-    /// Announces that a Sentinel client uses the service name `words[0]`. Needs protocol version 8.
+    /// Announces that a Sentinel client uses the service name `words[0]`.
     kSentinelName,
   };
   Kind kind = Kind::kNothing;

@@ -54,16 +54,10 @@ void fields(Io& io, Of<Io, LoggedReply>& reply) {
   io.wide(reply.finished_below);
 }
 
-/// Visits the fields that an effect has in the older storage formats 3 and 4.
-template <typename Io>
-void basic_fields(Io& io, Of<Io, KeyEffect>& change) {
-  io(change.key, change.highest, change.through, change.after);
-  io.shared(change.record);
-}
-
 template <typename Io>
 void fields(Io& io, Of<Io, KeyEffect>& change) {
-  basic_fields(io, change);
+  io(change.key, change.highest, change.through, change.after);
+  io.shared(change.record);
   io(change.versions);
   io.shared(change.locators);
 }
@@ -94,21 +88,14 @@ void fields(Io& io, Of<Io, DecisionRecord>& record) {
   io(record.transaction, record.request, record.participants);
 }
 
-/// Visits a log entry's fields except its two-phase commit records. The older storage format 3 has
-/// only these fields.
 template <typename Io>
-void basic_fields(Io& io, Of<Io, LogEntry>& entry) {
+void fields(Io& io, Of<Io, LogEntry>& entry) {
   io(entry.position, entry.previous_term, entry.must_sync);
   io(entry.effects, entry.replies, entry.observed_sets);
   io.check([&] {
     return entry.position.index != 0 && entry.previous_term <= entry.position.term &&
            are_sorted(entry.effects);
   });
-}
-
-template <typename Io>
-void fields(Io& io, Of<Io, LogEntry>& entry) {
-  basic_fields(io, entry);
   io(entry.prepared, entry.resolved, entry.decisions);
 }
 

@@ -414,7 +414,7 @@ struct DifferenceReply {
 };
 
 /// Tells a replica which of a partition's keys the sender's clients have just used
-/// (docs/design/eviction.md). There is no reply. It requires protocol version 8.
+/// (docs/design/eviction.md). There is no reply.
 struct AccessReport {
   MessageId id = 0;  // It is unused and never transmitted.
   uint16_t partition = 0;

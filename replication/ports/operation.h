@@ -110,7 +110,7 @@ enum class Modification : uint8_t {
   /// Stores a large string in chunks, without changing what clients see. It has no arguments.
   kSplitString,
   /// Deletes a key to free memory, provided that its digest still equals the operation's `integer`.
-  /// With op_flag::kMergeable it needs no leader. It requires protocol version 8.
+  /// With op_flag::kMergeable it needs no leader.
   kEvict,
 };
 

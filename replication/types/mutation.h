@@ -53,8 +53,6 @@ struct MutationLimits {
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   OmittedElements omitted = {};
   OtherSites other_sites = OtherSites::kNone;
-  /// Whether Element::position may be stored, which needs protocol version 8.
-  bool stores_positions = true;
 };
 
 /// Returns whether the operation replies with the current value or computes the new one from it.

@@ -11,8 +11,7 @@
 
 namespace kindred::backup {
 
-/// Returns whether `path` holds a manifest. The checkpoints that SAVE writes, and the backups of
-/// earlier versions, are plain directories without one.
+/// Returns whether `path` holds a manifest. The checkpoints that SAVE writes have none.
 bool has_manifests(const std::string& path);
 
 /// Reads the parts that are present, ordered by node name. Fails if there are none, if a manifest

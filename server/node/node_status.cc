@@ -97,7 +97,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   if (cluster != nullptr) {
     metrics.cluster_id = cluster->cluster_id;
     metrics.ring_epoch = cluster->epoch;
-    metrics.protocol_version = membership::protocol_of(*cluster);
+    metrics.protocol_version = cluster->protocol_version;
     metrics.ring_hash = ring_hash(cluster->ring);
     metrics.members_up = membership.members_up();
     metrics.members_down = cluster->members.size() - metrics.members_up;

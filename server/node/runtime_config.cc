@@ -131,16 +131,13 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
   Settings local;
   std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
                               is_cluster_setting);
-  const auto cluster = parts_.channel.cluster_config();
-  if (cluster == nullptr || !cluster->supports(membership::kProtocolVersion8)) {
+  if (parts_.channel.cluster_config() == nullptr) {
     if (config::cache_settings(changed) == config::cache_settings(*config_)) {
       return set(requester, local);
     }
     return context_.workers.reply_status(
-        requester,
-        set_failure(shared.front().first,
-                    cluster == nullptr ? "this node has not joined a cluster yet; retry when it has"
-                                       : "upgrade all nodes to Kindred 0.10 or later first"));
+        requester, set_failure(shared.front().first,
+                               "this node has not joined a cluster yet; retry when it has"));
   }
   parts_.membership.edit_cluster_config(
       [shared, changed](membership::ClusterConfig* next) {

@@ -4,14 +4,10 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <iterator>
 #include <sstream>
 #include <utility>
 #include <vector>
 
-#include "protocol/command/command_table.h"
-#include "protocol/command/errors.h"
-#include "protocol/command/missing_commands.h"
 #include "server/config/listening.h"
 #include "server/node/disk/node_directory.h"
 
@@ -22,39 +18,6 @@ namespace {
 constexpr std::string_view kTooManyUsers =
     "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
     "bytes of rules per user; shorten the rules, or reuse an existing user";
-
-/// Returns whether a word of a user's rules names a command that Kindred 0.9 does not know.
-bool rule_needs_protocol8(std::string_view rule) {
-  constexpr std::string_view kKnownAsMissing[] = {"debug",      "failover", "lolwut",   "migrate",
-                                                  "pfselftest", "psync",    "replconf", "replicaof",
-                                                  "slaveof",    "sync"};
-  if (!rule.starts_with('+') && !rule.starts_with('-')) {
-    return false;
-  }
-  const std::string_view name = rule.substr(1, rule.find_first_of("|)") - 1);
-  if (const commands::CommandSpec* const spec = commands::find_command(name)) {
-    return spec->needs_protocol8 || name == "waitaof" || name == "sentinel" ||
-           rule.substr(1).starts_with("cluster|myshardid");
-  }
-  return commands::is_missing_command(name) && std::ranges::count(kKnownAsMissing, name) == 0;
-}
-
-/// Stores the named users in `next`, or returns an error reply. Every member must understand their
-/// rules, because a node disables a user whose rules it cannot parse.
-std::string commit_for_all_members(const access::Users& users, std::span<const std::string> names,
-                                   membership::ClusterConfig* next) {
-  for (const std::string& name : names) {
-    if (const auto user = users.find(name);
-        user != nullptr && !next->supports(membership::kProtocolVersion8)) {
-      std::istringstream rules(user->rules_text());
-      if (std::any_of(std::istream_iterator<std::string>(rules), {}, rule_needs_protocol8)) {
-        return std::string(commands::error_text::kUpgradeUnfinished);
-      }
-    }
-  }
-  return access::commit_users(users, names, &next->users) ? std::string()
-                                                          : std::string(kTooManyUsers);
-}
 
 std::string load_acl_file(const std::string& path, access::Users* users) {
   std::ifstream stream(path, std::ios::binary);
@@ -126,7 +89,8 @@ std::string UserDirectory::commit(const access::Users& users, std::span<const st
   if (users.is_restricted() && lacks_secret()) {
     return "ERR " + std::string(config::kUsersNeedSecret);
   }
-  return commit_for_all_members(users, names, next);
+  return access::commit_users(users, names, &next->users) ? std::string()
+                                                          : std::string(kTooManyUsers);
 }
 
 void UserDirectory::finish(std::string_view error, uint64_t epoch, uint64_t count,

@@ -116,7 +116,7 @@ struct NodeReport {
   std::vector<WaitingNode> waiting;
   BackupState backup;
   std::vector<SiteStatus> sites;
-  std::optional<CacheState> cache;  // It needs protocol version 8.
+  std::optional<CacheState> cache;  // It is present if `maxmemory` is set.
 
   static void fields(auto& io, auto& self) {
     io(self.condition, self.is_joining, self.version, self.uptime_s, self.clock_offset_ms);

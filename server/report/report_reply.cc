@@ -1,6 +1,5 @@
 #include "server/report/report_reply.h"
 
-#include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/changes/site_plan.h"
 #include "server/report/diagnosis.h"
@@ -34,7 +33,7 @@ void write_overview(MapWriter& map, const ClusterReport& report) {
   map.number("member", report.is_member());
   map.text("cluster_id", report.is_member() ? membership::id_text(cluster.cluster_id) : "");
   map.number("epoch", cluster.epoch);
-  map.number("protocol_version", report.is_member() ? membership::protocol_of(cluster) : 0);
+  map.number("protocol_version", report.is_member() ? cluster.protocol_version : 0);
   map.number("time_ms", observed.time_ms);
   map.number("partition_count", cluster.ring.partition_count());
   map.number("partitions_unavailable", report.unavailable_partitions().size());

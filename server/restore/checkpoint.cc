@@ -11,8 +11,7 @@ std::unique_ptr<Checkpoint> Checkpoint::open(const std::string& directory,
                                              const EngineSettings& settings, std::string* error) {
   plugins::OpenedEngine opened = storage::open_current_layout(
       engines, metadata.engine,
-      {.dir = directory + "/data-" + metadata.engine, .settings = settings},
-      [](const std::string&) {});
+      {.dir = directory + "/data-" + metadata.engine, .settings = settings});
   std::unique_ptr<Checkpoint> checkpoint(new Checkpoint(std::move(metadata)));
   if (!opened.status.ok()) {
     *error = checkpoint->unreadable(opened.status.text());

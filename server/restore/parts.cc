@@ -12,6 +12,7 @@
 #include "plugins/api/identity.h"
 #include "plugins/api/plugin_name.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/conversion.h"
 #include "protocol/scripts/catalog_bytes.h"
 #include "server/backup/reader.h"
 #include "server/restore/engine_files.h"
@@ -52,18 +53,20 @@ std::string read_metadata(const std::string& directory, CheckpointMetadata* meta
     return error;
   }
   membership::NodeRecord& record = metadata->record;
-  if (peer::decode_node_record(contents_of(directory + "/node"), &record) !=
-          peer::NodeRecordBytes::kValid ||
-      record.cluster_config == nullptr || !is_valid(*record.cluster_config) ||
+  const auto decoded = peer::decode_node_record(contents_of(directory + "/node"), &record);
+  if (decoded == peer::NodeRecordBytes::kVersionOlder) {
+    return "the backup " + std::string(record::kTooOldText);
+  }
+  if (decoded != peer::NodeRecordBytes::kValid || record.cluster_config == nullptr ||
+      !is_valid(*record.cluster_config) ||
       record.cluster_config->find_member(record.node_id) == nullptr) {
     return damaged("node");
   }
   for (const auto& [file, kind] : {std::pair("scripts", catalog::CatalogKind::kScripts),
                                    std::pair("functions", catalog::CatalogKind::kLibraries)}) {
-    // Earlier versions wrote no file, or an empty one, if there was nothing to save.
     const std::string bytes = contents_of(directory + "/" + file);
     metadata->catalog.push_back({kind});
-    if (!bytes.empty() && !scripts::decode_catalog_file(bytes, &metadata->catalog.back())) {
+    if (!scripts::decode_catalog_file(bytes, &metadata->catalog.back())) {
       return damaged(file);
     }
   }

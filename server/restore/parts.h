@@ -10,8 +10,8 @@
 #include "server/backup/manifest.h"
 
 // These functions hide the difference between a backup with manifests and a plain checkpoint
-// directory, which SAVE writes and earlier versions wrote for RING BACKUP. They block, and return
-// an error message, or an empty string on success.
+// directory, which SAVE writes. They block, and return an error message, or an empty string on
+// success.
 
 namespace kindred::restore {
 

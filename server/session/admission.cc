@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "protocol/command/command_table.h"
-#include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
 #include "server/session/command_traits.h"
@@ -217,10 +216,6 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
   }
   if (!session.hub().gateway().ready() && spec->needs_cluster) {
     return "LOADING Kindred is forming or joining a cluster";
-  }
-  if (!session.hub().gateway().supports(membership::kProtocolVersion8) &&
-      (spec->needs_protocol8 || commands::is_compare_and_set(*spec, args))) {
-    return std::string(commands::error_text::kUpgradeUnfinished);
   }
   if (session.hub().is_stopping() &&
       (spec->needs_cluster || spec->id == commands::CommandId::kExec)) {

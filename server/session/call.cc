@@ -81,14 +81,6 @@ bool Call::failed(const Outcome& outcome) {
   return true;
 }
 
-bool Call::lacks_protocol(membership::ProtocolVersion version) {
-  if (hub().gateway().supports(version)) {
-    return false;
-  }
-  error(commands::error_text::kUpgradeUnfinished);
-  return true;
-}
-
 void Call::note_lookup(const Outcome& outcome) {
   if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec())) {
     SessionStats& stats = hub().stats();

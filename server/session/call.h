@@ -59,9 +59,6 @@ class Call {
   void no_reply();
   /// If the outcome is a failure, writes the matching error reply and returns true.
   [[nodiscard]] bool failed(const Outcome& outcome);
-  /// If some member may still run a release that lacks protocol `version`, writes an error reply
-  /// and returns true. See docs/design/upgrades.md.
-  [[nodiscard]] bool lacks_protocol(membership::ProtocolVersion version);
   /// Updates keyspace_hits or keyspace_misses for a read command.
   void note_lookup(const Outcome& outcome);
 

@@ -121,8 +121,8 @@ void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvag
     copier.copy(record::partition_range(slot, kSlotCount));
   }
   for (const record::StoredKeyRange& range :
-       {record::all_hints_range(), record::all_round_marks_range(), record::all_log_records_range(),
-        record::kind_range(record::StoredKind::kElement)}) {
+       {record::all_hints_range(), record::all_round_marks_range(),
+        record::all_log_records_range()}) {
     if (salvage->error.empty()) {
       copier.copy(range);
     }

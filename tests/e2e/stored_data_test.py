@@ -1,117 +1,177 @@
-"""Data directories and backups of an earlier commit open with all their data, and accept atomic writes.
+"""The data directories and backups of Kindred 0.10 open with all their data, and accept writes.
 
-stored_data.py wrote the fixtures. A redis-server that receives the same commands provides the expected values.
+stored_data.py wrote the fixtures, and describes them. They must never be replaced by those of a later version.
 """
 
 import hashlib
+import json
+import lzma
 import pathlib
 import tarfile
 import tempfile
 import unittest
 
 import redis
-import stored_data
 from harness.clients import connect
-from harness.cluster import READY, Cluster, redis_cli
-from harness.process import Process, free_port
-from harness.restoring import restore
+from harness.cluster import Cluster
+from harness.restoring import restore, wait_for_transfers
 from harness.wait import wait_until
-
-COMMIT = "01626a1"
-DATABASES = range(5)
-READERS = {
-    "string": lambda client, key: client.pfcount(key) if key == "hyperloglog" else client.get(key),
-    "hash": redis.Redis.hgetall,
-    "set": redis.Redis.smembers,
-    "zset": lambda client, key: client.zrange(key, 0, -1, withscores=True),
-    "list": lambda client, key: client.lrange(key, 0, -1),
-    "stream": lambda client, key: (client.xrange(key), client.xpending(key, "group")),
-}
+from stored_data import DATABASES, DIRECTIVES, FIXTURES, SCRIPT, client_of, contents, entry, keyspaces, ordered_if_small
 
 
-def contents(node):
-    """The value and the expiry time of each key, except for the one that has siblings."""
-    found = {}
-    for database in DATABASES:
-        client = connect(node, db=database)
-        for key in set(client.keys()) - {"siblings"}:
-            found[database, key] = (READERS[client.type(key)](client, key), client.execute_command("PEXPIRETIME", key))
-    return found
-
-
-def write_atomically(node):
-    """Changes keys of each type, also by the stored script and function. Returns the replies."""
-    client = connect(node)
-    replies = [client.incr("counter"), client.append("expiring", "+"), client.append("large string", "+"),
-               client.setnx("string:0", "again"), client.getdel("string:2"), client.fcall("add", 1, "counter"),
-               client.evalsha(hashlib.sha1(stored_data.SCRIPT.encode()).hexdigest(), 2, "{tag}count", "{tag}log"),
-               client.pipeline().incr("{tag}count").spop("{tag}set").execute()]
-    for size in stored_data.SIZES:
-        replies += [client.hincrby(f"hash:{size}", "e2"), client.srem(f"set:{size}", "e2"),
-                    client.zpopmin(f"zset:{size}"), client.lmove(f"list:{size}", f"list:{size}"),
-                    client.xreadgroup("group", "consumer", {f"stream:{size}": ">"}, count=1)]
-    return replies
+def change(run, key, kind, value):
+    """Changes a key in a way that depends on its stored data, and returns the value that it must have then."""
+    if kind == "string":
+        run("APPEND", key, "0")
+        return value + "0"
+    if kind == "hyperloglog":
+        run("PFADD", key, 1)  # It has this element already.
+        return value
+    if kind == "siblings":
+        run("DPUT", key, run("DGET", key)[0], "merged")
+        return [["merged"], run("GET", key)]
+    if kind == "hash":
+        run("HSET", key, "new", "value")
+        run("HDEL", key, value[0][0])
+        return ordered_if_small([*value[1:], ["new", "value", -1]])
+    if kind == "set":
+        run("SADD", key, 1000)
+        run("SREM", key, value[0])
+        return ordered_if_small([*value[1:], "1000"])
+    if kind == "zset":
+        run("ZADD", key, "inf", "new")
+        run("ZPOPMIN", key)
+        return [*value[1:], ["new", float("inf")]]
+    if kind == "list":
+        run("LMOVE", key, key, "LEFT", "RIGHT")
+        return [*value[1:], value[0]]
+    added = run("XADD", key, "*", "name", "new")
+    run("XACK", key, "group", "2-0")
+    group = value["groups"]["group"]
+    group["pending"] = [pending for pending in group["pending"] if pending[0] != "2-0"]
+    return value | {"entries": [*value["entries"], [added, ["name", "new"]]], "last-generated-id": added,
+                    "entries-added": value["entries-added"] + 1}
 
 
 class StoredDataTest(unittest.TestCase):
-    def setUp(self):
+    def unpack(self, engine, size, has_later_keys):
+        """Unpacks a fixture, and returns an unstarted cluster."""
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kindred-stored-")))
-        port = free_port()
-        self.reference = Process("redis", ["redis-server", "--bind", "127.0.0.1", "--port", port, "--save", ""], self.folder)
-        self.reference.port = port
-        self.addCleanup(self.reference.kill)
-        self.reference.start()
-        self.reference.wait_for_log(READY, 30)
-        stored_data.write_redis_data([self.reference] * 3)
-
-    def start_and_compare(self, cluster):
-        cluster.start()
-        expected = contents(self.reference)
-        for node in cluster.nodes:
-            wait_until(lambda: redis_cli(node.port, "RING", "TRANSFERS") == "", 60, "all replicas are bootstrapped")
-        for node in cluster.nodes:
-            found = contents(node)
-            self.assertEqual([key for key in expected | found if found.get(key) != expected.get(key)], [], node.name)
-            self.assertCountEqual(connect(node).execute_command("DGET", "siblings")[1], ["node-1", "node-2", "node-3"])
-            self.assertEqual(connect(node).info("integrity")["quarantined_records"], 0)
-            reader = connect(node, username="reader", password="password")
-            self.assertEqual(reader.get("string:1"), "1")
-            self.assertRaises(redis.exceptions.NoPermissionError, reader.get, "counter")
-
-    def assert_opens(self, engine, from_backup):
-        with tarfile.open(stored_data.FIXTURES / f"{COMMIT}-{engine}.tar.xz") as archive:
+        with tarfile.open(FIXTURES / f"0.10-{engine}.tar.xz") as archive:
             archive.extractall(self.folder)
-        cluster = self.enterContext(stored_data.unstarted_cluster(engine))
-        for node in cluster.nodes:
-            if from_backup:
-                node.command += ["--restore", str(self.folder / node.name / "backups" / stored_data.BACKUP)]
-            else:
-                (self.folder / node.name).replace(node.data)
-        self.start_and_compare(cluster)
-        for node in cluster.nodes:
-            self.assertIn("host-layout 2", (node.data / f"data-{engine}" / "ENGINE").read_text())
-            self.assertEqual(write_atomically(node), write_atomically(self.reference))
-        self.assertEqual(cluster.stop(), [0, 0, 0])
-        self.start_and_compare(cluster)
+        self.expected = json.loads((self.folder / "expected.json").read_text())
+        self.keys = self.expected["keys"] | (self.expected["keys after the backup"] if has_later_keys else {})
+        cluster = Cluster(size, {**DIRECTIVES, "storage-engine": engine})
+        self.addCleanup(cluster.destroy)
+        return cluster
 
-    def test_backups_load_into_a_single_node(self):
-        for engine in ("rocksdb", "lmdb"):
-            with tarfile.open(stored_data.FIXTURES / f"{COMMIT}-{engine}.tar.xz") as archive, Cluster(1) as cluster:
-                archive.extractall(self.folder / engine)
-                restore(cluster.nodes[0], *self.folder.glob(f"{engine}/*/backups/{stored_data.BACKUP}"))
-                self.start_and_compare(cluster)
+    def assert_contents(self, node):
+        found = contents(node)
+        self.assertEqual([f"{key!r:.50}: {found.get(key)!r:.300} instead of {self.keys.get(key)!r:.300}"
+                          for key in self.keys | found if found.get(key) != self.keys.get(key)], [], node.name)
+        self.assertEqual(connect(node).info("integrity")["quarantined_records"], 0)
+
+    def assert_settings(self, node):
+        found = keyspaces(node)
+        self.assertEqual(found.keys(), self.expected["keyspaces"].keys())
+        for name, options in self.expected["keyspaces"].items():
+            self.assertEqual({option: found[name][option] for option in options}, options)
+        self.assertEqual(len(connect(node).execute_command("FUNCTION", "LIST")), 1)
+        reader = connect(node, username="reader", password="password")
+        self.assertEqual((reader.get("string:1"), reader.strlen("counter")),
+                         (self.keys["0 string:1"]["value"], len(self.keys["0 counter"]["value"])))
+        self.assertRaises(redis.exceptions.NoPermissionError, reader.get, "counter")
+        for user in ("disabled", "deleted"):
+            with self.assertRaisesRegex(redis.RedisError, "invalid username-password pair"):
+                connect(node, username=user, password="password").ping()
+
+    def write(self, node):
+        """Runs the stored script and function and a transaction across partitions, and then changes every key."""
+        client = connect(node)
+        self.assertEqual(client.evalsha(hashlib.sha1(SCRIPT.encode()).hexdigest(), 2, "{tag}count", "{tag}log"), 4)
+        self.assertEqual(client.fcall("add", 1, "counter"), 4)
+        self.assertEqual(client.pipeline().incr("counter").incr("{tag}count").setnx("string:0", "again").execute(),
+                         [5, 5, True])
+        self.keys |= {"0 counter": entry("string", "5"), "0 {tag}count": entry("string", "5"),
+                      "0 {tag}log": entry("list", ["entry"] * 4), "0 string:0": entry("string", "again")}
+        clients = {database: client_of(node, database) for database in DATABASES}
+        for name, stored in self.keys.items():
+            database, key = name.split(" ", 1)
+            stored["value"] = change(clients[int(database)].execute_command, key, stored["kind"], stored["value"])
+
+    def assert_nodes_open(self, cluster):
+        cluster.start()
+        wait_for_transfers(cluster)
+        first, second, third = cluster.nodes
+        hinted = [name[2:] for name in self.keys if ":hinted:" in name]
+        wait_until(lambda: None not in connect(third).mget(hinted), 60, "the stored hints are delivered")
+        self.assert_contents(third)
+        self.assertCountEqual(connect(first).execute_command("DGET", "hash with siblings", "FIELD", "field")[1],
+                              ["node-1", "node-2", "node-3"])
+        for node in cluster.nodes:
+            self.assert_settings(node)
+            self.assertEqual(connect(node).config_get("maxmemory")["maxmemory"], self.expected["maxmemory"])
+        self.write(second)
+        self.assertEqual(cluster.stop(), [0, 0, 0])
+        cluster.start()
+        self.assert_contents(first)
+        self.assert_settings(first)
+
+    def assert_directories_open(self, engine):
+        cluster = self.unpack(engine, 3, has_later_keys=True)
+        for node in cluster.nodes:
+            (self.folder / node.name).replace(node.data)
+        self.assert_nodes_open(cluster)
+
+    def assert_backup_opens(self, engine):
+        cluster = self.unpack(engine, 3, has_later_keys=False)
+        for node in cluster.nodes:
+            node.set_option("restore", self.folder / "backup" / "fixture")
+        self.assert_nodes_open(cluster)
+
+    def assert_loads_into_one_node(self, engine, path):
+        cluster = self.unpack(engine, 1, has_later_keys=path == "saved")
+        cluster.start()
+        [node] = cluster.nodes
+        restore(node, self.folder / path)
+        self.assert_contents(node)
+        self.assert_settings(node)
+        self.write(node)
+        self.assert_contents(node)
 
     def test_rocksdb_directories(self):
-        self.assert_opens("rocksdb", from_backup=False)
-
-    def test_rocksdb_backups(self):
-        self.assert_opens("rocksdb", from_backup=True)
+        self.assert_directories_open("rocksdb")
 
     def test_lmdb_directories(self):
-        self.assert_opens("lmdb", from_backup=False)
+        self.assert_directories_open("lmdb")
 
-    def test_lmdb_backups(self):
-        self.assert_opens("lmdb", from_backup=True)
+    def test_rocksdb_backup_node_by_node(self):
+        self.assert_backup_opens("rocksdb")
+
+    def test_lmdb_backup_node_by_node(self):
+        self.assert_backup_opens("lmdb")
+
+    def test_rocksdb_backup_into_one_node(self):
+        self.assert_loads_into_one_node("rocksdb", "backup/fixture")
+
+    def test_lmdb_checkpoints_into_one_node(self):
+        self.assert_loads_into_one_node("lmdb", "saved")
+
+    def test_older_data_is_refused_and_left_unchanged(self):
+        [node] = self.unpack("rocksdb", 1, has_later_keys=False).nodes
+        old_record = lzma.decompress((FIXTURES / "node-before-0.10.xz").read_bytes())
+        checkpoint = self.folder / "saved" / "node-1"
+        (checkpoint / "node").write_bytes(old_record)
+        node.start(["--restore", str(checkpoint)])
+        self.assertEqual(node.wait_for_exit(), 1)
+        self.assertIn("before 0.10", node.log())
+
+        (node.data / "node").write_bytes(old_record)
+        files = {path: path.read_bytes() for path in node.data.iterdir()}
+        node.start()
+        self.assertEqual(node.wait_for_exit(), 1)
+        self.assertIn("before 0.10", node.log())
+        self.assertEqual({path: path.read_bytes() for path in node.data.iterdir()}, files)
 
 
 if __name__ == "__main__":

@@ -172,13 +172,6 @@ def stage_deploy(log):
     return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/deploy/run.py"]))
 
 
-def stage_upgrade(log):
-    """Builds the baseline release, and upgrades a cluster from it node by node under load."""
-    if not build(log, "release", ["kindred-server"]):
-        return Tally(failed=1)
-    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/upgrade/run.py"]))
-
-
 def stage_bug_bank(log):
     """Checks that each planted bug is caught by its recorded seed or test."""
     names = sorted({name for _, name, _ in bug_tests.known()})
@@ -262,7 +255,6 @@ CI_STAGES = {
 SLOW_STAGES = {
     "compilers": stage_compilers,
     "deploy": stage_deploy,
-    "upgrade": stage_upgrade,
     "tidy": stage_tidy,
     "simulator-long": stage_simulator_long,
     "bug-bank": stage_bug_bank,

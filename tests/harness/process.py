@@ -1,7 +1,6 @@
 """One server process and its log."""
 
 import atexit
-import contextlib
 import fcntl
 import functools
 import os
@@ -47,16 +46,6 @@ def free_port():
                 continue
         _given_out.add(port)
         return port
-
-
-@contextlib.contextmanager
-def reserved_ports(ports):
-    """Reserves a range of fixed ports. Waits while a test in another process has any of them."""
-    fcntl.lockf(_reservations(), fcntl.LOCK_EX, len(ports), ports[0])
-    try:
-        yield
-    finally:
-        fcntl.lockf(_reservations(), fcntl.LOCK_UN, len(ports), ports[0])
 
 
 class ServerFailed(Exception):

@@ -94,20 +94,20 @@ TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
   EXPECT_EQ(read, saved);
 }
 
-TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
+TEST_F(Databases, TheConfigurationListsDatabasesOnlyIfTheyDiffer) {
   membership::ClusterConfig& cluster_config = world_.cluster_config;
-  const auto version = [&cluster_config] {
+  const auto listed = [&cluster_config] {
     std::string bytes;
     record::encode_cluster(cluster_config, &bytes);
     membership::ClusterConfig read;
     EXPECT_EQ(record::decode_cluster(bytes, &read), record::ClusterBytes::kValid);
     EXPECT_TRUE(read == cluster_config);
-    return bytes[8];
+    return read.databases.size();
   };
   flush(only_database(3));
-  EXPECT_EQ(version(), 5);
+  EXPECT_EQ(listed(), kDatabases);
   flush(kAllDatabases);
-  EXPECT_EQ(version(), 4);
+  EXPECT_EQ(listed(), 0U);
   const membership::ClusterConfig seen = cluster_config;
   for (int tries = 0; tries < 2; ++tries) {
     EXPECT_EQ(membership::swap_databases(0, 3, seen, &cluster_config), "");
@@ -116,7 +116,7 @@ TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
   EXPECT_NE(membership::swap_databases(0, 4, seen, &cluster_config), "");
   ASSERT_EQ(membership::begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config),
             "");
-  EXPECT_EQ(version(), 5);
+  EXPECT_EQ(listed(), kDatabases);
 }
 
 TEST(FullKey, EncodesEverySlotAndIsolatesDatabases) {

@@ -14,7 +14,6 @@ class Eviction : public LeaderCluster {
     for (size_t key = 3; key < kKeys; ++key) {
       add_key(kPartition);
     }
-    world_.cluster_config.protocol_version = membership::kProtocolVersion8;
     install();
     config_.cache.policy = EvictionPolicy::kAllkeysLru;
   }
@@ -112,15 +111,6 @@ TEST_F(Eviction, LeavesTheExcessToAShardWithColderKeys) {
   limit(all);
   EXPECT_EQ(poll({1}, {.live_bytes = all / 2, .next_rank = 1}).live_bytes, all);
   EXPECT_LE(poll({1}, {.live_bytes = all / 2}).live_bytes, all - all / 2);
-}
-
-TEST_F(Eviction, WaitsUntilAllNodesAreUpgraded) {
-  world_.cluster_config.protocol_version = membership::kFirstProtocolVersion;
-  install();
-  run(1, set("v"));
-  limit(1);
-  EXPECT_FALSE(poll().can_evict);
-  EXPECT_EQ(read(1), "v");
 }
 
 TEST_F(Eviction, SparesAKeyWhoseTtlWasJustRemoved) {

@@ -62,7 +62,7 @@ struct ProgressNotice {
   friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
-/// Reports whether the sender is over `maxmemory`. It needs protocol version 8.
+/// Reports whether the sender is over `maxmemory`.
 struct MemoryNotice {
   health::MemoryPressure pressure = health::MemoryPressure::kNone;
   friend bool operator==(const MemoryNotice&, const MemoryNotice&) = default;

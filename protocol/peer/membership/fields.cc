@@ -1,7 +1,5 @@
 #include "protocol/peer/membership/fields.h"
 
-#include "protocol/record/node_file.h"
-
 namespace kindred::peer::membership_codec {
 
 void FieldWriter::required_config(const std::shared_ptr<const membership::ClusterConfig>& config) {
@@ -19,9 +17,12 @@ void FieldWriter::optional_config(const std::shared_ptr<const membership::Cluste
 
 void FieldReader::required_config(std::shared_ptr<const membership::ClusterConfig>& config) {
   const std::string_view encoded = bytes_.sized();
+  if (!bytes_.ok()) {
+    return;
+  }
   auto read = std::make_shared<membership::ClusterConfig>();
-  if (!bytes_.ok() || record::decode_cluster(encoded, read.get()) != record::ClusterBytes::kValid ||
-      !membership::is_valid(*read)) {
+  config_status_ = record::decode_cluster(encoded, read.get());
+  if (config_status_ != record::ClusterBytes::kValid || !membership::is_valid(*read)) {
     bytes_.fail();
     return;
   }

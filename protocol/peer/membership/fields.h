@@ -8,6 +8,7 @@
 
 #include "protocol/peer/message_fields.h"
 #include "protocol/record/bytes.h"
+#include "protocol/record/node_file.h"
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
 
@@ -85,6 +86,8 @@ class FieldReader {
     }
   }
   record::ByteReader& bytes() { return bytes_; }
+  /// Returns the result of decoding the last cluster configuration.
+  record::ClusterBytes config_status() const { return config_status_; }
 
  private:
   void field(bool& value) { value = bytes_.boolean(); }
@@ -100,6 +103,7 @@ class FieldReader {
   }
 
   record::ByteReader& bytes_;
+  record::ClusterBytes config_status_ = record::ClusterBytes::kValid;
 };
 
 // The following field lists are used both in membership messages and in the node record, which is a

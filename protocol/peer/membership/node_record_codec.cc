@@ -10,8 +10,6 @@ using namespace membership_codec;
 
 constexpr std::string_view kNodeRecordMagic = "KINDREDN";
 constexpr uint16_t kVersion = 3;
-constexpr uint16_t kVersionWithoutFormerCluster = 2;
-constexpr uint16_t kVersionWithoutAcceptor = 1;  // An older format that is still readable.
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 
 void visit_fields(auto& io, MaybeConst<membership::Acceptor> auto& acceptor) {
@@ -19,26 +17,15 @@ void visit_fields(auto& io, MaybeConst<membership::Acceptor> auto& acceptor) {
   io.optional_config(acceptor.cluster_config);
 }
 
-void visit_record_fields(auto& io, MaybeConst<membership::NodeRecord> auto& record,
-                         uint16_t version) {
-  io(record.node_id, record.directory_id, record.name);
-  auto& promise = record.promised_to;
-  io(promise.node, promise.directory, promise.address);
-  if (version > kVersionWithoutAcceptor) {
-    io(promise.cluster);
-  }
+void visit_record_fields(auto& io, MaybeConst<membership::NodeRecord> auto& record) {
+  io(record.node_id, record.directory_id, record.name, record.promised_to);
   io(record.clock_offset_ms, record.replicas_bootstrapping);
   io.optional_config(record.cluster_config);
-  if (version > kVersionWithoutAcceptor) {
-    visit_fields(io, record.acceptor);
-    io(record.must_erase_data);
-  }
-  if (version > kVersionWithoutFormerCluster) {
-    io(record.addresses, record.former_cluster);
-    io.list(record.former_peers, 1, membership::kMembersMax);
-    io.optional_config(record.restored_config);
-    io(record.restored_backup);
-  }
+  visit_fields(io, record.acceptor);
+  io(record.must_erase_data, record.addresses, record.former_cluster);
+  io.list(record.former_peers, 1, membership::kMembersMax);
+  io.optional_config(record.restored_config);
+  io(record.restored_backup);
   io.require(record.node_id != 0 && record.directory_id != 0 &&
              record.clock_offset_ms <= kOffsetMsMax && record.clock_offset_ms >= -kOffsetMsMax);
 }
@@ -50,7 +37,7 @@ void encode_node_record(const membership::NodeRecord& record, std::string* out) 
   record::ByteWriter writer(out);
   writer.u16(kVersion);
   FieldWriter io(&writer);
-  visit_record_fields(io, record, kVersion);
+  visit_record_fields(io, record);
   writer.u64(record::hash64(*out));
 }
 
@@ -63,15 +50,18 @@ NodeRecordBytes decode_node_record(std::string_view bytes, membership::NodeRecor
   }
   record::ByteReader reader(bytes.substr(kNodeRecordMagic.size()));
   const uint16_t version = reader.u16();
-  if (version > kVersion) {
-    return NodeRecordBytes::kVersionNewer;
-  }
-  if (version < kVersionWithoutAcceptor) {
-    return NodeRecordBytes::kDamaged;
+  if (version != kVersion) {
+    return version > kVersion ? NodeRecordBytes::kVersionNewer : NodeRecordBytes::kVersionOlder;
   }
   *record = membership::NodeRecord{};
   FieldReader io(&reader);
-  visit_record_fields(io, *record, version);
+  visit_record_fields(io, *record);
+  if (io.config_status() == record::ClusterBytes::kVersionNewer) {
+    return NodeRecordBytes::kVersionNewer;
+  }
+  if (io.config_status() == record::ClusterBytes::kVersionOlder) {
+    return NodeRecordBytes::kVersionOlder;
+  }
   return reader.complete() ? NodeRecordBytes::kValid : NodeRecordBytes::kDamaged;
 }
 

@@ -16,6 +16,7 @@ enum class NodeRecordBytes : uint8_t {
   kValid,
   kForeign,       // The bytes are not a node record.
   kVersionNewer,  // The record was written by a newer version of Kindred.
+  kVersionOlder,  // The record was written by a version before 0.10.
   kDamaged,       // The record is truncated, fails its checksum or has invalid fields.
 };
 

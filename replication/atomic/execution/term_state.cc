@@ -32,7 +32,6 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   types::StagingContext staging;
   staging.time = time;
   staging.limits = {core.config.value_bytes_max, core.config.siblings_max};
-  staging.limits.stores_positions = core.topology.cluster().supports(membership::kProtocolVersion8);
   staging.keyspace = core.topology.keyspace_of(key.key);
   staging.resolve = &resolve_;
   staging.paging = core.config.paging;

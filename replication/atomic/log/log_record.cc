@@ -16,10 +16,7 @@ namespace kindred::atomic {
 
 namespace {
 
-/// Formats 1 and 2 were transaction proposals, which earlier versions stored under the same keys.
 constexpr uint8_t kLogRecordFormat = 5;
-/// The oldest format that can still be read. Its entries have no two-phase commit records.
-constexpr uint8_t kBasicLogRecordFormat = 3;
 /// A dummy writer id for the siblings of a log record, whose dots serve only to keep them in order.
 constexpr ActorId kLogRecordActor = 1;
 /// This marker is written instead of a value's length if the value is stored in a separate sibling.
@@ -89,10 +86,8 @@ class LogRecordReader {
 
   /// There must be at least one sibling.
   explicit LogRecordReader(const Siblings& siblings)
-      : bytes_(siblings.back().value.bytes()),
-        large_(siblings.data(), siblings.size() - 1),
-        format_(bytes_.take<uint8_t>()) {
-    bytes_.expect(format_ >= kBasicLogRecordFormat && format_ <= kLogRecordFormat);
+      : bytes_(siblings.back().value.bytes()), large_(siblings.data(), siblings.size() - 1) {
+    bytes_.expect(bytes_.take<uint8_t>() == kLogRecordFormat);
   }
 
   void operator()(auto&... values) { (read(values), ...); }
@@ -130,25 +125,10 @@ class LogRecordReader {
       read(values.emplace_back());
     }
   }
-  void read(LogEntry& entry) {
-    if (format_ == kBasicLogRecordFormat) {
-      log_fields::basic_fields(*this, entry);
-    } else {
-      log_fields::fields(*this, entry);
-    }
-  }
-  void read(KeyEffect& effect) {
-    if (format_ < kLogRecordFormat) {
-      log_fields::basic_fields(*this, effect);
-    } else {
-      log_fields::fields(*this, effect);
-    }
-  }
   void read(auto& value) { log_fields::fields(*this, value); }
 
   types::PackedDecoder bytes_;
   std::span<const Sibling> large_;  // The siblings with large values that have not been read yet.
-  const uint8_t format_;
 };
 
 }  // namespace

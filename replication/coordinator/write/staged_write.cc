@@ -36,8 +36,6 @@ StagedWrite::StagedWrite(core::ShardCore& core, const CoordinatedOp& op, core::L
   staging_.limits = {.value_bytes_max = core.config.value_bytes_max,
                      .siblings_max = core.config.siblings_max,
                      .other_sites = other_sites_of(core.topology, op)};
-  staging_.limits.stores_positions =
-      core.topology.cluster().supports(membership::kProtocolVersion8);
   staging_.resolve = &resolve_;
   staging_.paging = core.config.paging;
   staging_.actor = above.actor;

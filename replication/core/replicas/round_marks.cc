@@ -24,8 +24,6 @@ constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records
 constexpr ActorId kOldestMissed = 8;  // The replica's `oldest_missed_ms`, unless that is 0.
 constexpr ActorId kPerLayer = 8;
 
-// Encodes `mark` into `state`. Records from earlier releases may have additional entries, which
-// read_mark() ignores.
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
   const auto note = [state, layer](ActorId which, Round round) {
     if (round != 0) {

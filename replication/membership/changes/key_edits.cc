@@ -15,8 +15,7 @@ constexpr std::string_view kPhaseTaken =
 
 /// Gives every database an explicit entry in `next->databases`, so that it can be edited.
 void list_databases(ClusterConfig* next) {
-  std::vector<Database> listed(
-      std::max<size_t>(next->supported_databases(), next->databases.size()));
+  std::vector<Database> listed(kDatabases);
   for (size_t id = 0; id < listed.size(); ++id) {
     listed[id] = next->database(static_cast<DatabaseId>(id));
   }
@@ -64,9 +63,6 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
 
 std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
                            ClusterConfig* next) {
-  if (std::max(one, other) >= next->supported_databases()) {
-    return "ERR DB index is out of range";
-  }
   const DatabaseId first = seen.database_numbered(one);
   const DatabaseId second = seen.database_numbered(other);
   const std::pair numbers(next->database(first).number, next->database(second).number);

@@ -5,7 +5,7 @@
 namespace kindred::membership {
 
 std::string protocol_error(const ClusterConfig& config, ProtocolRange supported) {
-  const ProtocolVersion used = protocol_of(config);
+  const ProtocolVersion used = config.protocol_version;
   if (supported.contains(used)) {
     return {};
   }
@@ -16,7 +16,7 @@ std::string protocol_error(const ClusterConfig& config, ProtocolRange supported)
 }
 
 void ProtocolUpgrade::note(NodeId member, ProtocolVersion newest) {
-  if (supported_.newest <= protocol_of(self_.config())) {
+  if (supported_.newest <= self_.config().protocol_version) {
     return;
   }
   advertised_[member] = newest;
@@ -33,7 +33,7 @@ ProtocolVersion ProtocolUpgrade::due_version() const {
   const ProtocolVersion confirmed =
       liveness_.views().empty() ? common : std::min(common, candidate_);
   // A staged change may add a node whose versions are unknown.
-  return confirmed > protocol_of(config) && config.staged.empty() ? confirmed : 0;
+  return confirmed > config.protocol_version && config.staged.empty() ? confirmed : 0;
 }
 
 ProtocolVersion ProtocolUpgrade::common_version() const {

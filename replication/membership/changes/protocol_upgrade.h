@@ -9,12 +9,6 @@
 
 namespace kindred::membership {
 
-/// Returns the protocol version that the cluster uses. A node may use a feature only if this is at
-/// least the version that introduced it.
-inline ProtocolVersion protocol_of(const ClusterConfig& config) {
-  return config.protocol_version != 0 ? config.protocol_version : kFirstProtocolVersion;
-}
-
 /// Explains why a node with these versions cannot be a member, or returns an empty string if it
 /// can.
 std::string protocol_error(const ClusterConfig& config, ProtocolRange supported);

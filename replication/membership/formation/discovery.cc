@@ -258,13 +258,6 @@ void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protoc
   config->members = std::move(members);
   config->tag_keys.push_back(random_tag_key(ports_));
   config->keyspaces = settings_.keyspaces;
-  if (!config->supports(kProtocolVersion8) &&
-      std::ranges::any_of(config->keyspaces,
-                          [](const Keyspace& one) { return one.evict.has_value(); })) {
-    return store_.fail(
-        "cannot form a cluster with the keyspace option 'evict'; upgrade all nodes to Kindred 0.10 "
-        "or later, or remove the option");
-  }
   if (const std::string error = add_layers(config.get()); !error.empty()) {
     return store_.fail("cannot form a cluster with the configured keyspaces: " + error);
   }

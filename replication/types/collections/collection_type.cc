@@ -372,7 +372,7 @@ bool keeps_order(uint8_t type, const State& state, const MutationLimits& limits)
   // This errs towards keeping the order, because half of the state's entries may be field TTLs.
   const size_t size = (limits.omitted.siblings + state.siblings.size()) / 2;
   const size_t size_max = data_type(type).traits().ordered_elements_max;
-  return limits.stores_positions && size_max != 0 && size <= size_max;
+  return size_max != 0 && size <= size_max;
 }
 
 Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms) {

@@ -31,8 +31,7 @@ struct GeoSearch {
   Order order = Order::kNone;
   int64_t count = 0;    // The maximum number of results, or 0 for no limit.
   bool is_any = false;  // The ANY option, which keeps the first `count` matches found.
-  /// If not empty, the vertices of the search area, and `center` is their centroid_of(). Polygons
-  /// require protocol version 8.
+  /// If not empty, the vertices of the search area, and `center` is their centroid_of().
   std::vector<GeoPoint> polygon = {};
 };
 

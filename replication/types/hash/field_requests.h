@@ -11,7 +11,7 @@
 namespace kindred::types {
 
 // The arguments and results of the requests for hash field TTLs (see ElementRequest::What). Expiry
-// times are Unix milliseconds on the cluster clock. These requests need protocol version 8.
+// times are Unix milliseconds on the cluster clock.
 
 /// The latest expiry time of a field, as in Redis.
 inline constexpr uint64_t kFieldExpiryMsMax = (uint64_t{1} << 48) - 1;

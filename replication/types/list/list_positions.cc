@@ -14,11 +14,9 @@ namespace {
 /// The first byte of a stored list element is one of the following kinds. For a pushed element, it
 /// is also the first byte of the sort key, so LPUSH elements sort before RPUSH elements.
 constexpr uint8_t kPositioned = 0;  // Followed by a one-byte length and an explicit sort key.
-/// Earlier releases wrote this kind of element during LMOVE. It has the layout of kPositioned with
-/// an 8-byte deadline before the length. The deadline is now ignored.
-constexpr uint8_t kPositionedWithDeadline = 1;
 constexpr uint8_t kPushedFirst = 0x7f;
 constexpr uint8_t kPushedLast = 0x80;
+constexpr size_t kPositionedHeadBytes = 2;  // The kind and the length.
 
 /// The sort key of a pushed element: the kind byte, the write's timestamp and the writer's id. For
 /// LPUSH, the bits of the timestamp and id are inverted, so that the newest element sorts first.
@@ -45,11 +43,6 @@ PushedPosition pushed_position(const Sibling& sibling) {
   return position;
 }
 
-/// Returns the size of the header that precedes an element's explicit sort key.
-size_t head_bytes(uint8_t kind) {
-  return kind == kPositionedWithDeadline ? 2 + sizeof(uint64_t) : 2;
-}
-
 Sibling list_sibling(std::string_view stored) {
   Sibling sibling;
   sibling.type = kTypeList;
@@ -58,15 +51,15 @@ Sibling list_sibling(std::string_view stored) {
   return sibling;
 }
 
-bool has_explicit_position(uint8_t kind) {
-  return kind == kPositioned || kind == kPositionedWithDeadline;
+bool has_explicit_position(const Sibling& sibling) {
+  return kind_of(sibling) == kPositioned;
 }
 
 std::string_view explicit_position(const Sibling& sibling) {
   const std::string_view bytes = sibling.value.bytes();
-  const size_t head = head_bytes(kind_of(sibling));
-  return bytes.size() < head ? std::string_view()
-                             : bytes.substr(head, static_cast<uint8_t>(bytes[head - 1]));
+  return bytes.size() < kPositionedHeadBytes
+             ? std::string_view()
+             : bytes.substr(kPositionedHeadBytes, static_cast<uint8_t>(bytes[1]));
 }
 
 }  // namespace
@@ -91,13 +84,13 @@ Sibling positioned_element(std::string_view position, std::string_view bytes) {
 void add_hidden(const State& state, std::vector<uint32_t>* selected) {
   std::set<std::string_view> positions;
   for (const uint32_t i : *selected) {
-    if (has_explicit_position(kind_of(state.siblings[i]))) {
+    if (has_explicit_position(state.siblings[i])) {
       positions.insert(explicit_position(state.siblings[i]));
     }
   }
   for (uint32_t i = 0; !positions.empty() && i < state.siblings.size(); ++i) {
     const Sibling& sibling = state.siblings[i];
-    if (sibling.type == kTypeList && has_explicit_position(kind_of(sibling)) &&
+    if (sibling.type == kTypeList && has_explicit_position(sibling) &&
         positions.contains(explicit_position(sibling))) {
       selected->push_back(i);
     }
@@ -119,14 +112,13 @@ bool is_pushed(const Sibling& sibling, ListEnd end) {
 
 std::string_view bytes_of_element(const Sibling& sibling) {
   const std::string_view bytes = sibling.value.bytes();
-  const uint8_t kind = kind_of(sibling);
   const size_t before =
-      has_explicit_position(kind) ? head_bytes(kind) + explicit_position(sibling).size() : 1;
+      has_explicit_position(sibling) ? kPositionedHeadBytes + explicit_position(sibling).size() : 1;
   return bytes.substr(std::min(before, bytes.size()));
 }
 
 std::string list_position_of(const Sibling& sibling) {
-  if (has_explicit_position(kind_of(sibling))) {
+  if (has_explicit_position(sibling)) {
     return std::string(explicit_position(sibling));
   }
   const PushedPosition position = pushed_position(sibling);
@@ -134,7 +126,7 @@ std::string list_position_of(const Sibling& sibling) {
 }
 
 int compare_positions(const Sibling& a, const Sibling& b) {
-  if (has_explicit_position(kind_of(a)) || has_explicit_position(kind_of(b))) {
+  if (has_explicit_position(a) || has_explicit_position(b)) {
     return list_position_of(a).compare(list_position_of(b));
   }
   return std::memcmp(pushed_position(a).data(), pushed_position(b).data(), sizeof(PushedPosition));
@@ -176,7 +168,7 @@ std::optional<IndexRange> insertion_window(size_t at, size_t length,
     const Sibling high = element_at(window.first + window.count - 1);
     // An element that was pushed earlier in the same batch has no final position yet.
     const auto is_final = [](const Sibling& one) {
-      return !one.dot.is_zero() || has_explicit_position(kind_of(one));
+      return !one.dot.is_zero() || has_explicit_position(one);
     };
     if (is_final(low) && is_final(high) &&
         position_between(list_position_of(low), list_position_of(high), ListEnd::kFirst).size() +
@@ -201,7 +193,7 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
       continue;
     }
     const uint8_t kind = kind_of(sibling);
-    if (has_explicit_position(kind)) {
+    if (kind == kPositioned) {
       positioned.emplace_back(explicit_position(sibling), i);
     } else {
       (kind == kPushedFirst ? pushed : last).push_back(i);

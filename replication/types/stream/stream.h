@@ -90,8 +90,7 @@ struct StreamConsumer {
   static constexpr uint64_t kNever = UINT64_MAX;
 
   uint64_t seen_ms = 0;  // The last attempt to read or claim entries.
-  /// The last attempt that made entries pending. It is stored only if it differs from `seen_ms`,
-  /// which requires protocol version 8.
+  /// The last attempt that made entries pending. It is stored only if it differs from `seen_ms`.
   uint64_t active_ms = kNever;
 };
 

@@ -227,8 +227,7 @@ Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms
   if (!stream.exists) {
     return stream_error_outcome(StreamError::kNoKey);
   }
-  if (has_stream_flag(request, stream_flag::kChecksDeletedId) &&
-      given.last_id < stream.metadata.max_deleted_id) {
+  if (given.last_id < stream.metadata.max_deleted_id) {
     return stream_error_outcome(StreamError::kBelowDeletedEntry);
   }
   if (!stream.entries.empty() && given.last_id < stream.entries.back().id) {

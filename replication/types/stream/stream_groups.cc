@@ -257,7 +257,7 @@ class GroupWrite {
     has_new_consumer_ = !group_.consumers.contains(consumer());
     StreamConsumer& times = group_.consumers[consumer()];
     times.seen_ms = now_ms_;
-    if (is_active || !has_flag(stream_flag::kTracksActivity)) {
+    if (is_active) {
       times.active_ms = now_ms_;
     }
     change_.put_consumer(name_, consumer(), times);

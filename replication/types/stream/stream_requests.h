@@ -40,13 +40,9 @@ inline constexpr uint64_t kOnlyIfPresent = 8;  // XADD NOMKSTREAM.
 inline constexpr uint64_t kMakesStream = 16;   // XGROUP CREATE MKSTREAM.
 inline constexpr uint64_t kNotPending = 32;    // XREADGROUP NOACK.
 inline constexpr uint64_t kOfLastEntry = 64;   // XGROUP CREATE or SETID with the id "$".
-// The remaining flags require protocol version 8.
-/// Keeps a consumer's active time apart from its seen time.
-inline constexpr uint64_t kTracksActivity = 128;
 /// Creates the consumer, or updates its seen time, even if it receives no entries.
 inline constexpr uint64_t kRecordsAttempt = 256;
 inline constexpr uint64_t kMayBlock = 512;           // XREADGROUP BLOCK.
-inline constexpr uint64_t kChecksDeletedId = 1024;   // XSETID may return kBelowDeletedEntry.
 inline constexpr uint64_t kDropsReferences = 2048;   // The DELREF option.
 inline constexpr uint64_t kOnlyAcknowledged = 4096;  // The ACKED option.
 inline constexpr uint64_t kAcknowledges = 8192;      // XACKDEL.

@@ -67,9 +67,6 @@ void run_keyspace_set(Call& call) {
   if (!error.empty()) {
     return call.error("ERR " + error);
   }
-  if (request.keyspace.evict.has_value() && call.lacks_protocol(membership::kProtocolVersion8)) {
-    return;
-  }
   if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
     if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
       return call.error(unknown);

@@ -22,13 +22,8 @@ constexpr std::string_view kNoEntryReason =
 /// Records the service name in the command's first argument, and returns the current view.
 const session::SentinelView& view_for_name(Call& call) {
   if (call.hub().sentinel().learn(call.arg(2), call.service().mono_ms())) {
-    notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kSentinelName,
-                                   .words = {std::string(call.arg(2))}};
-    if (call.hub().gateway().supports(membership::kProtocolVersion8)) {
-      call.service().announce(std::move(query));
-    } else {
-      call.service().run_at_hubs([query](session::SessionHub& hub) { hub.answer(query); });
-    }
+    call.service().announce({.kind = notifications::PollQuery::Kind::kSentinelName,
+                             .words = {std::string(call.arg(2))}});
   }
   return call.hub().sentinel().view();
 }

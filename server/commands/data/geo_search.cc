@@ -90,9 +90,6 @@ bool read_point(Call& call, size_t index, types::GeoSearch* search) {
 
 /// Parses the number of vertices and their coordinates, and returns how many arguments they take.
 std::optional<size_t> read_polygon(Call& call, size_t index, types::GeoSearch* search) {
-  if (call.lacks_protocol(membership::kProtocolVersion8)) {
-    return std::nullopt;
-  }
   const auto count = resp::parse_int64(call.arg(index));
   if (!count) {
     return reject_arguments(call, "ERR invalid number of vertices");

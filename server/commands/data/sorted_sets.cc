@@ -193,9 +193,6 @@ void run_zrank(Call& call) {
   if (with_score && !is_word(call.arg(3), "withscore")) {
     return call.error(error_text::kSyntax);
   }
-  if (with_score && call.lacks_protocol(membership::kProtocolVersion8)) {
-    return;
-  }
   types::ElementRequest request = sorted_request(call, What::kRank);
   request.cursor = call.spec().id == CommandId::kZrevrank ? 1 : 0;
   request.integer = with_score ? 1 : 0;

@@ -54,9 +54,6 @@ class ExamineString : public Stages {
 
  private:
   void begin(Call& call) final {
-    if (call.lacks_protocol(membership::kProtocolVersion8)) {
-      return;
-    }
     submit_one(call, operation(call, OpKind::kRead, 1), [this](Call& later, Outcome& outcome) {
       const Sibling* found = found_sibling(outcome, later.now_ms());
       if (later.spec().id == CommandId::kDelex &&

@@ -169,12 +169,8 @@ std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_v
                    : "ERR value is out of range, value must between -2147483648 and 2147483647");
   } else if (*number >= 0 && *number < call.session().database_count()) {
     return static_cast<uint8_t>(*number);
-  } else if (*number < 0 || *number >= call.hub().settings().databases) {
+  } else {
     call.error(error_text::kDbIndexOutOfRange);
-  } else if (call.hub().gateway().cluster() == nullptr) {
-    call.error("LOADING Kindred is forming or joining a cluster");
-  } else if (!call.lacks_protocol(membership::kProtocolVersion8)) {
-    call.error(error_text::kDbIndexOutOfRange);  // The client's node has fewer databases than this.
   }
   return std::nullopt;
 }

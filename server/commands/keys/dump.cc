@@ -8,7 +8,6 @@
 #include "protocol/rdb/value_type.h"
 #include "protocol/record/dump.h"
 #include "replication/types/data_type.h"
-#include "replication/types/hash/field_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -135,7 +134,6 @@ struct Restored {
   std::string error = {};                   // The error reply for a malformed payload.
   OutcomeCode exceeded = OutcomeCode::kOk;  // The limit that the value exceeds.
   bool is_string = true;
-  bool has_field_ttls = false;
   Value value = {};  // The string, or the request that writes the collection.
 };
 
@@ -198,10 +196,7 @@ Restored decode_restored(const Value& payload, const rdb::ContentLimits& limits,
   if (error != rdb::DecodeError::kNone || !read_elements(contents.type, items, &request)) {
     return {"ERR Bad data format"};
   }
-  return {.is_string = false,
-          .has_field_ttls =
-              contents.type == kTypeHash && !types::field_expiries_in(request.arguments).empty(),
-          .value = Value::taken(types::encode_request(request))};
+  return {.is_string = false, .value = Value::taken(types::encode_request(request))};
 }
 
 /// If the value cannot be restored, writes an error reply and returns true.
@@ -211,9 +206,8 @@ bool refuses_to_restore(Call& call, const Restored& restored) {
   }
   if (!restored.error.empty()) {
     call.error(restored.error);
-    return true;
   }
-  return restored.has_field_ttls && call.lacks_protocol(membership::kProtocolVersion8);
+  return !restored.error.empty();
 }
 
 /// Completes `write`, which has the key, the condition and the expiry time.
@@ -303,11 +297,7 @@ void run_object(Call& call) {
     return;
   }
   Operation operation = call.operation(OpKind::kRead, 2);
-  operation.flags = op_flag::kWithoutValues;
-  if (const auto* cluster = call.hub().gateway().cluster();
-      cluster != nullptr && cluster->supports(membership::kProtocolVersion8)) {
-    operation.flags |= op_flag::kWantUsage;
-  }
+  operation.flags = op_flag::kWithoutValues | op_flag::kWantUsage;
   call.submit(operation, render_object);
 }
 

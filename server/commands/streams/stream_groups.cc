@@ -26,8 +26,7 @@ using What = types::ElementRequest::What;
 types::ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
   types::ElementRequest request{.what = what, .type = kTypeStream};
   request.arguments = {call.arg(key_index), call.arg(key_index + 1)};
-  request.cursor = flags_if_upgraded(
-      call, types::stream_flag::kTracksActivity | types::stream_flag::kRecordsAttempt);
+  request.cursor = types::stream_flag::kRecordsAttempt;
   return request;
 }
 

@@ -38,11 +38,6 @@ enum class RangeEnd : uint8_t { kLowest, kHighest };
 /// and the given group exist, and is 0 otherwise.
 void refuse_stream_ids(Call& call, std::optional<std::string_view> group);
 
-/// Returns the stream_flag bits `flags` if all nodes understand them, and otherwise 0.
-[[nodiscard]] inline uint64_t flags_if_upgraded(Call& call, uint64_t flags) {
-  return call.hub().gateway().supports(membership::kProtocolVersion8) ? flags : 0;
-}
-
 void write_stream_id(std::string_view bytes, resp::ReplyWriter& reply);
 /// Writes one entry. `fields` holds the encoded fields, or is nullopt for a deleted entry.
 void write_stream_entry(std::string_view id, std::optional<std::string_view> fields,

@@ -94,12 +94,11 @@ class ReadStreams final : public Stages {
     submit_batch(call, 0, needs_metadata ? What::kExistence : what());
   }
 
-  uint64_t group_read_flags(Call& call) const {
+  uint64_t group_read_flags() const {
     using namespace types::stream_flag;
     const bool is_retry = wait_ && wait_->has_waited();
-    return (options_.no_ack ? kNotPending : 0) |
-           flags_if_upgraded(
-               call, kTracksActivity | (is_retry ? 0 : kRecordsAttempt) | (wait_ ? kMayBlock : 0));
+    return (options_.no_ack ? kNotPending : 0) | (is_retry ? 0 : kRecordsAttempt) |
+           (wait_ ? kMayBlock : 0);
   }
 
   Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
@@ -121,7 +120,7 @@ class ReadStreams final : public Stages {
       }
     } else if (what == What::kReadGroup) {
       request.arguments = {arg(index), arg(options_.group), arg(options_.group + 1)};
-      request.cursor = group_read_flags(call);
+      request.cursor = group_read_flags();
       request.reply_bytes_max = call.memory_limit() / std::min(keys_.size(), batch_size(call));
       if (id) {
         request.arguments.push_back(types::bytes_of(*id));

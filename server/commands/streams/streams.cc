@@ -131,9 +131,6 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
       options.only_if_present = true;
     } else if (!options.policy && reference_policy(word)) {
       options.policy = reference_policy(word);
-      if (options.policy != 0U && call.lacks_protocol(membership::kProtocolVersion8)) {
-        return std::nullopt;
-      }
     } else if (adds && (is_word(word, "idmp") || is_word(word, "idmpauto"))) {
       return reject_arguments(call,
                               "ERR Kindred does not support IDMP and IDMPAUTO; give the entry an "
@@ -281,7 +278,7 @@ void render_invalid_deletion(Call& call, Outcome& outcome) {
 /// Runs XDELEX, or XACKDEL if there is a group.
 void delete_entries(Call& call, std::optional<std::string_view> group) {
   const auto options = deletion_options(call, group ? 3 : 2);
-  if (!options || call.lacks_protocol(membership::kProtocolVersion8)) {
+  if (!options) {
     return;
   }
   std::vector<types::StreamId> ids;
@@ -369,7 +366,6 @@ void run_xsetid(Call& call) {
   }
   const std::string metadata = types::encode(given);
   types::ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
-  request.cursor = flags_if_upgraded(call, types::stream_flag::kChecksDeletedId);
   request.arguments = {metadata};
   submit_request(call, request, render_last_id_set);
 }

@@ -66,12 +66,10 @@ void MemoryNotices::announce(const Notice& own) {
         "This node is over maxmemory and can evict nothing, so commands that add data fail with "
         "OOM; delete keys, raise maxmemory or change maxmemory-policy");
   }
-  if (channel_.cluster_config()->supports(membership::kProtocolVersion8)) {
-    const std::string frame =
-        peer::control_frame(channel_.origin(), peer::MemoryNotice{own.pressure});
-    for (const NodeId member : channel_.live_peers()) {
-      channel_.send_frame(member, frame);
-    }
+  const std::string frame =
+      peer::control_frame(channel_.origin(), peer::MemoryNotice{own.pressure});
+  for (const NodeId member : channel_.live_peers()) {
+    channel_.send_frame(member, frame);
   }
 }
 

@@ -31,7 +31,7 @@ std::string engine_directory(const std::string& dir, const std::string& engine, 
 std::string write_backup(
     const std::string& target, const std::string& engine,
     const std::vector<std::unique_ptr<plugins::Engine>>& engines, std::string_view node_record,
-    std::string_view libraries, std::string_view scripts = {},
+    std::string_view libraries, std::string_view scripts,
     const std::function<void()>& captured = [] {});
 
 /// Removes everything in the parent directory of `kept` except `kept` itself. This call blocks.

@@ -1,6 +1,7 @@
 #include "server/node/disk/node_files.h"
 
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/conversion.h"
 #include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
@@ -13,8 +14,10 @@ std::string read_node_record(const std::string& path, std::string_view bytes,
       return "";
     case peer::NodeRecordBytes::kVersionNewer:
       return "'" + path +
-             "' was written by a later version of Kindred: start that version (see \"Going "
-             "back\" in docs/operations.md)";
+             "' was written by a later version of Kindred: start that version (see \"Upgrading\" "
+             "in docs/operations.md)";
+    case peer::NodeRecordBytes::kVersionOlder:
+      return "'" + path + "' " + std::string(record::kTooOldText);
     case peer::NodeRecordBytes::kForeign:
     case peer::NodeRecordBytes::kDamaged:
       break;

@@ -80,8 +80,7 @@ std::string install_unpacked_part(const fs::path& unpacked, const membership::No
   std::error_code failure;
   for (size_t i = 0; i < std::size(names) && error.empty(); ++i) {
     fs::remove_all(directory / names[i], failure);
-    if (!failure && fs::exists(unpacked / names[i], failure) &&
-        !fs::is_empty(unpacked / names[i], failure)) {
+    if (!failure && fs::exists(unpacked / names[i], failure)) {
       fs::rename(unpacked / names[i], directory / names[i], failure);
     }
     error = failure

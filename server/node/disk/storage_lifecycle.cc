@@ -191,10 +191,9 @@ repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
 std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
   std::string error = storage::finish_salvage(options.dir);
-  const auto report = [this](const std::string& line) { log_.notice(line); };
   plugins::OpenedEngine opened;
   if (error.empty() && !inherited_.salvages) {
-    opened = storage::open_current_layout(registry_, name, options, report);
+    opened = storage::open_current_layout(registry_, name, options);
   }
   const bool is_damaged =
       inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption;
@@ -218,7 +217,7 @@ std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
                    "files are in '" +
                    salvage.quarantine_dir +
                    "': " + advice_on_damaged_files(loaded_record_.cluster_config.get()));
-      opened = storage::open_current_layout(registry_, name, options, report);
+      opened = storage::open_current_layout(registry_, name, options);
     }
   }
   if (error.empty() && !opened.status.ok()) {

@@ -157,9 +157,7 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
   node.memory_bytes = anonymous_memory_bytes();
   node.memory_limit_bytes = memory_limit_bytes_;
   node.clients_max = config.maxclients;
-  const auto& cluster = sources_.health.state().local().cluster;
-  if (config.maxmemory_bytes != 0 && cluster != nullptr &&
-      cluster->supports(membership::kProtocolVersion8)) {
+  if (config.maxmemory_bytes != 0) {
     node.cache = describe_cache(config::cache_settings(config), context_.shared.sessions);
   }
   node.load = sampler_.recent_load();

@@ -326,8 +326,6 @@ const commands::CommandSpec* CommandRunner::check_call() {
     lua_->refuse("Wrong number of args calling Redis command from script");
   } else if (spec->has(commands::CommandFlag::kNoscript)) {
     lua_->refuse("This Redis command is not allowed from script");
-  } else if (spec->needs_protocol8 && !hub_.gateway().supports(membership::kProtocolVersion8)) {
-    lua_->answer(encode_error(commands::error_text::kUpgradeUnfinished).bytes());
   } else if (const access::Denial denial =
                  user.may_do_everything() ? access::Denial::kNone : user.check(*spec, args).denial;
              denial != access::Denial::kNone) {

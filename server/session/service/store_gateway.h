@@ -43,10 +43,7 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
   /// Returns the number of databases that this node's clients can select.
-  uint32_t database_count() const {
-    return std::min(settings_.databases,
-                    cluster_ ? cluster_->supported_databases() : kBasicDatabases);
-  }
+  uint32_t database_count() const { return settings_.databases; }
   bool ready() const { return ready_; }
   /// Returns the cluster time in Unix milliseconds as of the last refresh().
   uint64_t now_ms() const { return now_ms_; }

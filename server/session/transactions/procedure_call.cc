@@ -36,16 +36,12 @@ void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, boo
   }
 }
 
-/// Makes the request's scripts use this node's command names wherever they run. Returns false if
-/// other nodes might not understand them.
-bool attach_renames(SessionHub& hub, ProcedureRequest* request) {
+/// Makes the request's scripts use this node's command names wherever they run.
+void attach_renames(SessionHub& hub, ProcedureRequest* request) {
   const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
-  if (hub.settings().renames.empty() || std::ranges::none_of(request->commands, is_script)) {
-    return true;
+  if (!hub.settings().renames.empty() && std::ranges::any_of(request->commands, is_script)) {
+    request->renames = hub.settings().renames;
   }
-  request->renames = hub.settings().renames;
-  const membership::ClusterConfig* const cluster = hub.gateway().cluster();
-  return cluster != nullptr && cluster->supports(membership::kProtocolVersion8);
 }
 
 bool only_reads(const ProcedureCommand& command) {
@@ -112,11 +108,7 @@ void ProcedureCall::start(Call& call) {
                           : "ERR too large to run atomically: the arguments exceed the size limit "
                             "for one script or transaction; nothing was applied");
   }
-  if (!attach_renames(hub_, &request)) {
-    return fail(call,
-                "ERR a node with rename-command cannot run scripts until every node of the cluster "
-                "has been upgraded; finish the rolling upgrade first");
-  }
+  attach_renames(hub_, &request);
   stamp_request(call, &request);
   const bool has_computed_keys =
       std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {

@@ -17,10 +17,7 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   if (hub.gateway().has_several_sites()) {
     request->wanted_changes |= notifications::kWantChangedKeys;  // WAIT needs all written keys.
   }
-  if (const membership::ClusterConfig* cluster = hub.gateway().cluster();
-      cluster != nullptr && cluster->supports(membership::kProtocolVersion8)) {
-    request->databases = static_cast<uint16_t>(call.session().database_count());
-  }
+  request->databases = static_cast<uint16_t>(call.session().database_count());
   request->is_first = call.session().replies().is_first(call.sequence());
   request->is_ordered = request->is_first;
   request->traces |= is_observed(call.session());

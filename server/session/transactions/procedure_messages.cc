@@ -83,8 +83,8 @@ ProcedureCommand read_procedure_command(record::ByteReader& reader,
   return command;
 }
 
-/// Renames fill the rest of a request, so they must be written last.
 void write_renames(record::ByteWriter& writer, const commands::CommandRenames& renames) {
+  writer.varint(renames.entries().size());
   for (const auto& [original, name] : renames.entries()) {
     writer.sized(original);
     writer.sized(name);
@@ -93,7 +93,7 @@ void write_renames(record::ByteWriter& writer, const commands::CommandRenames& r
 
 commands::CommandRenames read_renames(record::ByteReader& reader) {
   std::vector<commands::CommandRenames::Entry> entries;
-  while (reader.ok() && reader.remaining() > 0 && entries.size() < commands::kCommandIdsMax) {
+  for (size_t left = reader.count(2, commands::kCommandIdsMax); left > 0 && reader.ok(); --left) {
     entries.push_back({std::string(reader.sized()), std::string(reader.sized())});
   }
   return commands::CommandRenames(std::move(entries));
@@ -220,12 +220,10 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   for (const ProcedureCommand& command : request.commands) {
     write_procedure_command(writer, command, with_texts);
   }
-  if (request.databases != 0) {
-    writer.u8(static_cast<uint8_t>(request.databases - 1));
-    writer.boolean(request.no_touch);
-    writer.sized(request.user_name);
-    write_renames(writer, request.renames);
-  }
+  writer.u16(request.databases);
+  writer.boolean(request.no_touch);
+  writer.sized(request.user_name);
+  write_renames(writer, request.renames);
   return bytes;
 }
 
@@ -252,13 +250,11 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     request->commands.push_back(read_procedure_command(reader, &space));
   }
-  request->databases = static_cast<uint16_t>(reader.remaining() != 0 ? reader.u8() + 1 : 0);
-  if (request->databases != 0) {
-    request->no_touch = reader.boolean();
-    request->user_name = reader.sized();
-    request->renames = read_renames(reader);
-  }
-  return reader.complete();
+  request->databases = reader.u16();
+  request->no_touch = reader.boolean();
+  request->user_name = reader.sized();
+  request->renames = read_renames(reader);
+  return reader.complete() && request->databases <= kDatabases;
 }
 
 void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {

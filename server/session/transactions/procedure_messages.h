@@ -57,18 +57,16 @@ struct ProcedureRequest {
   bool is_transaction = false;
   /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
   bool traces = false;
-  /// The number of databases at the client's node. It is 0, and not sent, in protocol version 7.
-  uint16_t databases = 0;
-  bool no_touch = false;   // CLIENT NO-TOUCH. It is not sent in protocol version 7.
-  std::string user_name;   // The owner of `user_rules`. It is not sent in protocol version 7.
+  uint16_t databases = 0;  // The number of databases at the client's node.
+  bool no_touch = false;   // CLIENT NO-TOUCH.
+  std::string user_name;   // The owner of `user_rules`.
   std::string user_rules;  // The user's ACL rules, or empty if no check is needed.
   std::vector<WatchedKey> watched;
   /// The keys of this request that are known to have reached their new partition during a key
   /// migration (KEYSPACE ... TOGETHER). The list is sorted.
   std::vector<KeyName> migrated;
   std::vector<ProcedureCommand> commands;
-  /// The names under which scripts call commands, which are those of the client's node. Sending any
-  /// requires protocol version 8.
+  /// The names under which scripts call commands, which are those of the client's node.
   kindred::commands::CommandRenames renames;
 };
 

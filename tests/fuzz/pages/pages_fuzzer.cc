@@ -1,9 +1,8 @@
-// Fuzzes the pages and heads of large collections, and the records of their earlier format.
+// Fuzzes the pages and heads of large collections.
 
 #include <cstdlib>
 #include <string>
 
-#include "protocol/record/collection_record.h"
 #include "protocol/record/page_record.h"
 #include "protocol/record/record.h"
 #include "replication/pages/varints.h"
@@ -69,11 +68,6 @@ void check_rows(std::string_view bytes) {
   std::string row;
   record::encode_page_row("key", bytes, &row);
   require(record::decode_page_row("key", row) == bytes);
-  record::encode_with_checksum(KeyRef(), bytes, &row);
-  record::CollectionHead head;
-  Sibling element;
-  require(!record::decode_collection_head(0, row, &head) || head.state.siblings.empty());
-  require(!record::decode_element({1, 1}, row, &element) || row.ends_with(element.value.bytes()));
 }
 
 }  // namespace

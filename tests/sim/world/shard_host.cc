@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "plugins/resolvers/builtin.h"
-#include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "replication/atomic/log/log_record.h"

@@ -31,7 +31,7 @@ TEST(FullKey, EveryDatabaseHasKeysAndPatterns) {
   }
 }
 
-TEST(FullKey, KeysOfProtocolVersion7KeepTheirMeaning) {
+TEST(FullKey, TheShortPrefixKeepsItsStoredForm) {
   EXPECT_EQ(full_key(15, 0, "k"), std::string("\xff\xfeKdb\x0f{\0\0}k", 11));
   const std::string name = "\xff\xfeKdb\x20{ab}k";
   EXPECT_EQ(full_key(0, key_slot(name), name), name);

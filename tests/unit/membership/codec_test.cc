@@ -48,7 +48,7 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
 
 /// Nodes of other releases read these bytes, so a changed hash requires a new format version.
 TEST(NodeRecordCodec, GoldenBytes) {
-  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x7db8947b9e0b1b6bu);
+  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x6cd1a81a6069bda1u);
 }
 
 TEST(MembershipCodec, GossipHasTheExpectedLayout) {
@@ -191,32 +191,21 @@ TEST(NodeRecordCodec, RoundTrips) {
   }
 }
 
-TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
-  std::string bytes = "KINDREDN";
-  record::ByteWriter writer(&bytes);
-  writer.u16(1);
-  writer.u64(1);
-  writer.u64(1001);
-  writer.sized("willow");
-  writer.u64(2);
-  writer.u64(1002);
-  writer.sized("127.0.0.1");
-  writer.u16(17002);
-  writer.u64(7);
-  writer.boolean(true);
-  writer.boolean(true);
-  std::string cluster_config;
-  record::encode_cluster(*sample_config(), &cluster_config);
-  writer.sized(cluster_config);
-  writer.u64(record::hash64(bytes));
+TEST(NodeRecordCodec, ARecordOfAnotherVersionIsNotReportedAsDamaged) {
   NodeRecord decoded;
-  ASSERT_EQ(decode_node_record(bytes, &decoded), NodeRecordBytes::kValid);
-  EXPECT_EQ(decoded.name, "willow");
-  EXPECT_EQ(decoded.promised_to, (Promise{2, 1002, {"127.0.0.1", 17002}, 0}));
-  EXPECT_EQ(decoded.clock_offset_ms, 7);
-  EXPECT_EQ(*decoded.cluster_config, *sample_config());
-  EXPECT_EQ(decoded.acceptor, Acceptor{});
-  EXPECT_FALSE(decoded.must_erase_data);
+  for (const auto& [version, expected] : {std::pair(2, NodeRecordBytes::kVersionOlder),
+                                          std::pair(4, NodeRecordBytes::kVersionNewer)}) {
+    std::string bytes = "KINDREDN";
+    record::ByteWriter writer(&bytes);
+    writer.u16(static_cast<uint16_t>(version));
+    writer.u64(record::hash64(bytes));
+    EXPECT_EQ(decode_node_record(bytes, &decoded), expected);
+  }
+  NodeRecord record = sample_record();
+  auto config = std::make_shared<ClusterConfig>(*record.cluster_config);
+  config->protocol_version = 7;
+  record.cluster_config = config;
+  EXPECT_EQ(decode_node_record(bytes_of(record), &decoded), NodeRecordBytes::kVersionOlder);
 }
 
 TEST(NodeRecordCodec, DetectsForeignAndCorruptRecords) {

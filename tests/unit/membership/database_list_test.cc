@@ -5,13 +5,9 @@
 namespace kindred::membership {
 namespace {
 
-TEST(DatabaseList, GrowsAfterAnUpgradeWithoutFlushingTheNewDatabases) {
+TEST(DatabaseList, AFlushAffectsOnlyItsOwnDatabases) {
   ClusterConfig config;
   flush_databases(only_database(3), 100, &config);
-  EXPECT_EQ(config.databases.size(), kBasicDatabases);
-  EXPECT_NE(swap_databases(0, 200, config, &config), "");
-
-  config.protocol_version = kProtocolVersion8;
   EXPECT_EQ(config.database_numbered(200), 200);
   for (DatabaseId id = 0; id < kBasicDatabases; ++id) {
     flush_databases(only_database(id), 200, &config);

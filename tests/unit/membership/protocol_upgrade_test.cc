@@ -8,8 +8,8 @@ namespace {
 
 class ProtocolUpgrades : public testing::Test {
  protected:
-  static constexpr membership::ProtocolRange kOld{7, 7};
-  static constexpr membership::ProtocolRange kNew{7, 8};
+  static constexpr membership::ProtocolRange kOld{17, 17};
+  static constexpr membership::ProtocolRange kNew{17, 18};
 
   ~ProtocolUpgrades() override { EXPECT_EQ(world_.config_violation(), ""); }
 
@@ -30,9 +30,7 @@ class ProtocolUpgrades : public testing::Test {
       world_.run_ms(10'000);
     }
   }
-  int version(std::size_t node = 0) {
-    return membership::protocol_of(*world_.driver(node).installed);
-  }
+  int version(std::size_t node = 0) { return world_.driver(node).installed->protocol_version; }
   std::string fatal(std::size_t node) { return world_.driver(node).fatal.value_or(""); }
 
   World world_{1};
@@ -40,22 +38,22 @@ class ProtocolUpgrades : public testing::Test {
 
 TEST_F(ProtocolUpgrades, TheVersionRisesWithTheLastMember) {
   form();
-  install({0, 1}, {7, 9});
-  EXPECT_EQ(version(), 7);
+  install({0, 1}, {17, 19});
+  EXPECT_EQ(version(), 17);
   install({2}, kNew);
-  EXPECT_THAT((std::vector{version(0), version(1), version(2)}), testing::Each(8));
+  EXPECT_THAT((std::vector{version(0), version(1), version(2)}), testing::Each(18));
 }
 
 TEST_F(ProtocolUpgrades, ANewClusterStartsAtTheNewestVersion) {
   form({0, 1, 2}, kNew);
-  EXPECT_EQ(version(), 8);
+  EXPECT_EQ(version(), 18);
   EXPECT_EQ(world_.driver(0).installed->epoch, 1U);
 }
 
 TEST_F(ProtocolUpgrades, ASingleMemberUpgrades) {
   form({0});
   install({0}, kNew);
-  EXPECT_EQ(version(), 8);
+  EXPECT_EQ(version(), 18);
 }
 
 TEST_F(ProtocolUpgrades, AMemberThatIsDownCanStillBeRolledBack) {
@@ -67,7 +65,7 @@ TEST_F(ProtocolUpgrades, AMemberThatIsDownCanStillBeRolledBack) {
   world_.start(1);
   world_.run_ms(10'000);
   EXPECT_EQ(fatal(1), "");
-  EXPECT_EQ(version(), 7);
+  EXPECT_EQ(version(), 17);
 }
 
 TEST_F(ProtocolUpgrades, AnOldReleaseCanNeitherJoinNorStartAfterwards) {
@@ -78,14 +76,14 @@ TEST_F(ProtocolUpgrades, AnOldReleaseCanNeitherJoinNorStartAfterwards) {
   world_.start(newcomer);
   install({2}, kOld);
   for (const std::size_t node : {newcomer, std::size_t{2}}) {
-    EXPECT_THAT(fatal(node), testing::HasSubstr("uses protocol version 8, but this release"));
+    EXPECT_THAT(fatal(node), testing::HasSubstr("uses protocol version 18, but this release"));
   }
   EXPECT_EQ(world_.driver(0).installed->members.size(), 3U);
 }
 
 TEST_F(ProtocolUpgrades, AReleaseThatHasDroppedTheVersionDoesNotStart) {
   form();
-  install({1}, {8, 9});
+  install({1}, {18, 19});
   EXPECT_THAT(fatal(1), testing::HasSubstr("intermediate release"));
 }
 

@@ -372,8 +372,12 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
     }
     uint64_t& last_us = last_delivery_us_[{from, node}];  // a link keeps its order
     last_us = std::max(last_us, now_us_ + 50 + below(settings_.delay_us_max));
+    MembershipMessage wired = over_the_wire(message);
+    if (auto* hello = std::get_if<Hello>(&wired)) {
+      hello->newest_protocol = config(from).protocols.newest;  // The link's handshake tells this.
+    }
     at(last_us, [this, source = config(from).peer_address, node,
-                 incarnation = nodes_[node].incarnation, wired = over_the_wire(message)] {
+                 incarnation = nodes_[node].incarnation, wired = std::move(wired)] {
       if (is_running(node) && nodes_[node].incarnation == incarnation && !nodes_[node].is_hung) {
         inject(node, source, wired);
       }

@@ -4,7 +4,7 @@
 
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_reader.h"
-#include "protocol/record/collection_record.h"
+#include "protocol/record/key.h"
 
 namespace kindred::exchange_test {
 

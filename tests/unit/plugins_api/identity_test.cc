@@ -68,16 +68,12 @@ TEST_F(IdentityTest, AMalformedFileIsCorruption) {
   for (const std::string& content :
        {std::string(), std::string("kindred-engine 2\nengine a\nengine-format 1\nhost-layout 1\n"),
         std::string("kindred-engine 1\nengine a\nengine-format x\nhost-layout 1\n"),
+        std::string("kindred-engine 1\nengine memory\nengine-format 2\nhost-layout 5\n"),
         std::string("kindred-engine 1\nengine a\n"), std::string(100000, 'x')}) {
     write("ENGINE", content);
     EXPECT_EQ(claim_directory(dir_, memory_).code, StatusCode::kCorruption)
         << content.substr(0, 60);
   }
-}
-
-TEST_F(IdentityTest, AFileWithoutAChecksumIsRead) {
-  write("ENGINE", "kindred-engine 1\nengine memory\nengine-format 2\nhost-layout 5\n");
-  EXPECT_TRUE(claim_directory(dir_, memory_).ok());
 }
 
 TEST_F(IdentityTest, EachFlippedBitIsCorruption) {

@@ -77,45 +77,38 @@ TEST(NodeFileTest, AClusterRoundTrips) {
   }
 }
 
-TEST(NodeFileTest, AClusterWrittenBeforeThereWereMovesIsRead) {
-  ClusterConfig cluster = small_cluster();
-  cluster.members.back().is_leaving = false;
-  cluster.moves.clear();
-  cluster.epochs.clear();
-  cluster.staged.clear();
-  cluster.ancestors.clear();
-  cluster.keyspaces.clear();
-  cluster.users.clear();
-  std::string bytes = encode(cluster);
-  constexpr size_t kAddedBytes = 2 + 7;  // two members' flags, seven empty lists
-  bytes.erase(bytes.size() - 8 - kAddedBytes, kAddedBytes);
-  bytes[8] = 1;
+TEST(NodeFileTest, AClusterOfKindred010IsConverted) {
+  ClusterConfig stored = small_cluster();
+  stored.protocol_version = 8;
+  std::string without_settings = encode(stored);
+  const size_t settings_bytes = 1 + stored.keyspaces.size();
+  without_settings.erase(without_settings.size() - 8 - settings_bytes, settings_bytes);
+  without_settings[8] = 6;
+  ClusterConfig expected = stored;
+  expected.protocol_version = kSupportedProtocols.oldest;
   ClusterConfig decoded;
-  ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
-  EXPECT_EQ(decoded, cluster);
+  for (const std::string& bytes : {encode(stored), summed(without_settings)}) {
+    ASSERT_EQ(decode_cluster(bytes, &decoded), ClusterBytes::kValid);
+    EXPECT_EQ(decoded, expected);
+  }
+
+  for (uint8_t number = 0; number < 16; ++number) {
+    stored.databases.push_back({number, stored.flush_stamp});
+  }
+  ASSERT_EQ(decode_cluster(encode(stored), &decoded), ClusterBytes::kValid);
+  EXPECT_EQ(decoded.databases.size(), kDatabases);
+  EXPECT_EQ(decoded.database(15), (Database{15, stored.flush_stamp}));
+  EXPECT_EQ(decoded.database(200), (Database{200, 0}));
 }
 
-TEST(NodeFileTest, AClusterWrittenBeforeThereWereKeyspacesIsRead) {
+TEST(NodeFileTest, AnOlderClusterIsRefused) {
   ClusterConfig cluster = small_cluster();
-  cluster.keyspaces.clear();
-  cluster.users.clear();
-  std::string bytes = encode(cluster);
-  bytes.erase(bytes.size() - 8 - 3, 3);
-  bytes[8] = 2;
   ClusterConfig decoded;
-  ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
-  EXPECT_EQ(decoded, cluster);
-}
-
-TEST(NodeFileTest, AClusterWrittenBeforeThereWereLayersIsRead) {
-  ClusterConfig cluster = small_cluster();
-  cluster.keyspaces.clear();
   std::string bytes = encode(cluster);
-  bytes.erase(bytes.size() - 8 - 1, 1);
-  bytes[8] = 3;
-  ClusterConfig decoded;
-  ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
-  EXPECT_EQ(decoded, cluster);
+  bytes[8] = 5;
+  EXPECT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kVersionOlder);
+  cluster.protocol_version = 7;
+  EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kVersionOlder);
 }
 
 TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
@@ -134,12 +127,12 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
 
 TEST(NodeFileTest, GoldenBytes) {
   const std::string bytes = encode(small_cluster());
-  EXPECT_EQ(bytes.size(), 669U);
+  EXPECT_EQ(bytes.size(), 704U);
   EXPECT_EQ(testing_record::hex(bytes.substr(0, 84)),
-            "4b494e44524544430400c10000000000000002000000030000000000000002000000040000000000"
+            "4b494e44524544430700c10000000000000002000000030000000000000002000000040000000000"
             "00000207000000000000004600000000000000066e6f64652d37093132372e302e302e31591b0931"
             "32372e30");
-  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "972f31fea738551c");
+  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "2f4baf15cf5f1b4d");
 }
 
 TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
@@ -156,9 +149,8 @@ TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
   }
 }
 
-TEST(NodeFileTest, TheNewVersionIsWrittenOnlyIfItIsNeeded) {
+TEST(NodeFileTest, DatabasesAndKeyMigrationsRoundTrip) {
   ClusterConfig cluster = small_cluster();
-  EXPECT_EQ(encode(cluster)[8], 4);
   for (uint8_t number = 16; number-- > 0;) {
     cluster.databases.push_back({number, cluster.flush_stamp});
   }
@@ -166,7 +158,6 @@ TEST(NodeFileTest, TheNewVersionIsWrittenOnlyIfItIsNeeded) {
                            cluster.epoch,
                            cluster.members.front().id,
                            {{.pattern = "q:*", .together = 2}}};
-  EXPECT_EQ(encode(cluster)[8], 5);
   ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_TRUE(decoded == cluster);
@@ -189,22 +180,22 @@ TEST(NodeFileTest, DataCentresRoundTrip) {
   EXPECT_TRUE(decoded == cluster);
 }
 
-TEST(NodeFileTest, OnlySettingsAndEvictionRulesNeedFormatSeven) {
-  EXPECT_LT(encode(small_cluster())[8], 7);
+TEST(NodeFileTest, SettingsAndEvictionRulesRoundTrip) {
   ClusterConfig limited = small_cluster();
   limited.settings = {{"maxmemory", "1000"}};
   ClusterConfig exempt = small_cluster();
   exempt.keyspaces = {{.pattern = "a*", .evict = false}, {.pattern = "ab*", .evict = true}};
   for (const ClusterConfig& cluster : {limited, exempt}) {
     ClusterConfig decoded;
-    EXPECT_EQ(encode(cluster)[8], 7);
     ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
     EXPECT_TRUE(decoded == cluster);
   }
 }
 
 TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
-  const std::string bytes = encode(small_cluster());
+  ClusterConfig cluster = small_cluster();
+  cluster.protocol_version = 300;  // No flipped bit turns this into a version that is converted.
+  const std::string bytes = encode(cluster);
   ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;

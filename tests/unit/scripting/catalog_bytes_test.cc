@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <memory>
 #include <string>
-#include "protocol/record/hash.h"
 #include "protocol/scripts/library.h"
 
 namespace kindred {
@@ -49,31 +48,6 @@ TEST(CatalogBytes, RoundTrip) {
   EXPECT_FALSE(library.functions[0].flags.no_writes);
   EXPECT_FALSE(library.functions[0].description);
   EXPECT_EQ(library.functions[1].description, "");
-}
-
-TEST(CatalogBytes, ReadsScriptsFilesOfEarlierVersions) {
-  const std::string sha = scripts::sha1_hex("return 1");
-  std::string file = sha + " 8\nreturn 1";
-  CatalogUpdate read;
-  ASSERT_TRUE(scripts::decode_catalog_file(file, &read));
-  EXPECT_GT(read.entries.at(sha).stamp, read.flushed);
-
-  std::string stamps;
-  record::ByteWriter writer(&stamps);
-  writer.u64(7);
-  writer.u64(9);
-  writer.u64(record::hash64(stamps));
-  file += "stamps\n" + stamps;
-  ASSERT_TRUE(scripts::decode_catalog_file(file, &read));
-  EXPECT_EQ(read.flushed.ms, 7U);
-  EXPECT_EQ(read.entries.at(sha).stamp.ms, 9U);
-  for (char& byte : file) {
-    read = {};
-    byte ^= 1;
-    EXPECT_FALSE(scripts::decode_catalog_file(file, &read));
-    EXPECT_EQ(read.flushed.ms, 0U);
-    byte ^= 1;
-  }
 }
 
 TEST(CatalogBytes, DamagedFilesAreRejected) {

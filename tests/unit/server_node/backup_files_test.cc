@@ -89,7 +89,8 @@ class BackupFilesTest : public testing::Test {
 
   std::string back_up(const std::string& name) {
     return write_backup(base_ + "/node/backups/" + name, "fake", engines_, some_record(),
-                        some_libraries());
+                        some_libraries(),
+                        scripts::encode_catalog_file({catalog::CatalogKind::kScripts}));
   }
 
   std::string base_;

@@ -65,6 +65,17 @@ TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
   }
 }
 
+TEST_F(NodeFilesTest, ARecordFromBeforeKindred010IsRefusedWithAdvice) {
+  membership::NodeRecord record = membership_test::sample_record();
+  auto config = std::make_shared<membership::ClusterConfig>(*record.cluster_config);
+  config->protocol_version = 7;
+  record.cluster_config = config;
+  peer::encode_node_record(record, &record_);
+  ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
+  NodeFiles files;
+  EXPECT_NE(read_node_files(*directory_, &files).find("before 0.10"), std::string::npos);
+}
+
 // A corrupt boot file must not mark replicas as fully bootstrapped if the intact file would not.
 TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
   for (const bool is_clean : {true, false}) {

@@ -190,7 +190,7 @@ TEST_F(PeerLinksTest, ALinkThatStallsMidFrameReconnects) {
 TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   FrameHeader header;
   header.kind = FrameKind::kHello;
-  header.version = 1;
+  header.version = 7;  // Kindred 0.10 sends this.
   std::string frame(kFrameHeaderBytes, '\0');
   seal_frame(header, frame.data());
   Timer again(loop_, [&] {
@@ -201,7 +201,7 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 1 and this node supports version"));
+      "the peer uses protocol version 7 and this node supports version"));
   EXPECT_TRUE(b_.frames.empty());
 }
 

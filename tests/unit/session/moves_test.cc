@@ -100,8 +100,8 @@ TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
   EXPECT_EQ(say(session_, "TTL b"), ":5\r\n");
 }
 
-/// Builds a DUMP payload in Kindred's legacy format.
-std::string old_payload(uint8_t type, std::string_view contents) {
+/// Builds a DUMP payload in Kindred's own format.
+std::string own_payload(uint8_t type, std::string_view contents) {
   std::string payload = "KDmp";
   record::ByteWriter writer(&payload);
   writer.u8(1);
@@ -111,14 +111,14 @@ std::string old_payload(uint8_t type, std::string_view contents) {
   return payload;
 }
 
-TEST_F(OkMovesTest, RestoreTakesPayloadsOfEarlierVersions) {
-  EXPECT_EQ(talk(session_, request({"RESTORE", "a", "0", old_payload(kTypeString, "value")})),
+TEST_F(OkMovesTest, RestoreTakesPayloadsInKindredsOwnFormat) {
+  EXPECT_EQ(talk(session_, request({"RESTORE", "a", "0", own_payload(kTypeString, "value")})),
             "+OK\r\n");
   EXPECT_EQ(say(session_, "GET a"), "$5\r\nvalue\r\n");
   types::ItemWriter fields;
   fields.add("name");
   fields.add("Ann");
-  EXPECT_EQ(talk(session_, request({"RESTORE", "h", "0", old_payload(kTypeHash, fields.bytes())})),
+  EXPECT_EQ(talk(session_, request({"RESTORE", "h", "0", own_payload(kTypeHash, fields.bytes())})),
             "+OK\r\n");
   EXPECT_EQ(say(session_, "HGETALL h"), "*2\r\n$4\r\nname\r\n$3\r\nAnn\r\n");
 }

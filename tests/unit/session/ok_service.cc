@@ -19,7 +19,6 @@ constexpr uint32_t kPartitions = 16;
 
 std::shared_ptr<membership::ClusterConfig> make_cluster() {
   auto cluster = std::make_shared<membership::ClusterConfig>();
-  cluster->protocol_version = membership::kSupportedProtocols.newest;
   cluster->cluster_id = 1;
   cluster->epoch = 1;
   cluster->replicas = 1;

@@ -296,14 +296,8 @@ TEST_F(ScriptsTest, DamagedRequestsDoNotCrashTheLeader) {
                {}) != nullptr;
   };
   EXPECT_TRUE(decodes(bytes));
-  // Without the fields that protocol version 8 appends, the request is valid in version 7.
-  session::ProcedureRequest request;
-  std::vector<std::string_view> args;
-  ASSERT_TRUE(session::decode_procedure(bytes, &request, &args));
-  request.databases = 0;
-  const size_t version7_bytes = session::encode_procedure(request, /*with_texts=*/true).size();
   for (size_t i = 0; i < bytes.size(); ++i) {
-    EXPECT_EQ(decodes(bytes.substr(0, i)), i == version7_bytes);
+    EXPECT_FALSE(decodes(bytes.substr(0, i)));
     receive(session_, line("MGET {t}a {t}b"));
     asked().back().value = bytes;
     asked().back().value[i] ^= 1;

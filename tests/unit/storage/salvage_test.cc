@@ -10,8 +10,10 @@
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "protocol/record/key.h"
 #include "replication/ring/slot.h"
+#include "replication/types/collections/stored_collection.h"
 #include "server/storage/layout.h"
 #include "server/storage/paged/offline_collections.h"
+#include "server/storage/paged/page_batches.h"
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
@@ -41,6 +43,16 @@ std::string stored_name(const KeyRef& key) {
   std::string stored;
   record::encode_stored_key(key, &stored);
   return stored;
+}
+
+plugins::Status write_large_set(plugins::Engine& engine, const KeyRef& key, pages::FileId file) {
+  storage::EnginePageReader reader(engine);
+  const auto cache = std::make_shared<pages::PageCache>(reader, size_t{1} << 20);
+  types::StoredCollection stored(types::Collection(set_state(1000)), *cache, file);
+  std::string bytes;
+  record::encode_record(key, stored.head(), &bytes);
+  return storage::write_paged(engine, stored_name(key), bytes, stored.publish(),
+                              plugins::Durability::kAsync);
 }
 
 // Salvage must keep every kind of record. A replica without its reaping round mark would look
@@ -86,8 +98,7 @@ TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
   const KeyRef damaged = record::make_key("damaged", kPartitions);
   {
     const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
-    storage::OfflineCollections collections(*opened.engine);
-    ASSERT_TRUE(collections.write(stored_name(damaged), set_state(1000)).ok());
+    ASSERT_TRUE(write_large_set(*opened.engine, damaged, 1).ok());
     const record::StoredKeyRange rows = record::kind_range(record::StoredKind::kPage);
     std::string page;
     ASSERT_TRUE(opened.engine
@@ -98,7 +109,7 @@ TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
                            })
                     .ok());
     ASSERT_TRUE(opened.engine->put(page, "damage", plugins::Durability::kAsync).ok());
-    ASSERT_TRUE(collections.write(stored_name(intact), set_state(1000)).ok());
+    ASSERT_TRUE(write_large_set(*opened.engine, intact, 2).ok());
   }
   EXPECT_EQ(storage::salvage_engine(registry_, "rocksdb", options_).ranges_lost, 1U);
   const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);

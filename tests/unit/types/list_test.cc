@@ -265,19 +265,6 @@ TEST(List, PushxDoesNotCreateAList) {
   EXPECT_EQ(a.in_order(), "0 a b");
 }
 
-// Earlier versions stored such an element while LMOVE was in progress.
-TEST(List, ALegacyElementWithADeadlineKeepsItsPositionAndCanBePopped) {
-  ListReplica a(1);
-  a.rpush({"x", "y", "z"});
-  Sibling& stored = a.state.siblings[list_order(a.state, kNowMs)[1]];
-  const std::string place = list_position_of(stored);
-  const std::string deadline(sizeof(uint64_t), '\x7f');
-  stored.value = Value::copied('\1' + deadline + static_cast<char>(place.size()) + place + "y");
-  EXPECT_EQ(a.in_order(), "x y z");
-  EXPECT_TRUE(a.ask(What::kPop, {}, 2, kFirst).applied);
-  EXPECT_EQ(a.in_order(), "z");
-}
-
 // Both sides of a network partition set the first element. The older write must stay hidden.
 TEST(List, OverwrittenElementsDoNotReturn) {
   ListReplica a(1);

@@ -86,22 +86,11 @@ TEST(Stream, IdsFollowTheClockMonotonically) {
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), defect(StreamError::kNoIdLeft));
 }
 
-TEST(Stream, AConsumerKeepsTheFormatOfVersion7WithoutTheNewFlags) {
-  StreamReplica a(1);
-  a.create_group();
-  EXPECT_FALSE(a.read_group("c").applied);
-  a.ask(What::kCreateConsumer, {"key", "group", "c"});
-  const auto stored = Elements(a.state, kTypeStream, kNowMs).find(consumer_name("group", "c"));
-  ASSERT_TRUE(stored.has_value());
-  EXPECT_EQ(stored->value.size(), sizeof(uint64_t));
-  EXPECT_EQ(a.stream().groups.at("group").consumers.at("c").active_ms, kNowMs);
-}
-
 TEST(Stream, EmptyReadsUpdateTheSeenTimeAtIntervals) {
   StreamReplica a(1);
   a.create_group();
   const auto writes = [&a](uint64_t after_ms, uint64_t flags) {
-    flags |= stream_flag::kTracksActivity | stream_flag::kRecordsAttempt;
+    flags |= stream_flag::kRecordsAttempt;
     return a.ask(What::kReadGroup, {"key", "group", "c"}, 0, flags, kNowMs + after_ms).applied;
   };
   EXPECT_TRUE(writes(0, stream_flag::kMayBlock));

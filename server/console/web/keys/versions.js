@@ -67,8 +67,7 @@ export async function wholeValue(target, seen, version) {
 /** Returns the commands that give a hash field its TTL back after DPUT has cleared it. */
 async function fieldTtlCommands({ db, key, field }) {
   const [reply] = await batch([['HPEXPIRETIME', key, 'FIELDS', 1, field]], { db });
-  // During an upgrade from a release without field TTLs, the command fails with ERR.
-  if (reply instanceof CommandError && reply.code !== 'ERR') throw reply;
+  if (reply instanceof CommandError) throw reply;
   return reply[0] > 0 ? [['HPEXPIREAT', key, reply[0], 'FIELDS', 1, field]] : [];
 }
 

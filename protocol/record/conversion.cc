@@ -1,0 +1,20 @@
+#include "protocol/record/conversion.h"
+
+namespace kindred::record {
+
+bool convert_cluster(membership::ClusterConfig* cluster) {
+  constexpr membership::ProtocolVersion kProtocolOfKindred010 = 8;
+  if (cluster->protocol_version != kProtocolOfKindred010) {
+    return cluster->protocol_version > kProtocolOfKindred010;
+  }
+  cluster->protocol_version = membership::kSupportedProtocols.oldest;
+  // A list that names only the basic databases means that the others have never been flushed.
+  if (cluster->databases.size() == kBasicDatabases) {
+    for (unsigned id = kBasicDatabases; id < kDatabases; ++id) {
+      cluster->databases.push_back({static_cast<uint8_t>(id), 0});
+    }
+  }
+  return true;
+}
+
+}  // namespace kindred::record
