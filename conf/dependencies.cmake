@@ -13,7 +13,7 @@ pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
-pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-bitop lua5.1-cjson)
+pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-bitop)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 find_library(KINDRED_ROCKSDB rocksdb REQUIRED)  # Its pkg-config file would select C++17.
 
@@ -25,4 +25,5 @@ find_file(KINDRED_VUE vue.esm.browser.min.js PATHS /usr/share/javascript/vue REQ
 if(KINDRED_TESTS)
   enable_testing()
   find_package(GTest REQUIRED)
+  pkg_check_modules(CJSON REQUIRED IMPORTED_TARGET lua5.1-cjson)  # The reference for Kindred's own cjson.
 endif()

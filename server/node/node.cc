@@ -143,7 +143,7 @@ void Node::make_components() {
   TaskRunner& tasks = *this;
   catalog_.emplace(storage_.directory(), channel_, tasks, log_, [this] {
     workers_.post_to_all(
-        [](worker::Worker& worker) { worker.hub().scripts().engine().forget_compiled(); });
+        [](worker::Worker& worker) { worker.hub().scripts().engine().close_idle_runners(); });
   });
   Checkpoints::Sources sources;
   sources.after_pending_writes = [this](const std::function<void()>& done) {

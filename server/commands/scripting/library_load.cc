@@ -37,12 +37,12 @@ LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Li
 
 LoadLibraries::~LoadLibraries() {
   if (runner_ != nullptr) {
-    scripts_.recycle(runner_);
+    scripts_.engine().recycle(runner_);
   }
 }
 
 void LoadLibraries::start(Call& call) {
-  runner_ = scripts_.take_runner();
+  runner_ = scripts_.engine().take_runner();
   if (runner_ == nullptr) {
     return call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
   }
@@ -55,14 +55,9 @@ void LoadLibraries::number_done(Call& call, uint64_t) {
 
 void LoadLibraries::advance(Call& call) {
   scripting::ScriptRunner& runner = *runner_;
-  std::string error;
   while (next_ < libraries_.size()) {
-    if (!runner.is_loading()) {
-      time_slices_ = 0;
-      if (!runner.start_load(libraries_[next_], &error)) {
-        call.error("ERR " + error);
-        return;
-      }
+    if (time_slices_ == 0) {
+      runner.start_load(libraries_[next_]);
     }
     if (runner.resume() != Pause::kEnd) {
       if (++time_slices_ == kLoadTimeSlicesMax) {
@@ -84,8 +79,7 @@ void LoadLibraries::advance(Call& call) {
 
 bool LoadLibraries::take_functions(Call& call) {
   scripting::ScriptRunner& runner = *runner_;
-  std::string error;
-  if (!runner.end_load(&error)) {
+  if (const std::string error = runner.error(); !error.empty()) {
     call.error("ERR " + error);
     return false;
   }
@@ -95,6 +89,7 @@ bool LoadLibraries::take_functions(Call& call) {
     return false;
   }
   ++next_;
+  time_slices_ = 0;
   return true;
 }
 

@@ -99,7 +99,7 @@ void run_script_flush(Call& call) {
   call.service().replicate_scripts(
       call.hub().scripts().catalog().flush_scripts(call.service().cluster_now_ms()));
   call.service().run_at_hubs(
-      [](session::SessionHub& hub) { hub.scripts().engine().forget_compiled(); });
+      [](session::SessionHub& hub) { hub.scripts().engine().close_idle_runners(); });
   if (may_await_other_nodes(call)) {
     return call.start(std::make_unique<AwaitOtherNodes>(nullptr));
   }

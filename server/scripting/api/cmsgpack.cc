@@ -4,11 +4,10 @@
 #include <climits>
 #include <cmath>
 #include <cstdint>
-#include <string>
 #include <string_view>
 
 #include "server/scripting/api/libraries.h"
-#include "server/scripting/runtime/engine.h"
+#include "server/scripting/runtime/runner.h"
 
 namespace kindred::scripting {
 
@@ -16,10 +15,10 @@ namespace {
 
 constexpr int kNestingMax = 16;  // Tables nested deeper than this are encoded as nil.
 
-/// Encodes Lua values into the engine's scratch buffer, so that a Lua error cannot leak memory.
+/// Encodes Lua values into the runner's scratch buffer, so that a Lua error cannot leak memory.
 class Packer {
  public:
-  explicit Packer(lua_State* lua) : lua_(lua), engine_(ScriptEngine::of(lua)) {}
+  explicit Packer(lua_State* lua) : lua_(lua), runner_(ScriptRunner::of(lua)) {}
 
   /// Encodes and pops the value on top of the stack.
   void pack(int level) {
@@ -40,17 +39,9 @@ class Packer {
   }
 
  private:
-  void append(std::string_view bytes) {
-    std::string& out = engine_.scratch();
-    if (out.size() + bytes.size() > ScriptEngine::encoded_bytes_max()) {
-      abort_for_encoded_size(lua_);
-    }
-    engine_.require_room(lua_, 2 * (out.size() + bytes.size()));  // The buffer and the result.
-    out.append(bytes);
-  }
   void put(int byte) {
     const char one = static_cast<char>(byte);
-    append({&one, 1});
+    runner_.append({&one, 1});
   }
   /// Writes the marker `first`, followed by the low `bytes` bytes of `number` in big-endian order.
   void put_sized(int first, uint64_t number, unsigned bytes) {
@@ -72,7 +63,7 @@ class Packer {
     } else {
       put_sized(0xd9 + std::countr_zero(bytes_needed(size)), size, bytes_needed(size));
     }
-    append({bytes, size});
+    runner_.append({bytes, size});
   }
 
   void pack_number(double number) {
@@ -113,14 +104,14 @@ class Packer {
       const size_t size = lua_objlen(lua_, -1);
       pack_size(size, 0x90, 0xdc);
       for (size_t i = 1; i <= size; ++i) {
-        lua_pushnumber(lua_, static_cast<lua_Number>(i));
-        lua_gettable(lua_, -2);
+        lua_rawgeti(lua_, -1, static_cast<int>(i));
         pack(level + 1);
       }
       return;
     }
     uint64_t size = 0;
     for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+      runner_.spend(1);
       ++size;
     }
     pack_size(size, 0x80, 0xde);
@@ -137,6 +128,7 @@ class Packer {
     int highest = 0;
     int count = 0;
     for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; ++count) {
+      runner_.spend(1);
       lua_pop(lua_, 1);
       const double key = lua_type(lua_, -1) == LUA_TNUMBER ? lua_tonumber(lua_, -1) : 0;
       if (!(key > 0 && key <= INT_MAX && std::trunc(key) == key)) {
@@ -149,7 +141,7 @@ class Packer {
   }
 
   lua_State* lua_;
-  ScriptEngine& engine_;
+  ScriptRunner& runner_;
 };
 
 int pack(lua_State* lua) {
@@ -157,14 +149,14 @@ int pack(lua_State* lua) {
   if (count == 0) {
     return luaL_argerror(lua, 0, "MessagePack pack needs input.");
   }
-  std::string& out = ScriptEngine::of(lua).scratch();
-  out.clear();
+  ScriptRunner& runner = ScriptRunner::of(lua);
+  runner.scratch().clear();
   for (int i = 1; i <= count; ++i) {
     luaL_checkstack(lua, 1, "in function mp_check");
     lua_pushvalue(lua, i);
     Packer(lua).pack(0);
   }
-  lua_pushlstring(lua, out.data(), out.size());
+  runner.push_scratch(lua);
   return 1;
 }
 
@@ -175,6 +167,7 @@ class Unpacker {
   size_t left() const { return rest_.size(); }
 
   void unpack() {
+    ScriptRunner::of(lua_).spend(1);
     luaL_checkstack(lua_, 3,
                     "too many return values at once; use unpack_one or unpack_limit instead.");
     const auto first = static_cast<uint8_t>(take(1).front());

@@ -6,25 +6,35 @@ namespace kindred::scripting {
 
 // The Lua libraries that Redis provides to scripts.
 
+/// The settings of one cjson table, with their defaults.
+struct JsonSettings {
+  static constexpr int kOff = 0;
+  static constexpr int kOn = 1;
+  static constexpr int kNull = 2;  // Only for `encode_invalid_numbers`.
+
+  int sparse_convert = kOff;
+  int sparse_ratio = 2;
+  int sparse_safe = 10;
+  int encode_max_depth = 1000;
+  int decode_max_depth = 1000;
+  int encode_number_precision = 14;
+  int encode_keep_buffer = kOn;  // This has no effect.
+  int encode_invalid_numbers = kOff;
+  int decode_invalid_numbers = kOn;
+};
+
 /// Pushes the cmsgpack table, with pack(), unpack(), unpack_one() and unpack_limit().
 void open_cmsgpack(lua_State* lua);
 /// Pushes the struct table, with pack(), unpack() and size().
 void open_struct(lua_State* lua);
-/// Pushes a new cjson table that has its own settings.
-void open_json(lua_State* lua);
-/// Aborts the script with a Lua error, because an encoder would exceed
-/// ScriptEngine::encoded_bytes_max().
-void abort_for_encoded_size(lua_State* lua);
+/// Pushes a new cjson table, and returns its settings, which live as long as its functions.
+JsonSettings* open_json(lua_State* lua);
 /// Pushes the redis table, with redis.call() and the rest of the scripting API.
 void open_redis(lua_State* lua);
 /// Pushes the redis table for a function library that is loading, with redis.register_function().
 void open_registration(lua_State* lua);
 /// Adds redis.log() and the log and version constants to the table on top of the stack.
 void open_log(lua_State* lua);
-
-/// Replaces function `name` in the table on top of the stack with `wrapper`, which gets the
-/// original as its upvalue.
-void wrap(lua_State* lua, const char* name, lua_CFunction wrapper);
 
 /// Replaces random() and randomseed() in the math table on top of the stack with versions that use
 /// a per-script generator.

@@ -4,9 +4,6 @@
 #include <cctype>
 #include <lua.hpp>
 
-#include "server/scripting/runtime/engine.h"
-#include "server/scripting/runtime/runner.h"
-
 namespace kindred::scripting {
 
 namespace {
@@ -51,15 +48,6 @@ bool has_one_of(std::string_view text, size_t at, std::string_view signs) {
 void Matcher::require(bool holds, const char* error) const {
   if (!holds) {
     luaL_error(lua_, "%s", error);
-  }
-}
-
-void Matcher::spend(size_t bytes) {
-  constexpr size_t kBytesPerTimeCheck = 4096;
-  spent_ += bytes;
-  if (spent_ >= kBytesPerTimeCheck) {
-    spent_ = 0;
-    ScriptEngine::of(lua_).running().check_time_slice(lua_);
   }
 }
 
@@ -123,7 +111,11 @@ Matcher::End Matcher::match_rest(size_t at, std::string_view rest) {
     }
     const std::string_view item = take_item(&rest);
     if (has_one_of(rest, 0, "*+-?")) {
-      return repeat(*end, item, rest[0], rest.substr(1));
+      constexpr int kDepthMax = 5000;  // Each quantifier recurses, and the stack must not overflow.
+      require(++depth_ <= kDepthMax, "pattern too complex");
+      end = repeat(*end, item, rest[0], rest.substr(1));
+      --depth_;
+      return end;
     }
     end = fits(*end, item) ? End(*end + 1) : std::nullopt;
   }

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string_view>
 
-struct lua_State;
+#include "server/scripting/runtime/runner.h"
 
 namespace kindred::scripting {
 
@@ -21,15 +21,17 @@ class Matcher {
 
   /// `text` and `pattern` must outlive the matcher. As in Lua 5.1, a pattern ends at a NUL byte.
   Matcher(lua_State* lua, std::string_view text, std::string_view pattern)
-      : lua_(lua), text_(text), pattern_(pattern.substr(0, pattern.find('\0'))) {}
+      : lua_(lua),
+        runner_(ScriptRunner::of(lua)),
+        text_(text),
+        pattern_(pattern.substr(0, pattern.find('\0'))) {}
 
   /// Removes a leading `^` from the pattern, and returns whether there was one.
   bool take_anchor();
   /// Matches the pattern at exactly `begin`, and returns the end of the match.
   End match(size_t begin);
-  /// Records that matching has examined `bytes` more bytes. Every few kilobytes it checks the
-  /// clock, and suspends the script if its time slice is over.
-  void spend(size_t bytes);
+  /// Records that matching has examined `bytes` more bytes, which may suspend the script.
+  void spend(size_t bytes) { runner_.spend(bytes); }
 
   // The following methods describe the last match.
   size_t capture_count() const { return count_; }
@@ -59,12 +61,13 @@ class Matcher {
   void require(bool holds, const char* error) const;
 
   lua_State* lua_;
+  ScriptRunner& runner_;
   std::string_view text_;
   std::string_view pattern_;
   std::string_view matched_;
   std::array<Capture, 32> captures_{};
   size_t count_ = 0;
-  size_t spent_ = 0;
+  int depth_ = 0;  // The number of quantifiers that are being matched.
 };
 
 }  // namespace kindred::scripting

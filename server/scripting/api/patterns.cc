@@ -1,6 +1,7 @@
 // Implements string.find(), match(), gmatch() and gsub() with Matcher. Source: section 5.4 of the
 // Lua 5.1 manual.
 #include <algorithm>
+#include <cstring>
 #include <lua.hpp>
 #include <string_view>
 
@@ -57,7 +58,7 @@ int push_no_match(lua_State* lua) {
 int string_find(lua_State* lua) {
   const PatternSearch search(lua);
   const auto [text, pattern, from] = search;
-  if (lua_toboolean(lua, 4) != 0 || pattern.find_first_of("$%(*+-.?[^") >= pattern.find('\0')) {
+  if (lua_toboolean(lua, 4) != 0 || std::strpbrk(pattern.data(), "$%(*+-.?[^") == nullptr) {
     const auto* found = static_cast<const char*>(
         ::memmem(text.data() + from, text.size() - from, pattern.data(), pattern.size()));
     return found == nullptr ? push_no_match(lua) : search.push_range(lua, {found, pattern.size()});

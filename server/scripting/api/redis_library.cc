@@ -7,17 +7,12 @@
 
 #include "protocol/scripts/script.h"
 #include "server/scripting/api/libraries.h"
-#include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/runner.h"
 #include "server/scripting/runtime/values.h"
 
 namespace kindred::scripting {
 
 namespace {
-
-ScriptRunner& runner_of(lua_State* lua) {
-  return ScriptEngine::of(lua).running();
-}
 
 int fail(lua_State* lua, const char* text) {
   push_error(lua, text);
@@ -27,7 +22,7 @@ int fail(lua_State* lua, const char* text) {
 /// Implements redis.call(), which raises errors, and redis.pcall(), which returns them.
 template <bool kRaises>
 int call_command(lua_State* lua) {
-  ScriptRunner& runner = runner_of(lua);
+  ScriptRunner& runner = ScriptRunner::of(lua);
   if (runner.is_loading()) {
     return fail(lua, "redis.call/pcall can only be called inside a script invocation");
   }
@@ -40,7 +35,7 @@ int call_command(lua_State* lua) {
 }
 
 int acl_check_cmd(lua_State* lua) {
-  ScriptRunner& runner = runner_of(lua);
+  ScriptRunner& runner = ScriptRunner::of(lua);
   if (!runner.take_arguments(lua)) {
     return lua_error(lua);
   }
@@ -79,8 +74,9 @@ int sha1hex(lua_State* lua) {
   }
   size_t size = 0;
   const char* bytes = lua_tolstring(lua, 1, &size);
-  std::string& hex = ScriptEngine::of(lua).scratch();
-  hex = scripts::sha1_hex(std::string_view(bytes == nullptr ? "" : bytes, size));
+  std::string& hex = ScriptRunner::of(lua).scratch();
+  hex.clear();
+  hex += scripts::sha1_hex(std::string_view(bytes == nullptr ? "" : bytes, size));
   lua_pushlstring(lua, hex.data(), hex.size());
   return 1;
 }
@@ -93,12 +89,12 @@ int log(lua_State* lua) {
   if (lua_isnumber(lua, 1) == 0) {
     return fail(lua, "First argument must be a number (log level).");
   }
-  const auto level = static_cast<int>(lua_tonumber(lua, 1));
+  const lua_Integer level = lua_tointeger(lua, 1);
   if (level < 0 || level > 3) {
     return fail(lua, "Invalid log level.");
   }
-  ScriptEngine& engine = ScriptEngine::of(lua);
-  std::string& text = engine.scratch();
+  ScriptRunner& runner = ScriptRunner::of(lua);
+  std::string& text = runner.scratch();
   text.clear();
   constexpr size_t kLoggedMax = 1024;
   for (int i = 2; i <= count && text.size() < kLoggedMax; ++i) {
@@ -108,7 +104,7 @@ int log(lua_State* lua) {
       text.append(i == 2 ? 0 : 1, ' ').append(bytes, std::min(size, kLoggedMax - text.size()));
     }
   }
-  engine.log(level, text);
+  runner.log(static_cast<int>(level), text);
   return 0;
 }
 
@@ -120,8 +116,8 @@ int setresp(lua_State* lua) {
   if (version != 2 && version != 3) {
     return fail(lua, "RESP version must be 2 or 3.");
   }
-  runner_of(lua).set_resp_version(version == 3 ? resp::RespVersion::kResp3
-                                               : resp::RespVersion::kResp2);
+  ScriptRunner::of(lua).set_resp_version(version == 3 ? resp::RespVersion::kResp3
+                                                      : resp::RespVersion::kResp2);
   return 0;
 }
 
@@ -130,8 +126,7 @@ int set_repl(lua_State* lua) {
   if (lua_gettop(lua) != 1) {
     return fail(lua, "redis.set_repl() requires one argument.");
   }
-  const auto flags = static_cast<int>(lua_tonumber(lua, 1));
-  if ((flags & ~3) != 0) {
+  if ((lua_tointeger(lua, 1) & ~3) != 0) {
     return fail(lua,
                 "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
   }
@@ -154,7 +149,7 @@ int debug(lua_State*) {
 }
 
 int random(lua_State* lua) {
-  const lua_Number chance = runner_of(lua).random().next();
+  const lua_Number chance = ScriptRunner::of(lua).random().next();
   const int count = lua_gettop(lua);
   if (count == 0) {
     lua_pushnumber(lua, chance);
@@ -172,7 +167,7 @@ int random(lua_State* lua) {
 }
 
 int randomseed(lua_State* lua) {
-  runner_of(lua).random().seed(luaL_checkint(lua, 1));
+  ScriptRunner::of(lua).random().seed(luaL_checkint(lua, 1));
   return 0;
 }
 

@@ -6,7 +6,6 @@
 
 #include "protocol/resp/ascii.h"
 #include "server/scripting/api/libraries.h"
-#include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/runner.h"
 #include "server/scripting/runtime/values.h"
 
@@ -29,6 +28,7 @@ const char* read_lua_text(lua_State* lua, int index, std::string* text) {
 /// Reads the flag names from the table on top of the stack.
 bool read_flags(lua_State* lua, catalog::ScriptFlags* flags, std::string* name) {
   for (int i = 1;; ++i) {
+    ScriptRunner::of(lua).spend(1);
     lua_rawgeti(lua, -1, i);
     if (lua_isnil(lua, -1)) {
       lua_pop(lua, 1);
@@ -117,8 +117,7 @@ const char* read_positional(lua_State* lua, catalog::LibraryFunction* function) 
 }
 
 int register_function(lua_State* lua) {
-  ScriptEngine& engine = ScriptEngine::of(lua);
-  ScriptRunner& runner = engine.running();
+  ScriptRunner& runner = ScriptRunner::of(lua);
   const int count = lua_gettop(lua);
   const char* error = nullptr;
   if (!runner.is_loading()) {
@@ -127,7 +126,7 @@ int register_function(lua_State* lua) {
     error = "wrong number of arguments to redis.register_function";
   } else {
     catalog::LibraryFunction& function = runner.next_function();
-    error = count == 1 ? read_named(lua, {&function, &engine.scratch()})
+    error = count == 1 ? read_named(lua, {&function, &runner.scratch()})
                        : read_positional(lua, &function);
     if (error == nullptr) {
       lua_settop(lua, 2);

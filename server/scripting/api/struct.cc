@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "server/scripting/api/libraries.h"
+#include "server/scripting/runtime/runner.h"
 
 namespace kindred::scripting {
 
@@ -39,6 +40,7 @@ class Format {
 
   /// Returns the next item, aligned for offset `position`. Control options are applied immediately.
   Item next(size_t position) {
+    ScriptRunner::of(lua_).spend(1);
     Item item;
     item.option = *next_++;
     item.size = size_of(item.option);
@@ -211,7 +213,7 @@ int struct_unpack(lua_State* lua) {
   const std::string_view data(bytes, length);
   const lua_Integer start = luaL_optinteger(lua, 3, 1);
   luaL_argcheck(lua, start != 0, 3, "offset must be 1 or greater");
-  auto position = static_cast<size_t>(start - 1);
+  auto position = static_cast<size_t>(start) - 1;
   int results = 0;
   while (!format.at_end()) {
     const Item item = format.next(position);

@@ -5,18 +5,12 @@
 #include <memory>
 #include <utility>
 
-#ifdef __has_feature
-#define KINDRED_HAS_FEATURE(name) __has_feature(name)
-#else
-#define KINDRED_HAS_FEATURE(name) 0
-#endif
+#include "server/scripting/runtime/sanitizers.h"
 
-#if defined(__SANITIZE_ADDRESS__) || KINDRED_HAS_FEATURE(address_sanitizer)
-#define KINDRED_ADDRESS_SANITIZER 1
+#if KINDRED_ADDRESS_SANITIZER
 #include <sanitizer/common_interface_defs.h>
 #endif
-#if defined(__SANITIZE_THREAD__) || KINDRED_HAS_FEATURE(thread_sanitizer)
-#define KINDRED_THREAD_SANITIZER 1
+#if KINDRED_THREAD_SANITIZER
 #include <sanitizer/tsan_interface.h>
 #endif
 
@@ -26,7 +20,7 @@ namespace {
 
 /// The stack size of a fiber. It is enough for the deepest recursion that Lua allows. Only pages
 /// that are touched use memory.
-constexpr size_t kStackBytes = size_t{4} << 20;
+constexpr size_t kStackBytes = size_t{8} << 20;
 
 }  // namespace
 
@@ -51,19 +45,19 @@ Fiber::Fiber(std::function<void()> body)
         leave(inner_, outer_);
         return std::move(contexts_->outside);
       });
-#ifdef KINDRED_THREAD_SANITIZER
+#if KINDRED_THREAD_SANITIZER
   inner_.thread = __tsan_create_fiber(0);
 #endif
 }
 
 Fiber::~Fiber() {
-#ifdef KINDRED_THREAD_SANITIZER
+#if KINDRED_THREAD_SANITIZER
   __tsan_destroy_fiber(inner_.thread);
 #endif
 }
 
 void Fiber::resume() {
-#ifdef KINDRED_THREAD_SANITIZER
+#if KINDRED_THREAD_SANITIZER
   outer_.thread = __tsan_get_current_fiber();
 #endif
   leave(outer_, inner_);
@@ -78,18 +72,18 @@ void Fiber::suspend() {
 }
 
 void Fiber::leave([[maybe_unused]] Side& from, [[maybe_unused]] const Side& to) {
-#ifdef KINDRED_ADDRESS_SANITIZER
+#if KINDRED_ADDRESS_SANITIZER
   // Passing null lets AddressSanitizer free the fake stack of a finished fiber.
   const bool ends = is_over_ && &from == &inner_;
   __sanitizer_start_switch_fiber(ends ? nullptr : &from.fake_stack, to.bottom, to.bytes);
 #endif
-#ifdef KINDRED_THREAD_SANITIZER
+#if KINDRED_THREAD_SANITIZER
   __tsan_switch_to_fiber(to.thread, 0);
 #endif
 }
 
 void Fiber::arrive([[maybe_unused]] Side& at, [[maybe_unused]] Side* from) {
-#ifdef KINDRED_ADDRESS_SANITIZER
+#if KINDRED_ADDRESS_SANITIZER
   __sanitizer_finish_switch_fiber(at.fake_stack, from != nullptr ? &from->bottom : nullptr,
                                   from != nullptr ? &from->bytes : nullptr);
 #endif

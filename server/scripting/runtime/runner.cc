@@ -1,16 +1,11 @@
 #include "server/scripting/runtime/runner.h"
 
-#include <chrono>
-#include <cmath>
-#include <cstdio>
+#include <algorithm>
 #include <lua.hpp>
 
-#include <algorithm>
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
 #include "server/scripting/runtime/engine.h"
-#include "server/scripting/runtime/fiber.h"
-#include "server/scripting/runtime/sandbox.h"
 #include "server/scripting/runtime/stack.h"
 #include "server/scripting/runtime/values.h"
 
@@ -20,9 +15,10 @@ namespace {
 
 /// The time slice after which a script yields to the worker's other clients.
 constexpr auto kScriptTimeSlice = std::chrono::milliseconds(1);
-// The number of Lua instructions between checks of the time slice. It is small because a single
-// instruction may call a slow C function.
+/// The number of Lua instructions between checks of the time slice.
 constexpr int kInstructionsPerCheck = 250;
+/// Larger buffers are freed after use.
+constexpr size_t kKeptBufferBytesMax = size_t{16} << 10;
 
 /// Limits on one library's function metadata, which does not count towards Lua's memory limit.
 constexpr size_t kFunctionsMax = 10'000;
@@ -34,10 +30,8 @@ size_t format_argument(double number, std::span<char> text) {
   return resp::format_double(number == 0 ? 0 : number).copy(text.data(), text.size());
 }
 
-/// Frees a large buffer, because memory that is kept between calls would escape the limit.
 void release_if_large(std::string& buffer) {
-  constexpr size_t kKeptBytesMax = size_t{16} << 10;
-  if (buffer.capacity() > kKeptBytesMax) {
+  if (buffer.capacity() > kKeptBufferBytesMax) {
     std::string().swap(buffer);
   }
 }
@@ -52,105 +46,88 @@ size_t bytes_of_copies(std::span<const std::string_view> strings) {
   return bytes;
 }
 
-void time_slice_hook(lua_State* lua, lua_Debug*) {
-  ScriptEngine::of(lua).running().check_time_slice(lua);
+/// Finds the innermost call frame that runs Lua code, among the first few.
+bool find_lua_frame(lua_State* lua, lua_Debug* frame) {
+  constexpr int kLevelsMax = 3;
+  for (int level = 0; level < kLevelsMax && lua_getstack(lua, level, frame) != 0; ++level) {
+    if (lua_getinfo(lua, "Sl", frame) != 0 && frame->currentline > 0) {
+      return std::string_view(frame->source).starts_with("@user_");
+    }
+  }
+  return false;
 }
 
 }  // namespace
 
-ScriptRunner::ScriptRunner(ScriptEngine& engine) : engine_(engine) {
-  lua_State* const main = engine_.lua_;
-  lua_ = lua_newthread(main);
-  luaL_ref(main, LUA_REGISTRYINDEX);  // Keeps the Lua thread from being garbage collected.
-  engine_.sandbox().push_globals(lua_);
-  lua_pushvalue(lua_, -1);
-  lua_replace(lua_, LUA_GLOBALSINDEX);
-  globals_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
-  variables_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
-  engine_.sandbox().push_library_globals(lua_);
-  library_globals_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
-  set_library_globals(variables_);
-  reset_hook();
-  fiber_ = std::make_unique<Fiber>([this] {
-    while (!is_closing_) {
-      run();
-      reason_ = Pause::kEnd;
-      fiber_->suspend();
-    }
-  });
-}
+ScriptRunner::ScriptRunner(ScriptEngine& engine)
+    : engine_(engine), fiber_([this] {
+        while (!is_closing_) {
+          run();
+          reason_ = Pause::kEnd;
+          fiber_.suspend();
+        }
+      }) {}
 
 ScriptRunner::~ScriptRunner() {
   finish();
+  close();
   is_closing_ = true;
-  lua_settop(lua_, 0);
-  static_cast<void>(resume());
+  fiber_.resume();
 }
 
-void ScriptRunner::reset_hook() {
-  lua_sethook(lua_, time_slice_hook, LUA_MASKCOUNT, kInstructionsPerCheck);
+ScriptRunner& ScriptRunner::of(lua_State* lua) {
+  void* self = nullptr;
+  lua_getallocf(lua, &self);
+  return *static_cast<ScriptRunner*>(self);
 }
 
-void ScriptRunner::begin(std::string_view name, int32_t seed) {
-  is_in_use_ = true;
+void ScriptRunner::begin(Job job, std::string_view name, const Invocation& invocation) {
+  job_ = job;
   name_ = name;
-  random_.seed(seed);
+  invocation_ = invocation;
+  random_.seed(invocation.seed);
   resp_version_ = resp::RespVersion::kResp2;
+  result_.set_version(invocation.version);
+  error_.clear();
   abort_text_.clear();
-  has_failed_ = false;
-  lua_settop(lua_, 0);
+  abort_position_.clear();
+  if (!engine_.ticker_.start()) {
+    abort("the server cannot create a timer for scripts; raise its limit on pending signals");
+  }
 }
 
-/// Returns false and aborts the script if its arguments do not fit in the Lua heap.
-bool ScriptRunner::admit(std::span<const std::string_view> keys,
-                         std::span<const std::string_view> args) {
-  if (!engine_.has_room_for(bytes_of_copies(keys) + bytes_of_copies(args))) {
-    abort(ScriptEngine::kOutOfMemory);
-  }
-  return !is_aborted();
+void ScriptRunner::start(const catalog::Script& script, const Invocation& invocation) {
+  begin(Job::kScript, script.sha, invocation);
+  script_ = &script;
 }
 
-void ScriptRunner::start(const catalog::Script& script, std::span<const std::string_view> keys,
-                         std::span<const std::string_view> args, int32_t seed) {
-  begin(script.sha, seed);
-  if (!admit(keys, args)) {
-    return;
-  }
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables_);
-  push_strings(lua_, keys);
-  lua_setfield(lua_, -2, "KEYS");
-  push_strings(lua_, args);
-  lua_setfield(lua_, -2, "ARGV");
-  lua_settop(lua_, 0);
+void ScriptRunner::start_compile(const catalog::Script& script) {
+  begin(Job::kCompile, script.sha, {});
+  script_ = &script;
+}
 
-  lua_pushcfunction(lua_, describe_error);
-  engine_.push_factory(script);
-  lua_xmove(engine_.lua_, lua_, 1);
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_);
-  lua_setfenv(lua_, -2);
-  // Disable the time slice hook during this call. The hook may suspend the script's fiber, which is
-  // only possible inside resume().
-  lua_sethook(lua_, nullptr, 0, 0);
-  lua_call(lua_, 0, 1);
-  reset_hook();
+void ScriptRunner::start(const catalog::Library& library, std::string_view function,
+                         const Invocation& invocation) {
+  begin(Job::kFunction, function, invocation);
+  callbacks_ = libraries_.at(library.name).callbacks;
+}
+
+void ScriptRunner::start_load(std::shared_ptr<const catalog::Library> library) {
+  begin(Job::kLoad, library->name, {});
+  loading_ = std::move(library);
+  functions_.clear();
+  functions_bytes_ = 0;
 }
 
 ScriptRunner::Pause ScriptRunner::resume() {
-  engine_.running_ = this;
   // Do not start a new time slice when resuming from redis.call(). A script that calls commands in
   // a loop would otherwise never yield to other clients.
   if (reason_ == Pause::kTimeSliceOver || reason_ == Pause::kEnd) {
     begin_time_slice();
   }
-  engine_.ceiling_bytes_ = ScriptEngine::memory_bytes_max();
-  fiber_->resume();
-  engine_.ceiling_bytes_ = SIZE_MAX;
-  engine_.running_ = nullptr;
-  release_if_large(engine_.scratch_);
-  // A time slice can end while push_answer() is still reading the answer.
-  if (reason_ != Pause::kTimeSliceOver) {
-    release_if_large(answer_);
-  }
+  Ticker::set_listener(this);
+  fiber_.resume();
+  Ticker::set_listener(nullptr);
   return reason_;
 }
 
@@ -160,36 +137,11 @@ bool ScriptRunner::is_time_slice_over() const {
 
 void ScriptRunner::begin_time_slice() {
   time_slice_end_ = std::chrono::steady_clock::now() + kScriptTimeSlice;
-}
-
-void ScriptRunner::run() {
-  if (lua_gettop(lua_) != 0) {
-    // The bottom two stack slots hold the error handler and the function.
-    has_failed_ = lua_pcall(lua_, lua_gettop(lua_) - 2, 1, 1) != 0;
-  }
-}
-
-void ScriptRunner::clear() {
-  if (is_loading()) {
-    clear_load_state();
-  }
-  next_function_ = {};
-  is_in_use_ = false;
-  lua_settop(lua_, 0);
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables_);
-  for (const char* name : {"KEYS", "ARGV"}) {
-    lua_pushnil(lua_);
-    lua_setfield(lua_, -2, name);
-  }
-  reset_hook();
-  if (std::exchange(is_json_changed_, false)) {
-    engine_.sandbox().renew_json(lua_);
-  }
-  lua_settop(lua_, 0);
+  is_overdue_.store(false, std::memory_order_relaxed);
 }
 
 void ScriptRunner::answer(std::string_view reply) {
-  if (!engine_.has_room_for(reply.size())) {
+  if (reply.size() > ScriptEngine::kMemoryBytesMax) {
     return abort(ScriptEngine::kOutOfMemory);
   }
   answer_.assign(reply);
@@ -206,43 +158,290 @@ void ScriptRunner::refuse(std::string_view text) {
   is_refused_ = true;
 }
 
-void ScriptRunner::abort(std::string_view text) {
-  abort_text_.assign(text);
+std::string ScriptRunner::error() const {
+  return !is_aborted()  ? error_
+         : is_loading() ? "Error registering functions: ERR " + abort_text_
+                        : abort_text_;
 }
 
+resp::ReplyBuffer ScriptRunner::take_result() {
+  if (is_aborted()) {
+    result_.buffer().clear();
+    result_.error("ERR " + abort_text_ + abort_position_);
+  } else if (!error_.empty()) {
+    result_.error("ERR " + error_);
+  }
+  return std::exchange(result_.buffer(), {});
+}
+
+/// Aborts the script if it is still running, and drops what it has left behind.
 void ScriptRunner::finish() {
-  while (reason_ != Pause::kEnd) {
+  if (reason_ != Pause::kEnd) {
     abort("the script was cancelled");
     static_cast<void>(resume());
   }
+  job_ = Job::kNone;
+  loading_ = nullptr;
+  functions_.clear();
+  next_function_ = {};
+  result_.buffer() = {};
 }
 
-// The following methods run on the script's fiber. Lua errors unwind with longjmp, so they must not
-// hold objects with destructors.
+/// Frees the interpreter without calling Lua, so its state does not matter.
+void ScriptRunner::close() {
+  lua_ = nullptr;
+  std::atomic_signal_fence(std::memory_order_seq_cst);  // tick() must not use a freed interpreter.
+  heap_.clear();
+  libraries_.clear();
+  engine_.memory_bytes_ -= std::exchange(used_bytes_, 0);
+  buffer_bytes_ = 0;
+}
+
+// The following methods run on the script's fiber. Lua errors and aborts unwind with longjmp, so
+// they must not hold objects with destructors while they call Lua.
+
+// --- memory ---
+
+/// Lua's allocator. A script that reaches the limit is aborted, so that it cannot catch the error
+/// and commit a part of its work.
+void* ScriptRunner::allocate(void* self, void* bytes, size_t old_size, size_t new_size) {
+  auto& runner = *static_cast<ScriptRunner*>(self);
+  runner.spend(0);
+  if (new_size > old_size && (new_size > ScriptEngine::kMemoryBytesMax ||
+                              !runner.engine_.has_room(runner.used_bytes_, new_size - old_size))) {
+    runner.fail(ScriptEngine::kOutOfMemory);
+  }
+  void* const moved = runner.heap_.resize(bytes, new_size);
+  if (moved == nullptr && new_size != 0) {
+    runner.fail("not enough memory: the system refused an allocation");
+  }
+  runner.used_bytes_ += new_size - old_size;
+  runner.engine_.memory_bytes_ += new_size - old_size;
+  return moved;
+}
+
+/// Collects garbage if `bytes` more would not fit, which the allocator itself cannot do.
+void ScriptRunner::require_room(size_t bytes) {
+  if (!engine_.has_room(used_bytes_, bytes)) {
+    lua_gc(lua_, LUA_GCCOLLECT, 0);
+    if (!engine_.has_room(used_bytes_, bytes)) {
+      fail(ScriptEngine::kOutOfMemory);
+    }
+  }
+}
+
+void ScriptRunner::set_buffer_bytes(size_t bytes) {
+  const size_t growth = bytes - std::exchange(buffer_bytes_, bytes);  // It wraps if negative.
+  used_bytes_ += growth;
+  engine_.memory_bytes_ += growth;
+}
+
+void ScriptRunner::append(std::string_view bytes) {
+  spend(bytes.size());
+  if (scratch_.size() + bytes.size() > scratch_.capacity()) {
+    const size_t capacity = std::max(scratch_.size() + bytes.size(), 2 * scratch_.capacity());
+    require_room(capacity - buffer_bytes_);
+    scratch_.reserve(capacity);
+    set_buffer_bytes(capacity);
+  }
+  scratch_.append(bytes);
+}
+
+void ScriptRunner::push_scratch(lua_State* lua) {
+  require_room(scratch_.size());
+  lua_pushlstring(lua, scratch_.data(), scratch_.size());
+  release_scratch();
+}
+
+void ScriptRunner::release_scratch() {
+  release_if_large(scratch_);
+  set_buffer_bytes(0);
+}
+
+/// A result is usually a copy of something in the heap, so only what exceeds the heap is counted.
+bool ScriptRunner::has_room_for_result(size_t bytes) {
+  if (bytes > used_bytes_) {
+    if (!engine_.has_room(used_bytes_, bytes - used_bytes_)) {
+      return false;
+    }
+    set_buffer_bytes(buffer_bytes_ + bytes - used_bytes_);
+  }
+  return true;
+}
+
+void ScriptRunner::limit_arguments(lua_State* lua) {
+  size_t bytes = 0;
+  for (int i = lua_gettop(lua); i > 0; --i) {
+    bytes += lua_type(lua, i) == LUA_TSTRING ? lua_objlen(lua, i) : 0;
+  }
+  if (bytes > ScriptEngine::kMemoryBytesMax) {
+    fail("the arguments of one call are too large (over 256 MB)");
+  }
+}
+
+// --- time slices ---
+
+void ScriptRunner::fail(const char* text) {
+  abort(text);
+  std::longjmp(abort_target_, 1);
+}
 
 void ScriptRunner::pause(lua_State* lua, Pause reason) {
-  end_if_aborted(lua);
   reason_ = reason;
-  fiber_->suspend();
-  end_if_aborted(lua);
+  fiber_.suspend();
+  if (is_aborted()) {
+    if (lua_Debug frame; lua != nullptr && find_lua_frame(lua, &frame)) {
+      abort_position_ = " script: " + name_ + ", on @" + frame.short_src + ":" +
+                        std::to_string(frame.currentline) + ".";
+    }
+    std::longjmp(abort_target_, 1);
+  }
 }
 
 void ScriptRunner::check_time_slice(lua_State* lua) {
-  end_if_aborted(lua);
+  spent_ = 0;
   if (is_time_slice_over()) {
     pause(lua, Pause::kTimeSliceOver);
   }
 }
 
-/// Raises a Lua error if the script has been aborted. The script could catch that error with
-/// pcall(), so the hook is set to raise it again at every instruction.
-void ScriptRunner::end_if_aborted(lua_State* lua) {
-  if (!abort_text_.empty()) {
-    lua_sethook(lua, time_slice_hook, LUA_MASKCOUNT, 1);
-    push_error(lua, abort_text_);
-    lua_error(lua);
+void ScriptRunner::hook(lua_State* lua, lua_Debug*) {
+  ScriptRunner& runner = of(lua);
+  if (lua != runner.lua_) {
+    return runner.spend(1);
+  }
+  lua_sethook(lua, hook, LUA_MASKCOUNT, kInstructionsPerCheck);  // tick() may have changed it.
+  runner.check_time_slice(lua);
+}
+
+void ScriptRunner::watch_coroutine(lua_State* coroutine) {
+  lua_sethook(coroutine, hook, LUA_MASKCOUNT | LUA_MASKCALL, 1);
+}
+
+/// Stops a script that has missed the end of its time slice, because one instruction or C function
+/// takes long. If it cannot be suspended here, it is at its next instruction, call or allocation.
+void ScriptRunner::tick(bool is_in_lua) {
+  if (!is_time_slice_over()) {
+    return;
+  }
+  if (is_in_lua) {
+    return pause(nullptr, Pause::kTimeSliceOver);
+  }
+  is_overdue_.store(true, std::memory_order_relaxed);
+  if (lua_ != nullptr) {
+    watch_coroutine(lua_);  // Lua allows lua_sethook() in a signal handler.
   }
 }
+
+// --- jobs ---
+
+void ScriptRunner::run() {
+  if (setjmp(abort_target_) == 0) {
+    run_job();
+  }
+  release_if_large(answer_);
+  release_scratch();
+  if (is_aborted()) {
+    close();
+  }
+}
+
+// This must not be inlined into run(), where longjmp could clobber its variables.
+[[gnu::noinline]] void ScriptRunner::run_job() {
+  if (is_aborted()) {
+    return;
+  }
+  if (lua_ == nullptr) {
+    open();
+  }
+  sandbox_.reset_settings();
+  lua_pushcfunction(lua_, describe_error);
+  if (job_ == Job::kLoad) {
+    load_library();
+  } else if (job_ == Job::kFunction) {
+    lua_rawgeti(lua_, LUA_REGISTRYINDEX, callbacks_);
+    lua_getfield(lua_, -1, name_.c_str());
+    lua_remove(lua_, -2);
+    push_arguments();
+    call(2);
+  } else if (push_script() && job_ == Job::kScript) {
+    push_arguments();
+    sandbox_.set_arguments(lua_);
+    call(0);
+    lua_pushnil(lua_);
+    lua_pushnil(lua_);
+    sandbox_.set_arguments(lua_);
+  }
+  lua_settop(lua_, 0);
+}
+
+void ScriptRunner::open() {
+  lua_ = lua_newstate(allocate, this);
+  lua_atpanic(lua_, [](lua_State* lua) -> int {
+    of(lua).fail(lua_type(lua, -1) == LUA_TSTRING ? lua_tostring(lua, -1) : "execution failure");
+  });
+  sandbox_.open(lua_);
+  lua_newtable(lua_);
+  scripts_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
+  lua_sethook(lua_, hook, LUA_MASKCOUNT, kInstructionsPerCheck);
+}
+
+/// Pushes the compiled script, compiling it if necessary. On failure, sets `error_`.
+bool ScriptRunner::push_script() {
+  lua_rawgeti(lua_, LUA_REGISTRYINDEX, scripts_);
+  lua_getfield(lua_, -1, name_.c_str());
+  if (lua_isnil(lua_, -1)) {
+    lua_pop(lua_, 1);
+    if (!compile_text(lua_, script_->code(), "@user_script")) {
+      error_ = "Error compiling script (new function): ";
+      error_ += lua_tostring(lua_, -1);
+      return false;
+    }
+    lua_pushvalue(lua_, -1);
+    lua_setfield(lua_, -3, name_.c_str());
+  }
+  lua_remove(lua_, -2);
+  return true;
+}
+
+void ScriptRunner::push_arguments() {
+  require_room(bytes_of_copies(invocation_.keys) + bytes_of_copies(invocation_.args));
+  push_strings(lua_, invocation_.keys);
+  push_strings(lua_, invocation_.args);
+}
+
+/// Calls the function above the error handler, and writes its result.
+void ScriptRunner::call(int argument_count) {
+  if (lua_pcall(lua_, argument_count, 1, 1) != 0) {
+    return write_error();
+  }
+  release_scratch();
+  if (!write_value(lua_, resp_version_, result_)) {
+    fail("the script's reply is too large (over 256 MB or 4 million values)");
+  }
+}
+
+void ScriptRunner::write_error() {
+  if (lua_istable(lua_, -1) == 0) {
+    constexpr size_t kShownMax = 100;
+    const char* text = lua_tostring(lua_, -1);
+    const std::string_view message = text == nullptr ? "execution failure" : text;
+    result_.error("ERR Error running script " + name_ + ", " +
+                  std::string(message.substr(0, kShownMax)));
+    return;
+  }
+  const int table = lua_gettop(lua_);
+  const std::string_view message = text_field(lua_, table, "err");
+  const std::string_view source = text_field(lua_, table, "source");
+  const std::string_view line = text_field(lua_, table, "line");
+  std::string text(message.empty() ? "ERR unknown error" : message);
+  if (!source.empty() && !line.empty()) {
+    text += " script: " + name_ + ", on " + std::string(source) + ":" + std::string(line) + ".";
+  }
+  result_.error(text);
+}
+
+// --- commands ---
 
 int ScriptRunner::call_line() const {
   lua_Debug frame;
@@ -275,22 +474,24 @@ bool ScriptRunner::take_arguments(lua_State* lua) {
     arguments_.emplace_back(bytes, size);
   }
   // The arguments may all be the same Lua string, but the command copies each of them.
-  if (bytes_of_copies(arguments_) > ScriptEngine::memory_bytes_max()) {
-    abort(ScriptEngine::kOutOfMemory);
-    end_if_aborted(lua);
+  if (bytes_of_copies(arguments_) > ScriptEngine::kMemoryBytesMax) {
+    fail(ScriptEngine::kOutOfMemory);
   }
   return true;
 }
 
 bool ScriptRunner::push_answer(lua_State* lua) {
-  if (!is_refused_) {
-    push_reply(lua, answer_, [](lua_State* state) { time_slice_hook(state, nullptr); });
-    return answer_.front() == '-';
+  if (is_refused_) {
+    push_error(lua, answer_);
+    lua_pushboolean(lua, 1);
+    lua_setfield(lua, -2, "ignore_error_stats_update");
+    return true;
   }
-  push_error(lua, answer_);
-  lua_pushboolean(lua, 1);
-  lua_setfield(lua, -2, "ignore_error_stats_update");
-  return true;
+  const bool is_error = answer_.front() == '-';
+  require_room(answer_.size());
+  push_reply(lua, answer_);
+  release_if_large(answer_);
+  return is_error;
 }
 
 bool ScriptRunner::push_access(lua_State* lua) {
@@ -298,137 +499,36 @@ bool ScriptRunner::push_access(lua_State* lua) {
   return !is_refused_;
 }
 
-// --- the result ---
-
-void ScriptRunner::write_result(resp::ReplyWriter& reply) {
-  if (is_aborted() && !is_abort_error()) {  // The script caught the abort error and then ended.
-    reply.error("ERR " + abort_text_);
-  } else if (has_failed_) {
-    write_error(reply);
-  } else if (!write_value(lua_, resp_version_, reply)) {
-    abort("the script's reply is too large (over 256 MB or 4 million values)");
-    reply.error("ERR " + abort_text_);
-  }
-  lua_settop(lua_, 0);
-}
-
-bool ScriptRunner::is_abort_error() {
-  if (!has_failed_ || lua_istable(lua_, -1) == 0) {
-    return false;
-  }
-  const bool matches = text_field(lua_, "err") == "ERR " + abort_text_;
-  lua_pop(lua_, 1);
-  return matches;
-}
-
-void ScriptRunner::write_error(resp::ReplyWriter& reply) {
-  if (lua_istable(lua_, -1) == 0) {
-    constexpr size_t kShownMax = 100;
-    const char* text = lua_tostring(lua_, -1);
-    const std::string_view message = text == nullptr ? "execution failure" : text;
-    reply.error("ERR Error running script " + name_ + ", " +
-                std::string(message.substr(0, kShownMax)));
-    return;
-  }
-  std::string text(text_field(lua_, "err"));
-  if (text.empty()) {
-    text = "ERR unknown error";
-  }
-  lua_pop(lua_, 1);
-  const std::string source(text_field(lua_, "source"));
-  lua_pop(lua_, 1);
-  const std::string_view line = text_field(lua_, "line");
-  if (!source.empty() && !line.empty()) {
-    text += " script: " + name_ + ", on " + source + ":" + std::string(line) + ".";
-  }
-  reply.error(text);
+void ScriptRunner::log(int level, std::string_view text) const {
+  engine_.log_(level, text);
 }
 
 // --- function libraries ---
 
-/// Sets the globals that library code sees. `table` is a Lua registry reference.
-void ScriptRunner::set_library_globals(int table) {
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, table);
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, library_globals_);
-  Sandbox::forward_reads(lua_);
-}
-
-bool ScriptRunner::start_load(std::shared_ptr<const catalog::Library> library, std::string* error) {
-  begin(library->name, 0);
-  const std::string_view code = library->code();
-  lua_pushcfunction(lua_, describe_error);
-  if (luaL_loadbuffer(lua_, code.data(), code.size(), ScriptEngine::kLibraryChunk) != 0) {
-    *error = std::string("Error compiling function: ") + lua_tostring(lua_, -1);
-    lua_settop(lua_, 0);
-    return false;
+void ScriptRunner::load_library() {
+  if (!compile_text(lua_, loading_->code(), "@user_function")) {
+    error_ = "Error compiling function: ";
+    error_ += lua_tostring(lua_, -1);
+    return;
   }
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, library_globals_);
-  lua_setfenv(lua_, -2);
-
-  functions_.clear();
-  functions_bytes_ = 0;
   lua_newtable(lua_);
   callbacks_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
-  loading_ = std::move(library);
-  engine_.sandbox().push_registration(lua_);
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, library_globals_);
-  Sandbox::forward_reads(lua_);
-  return true;
-}
-
-bool ScriptRunner::end_load(std::string* error) {
-  if (has_failed_ || is_aborted()) {
-    *error = "Error registering functions: ";
-    if (is_aborted()) {
-      *error += "ERR " + abort_text_;
-    } else if (lua_istable(lua_, -1) != 0) {
-      *error += text_field(lua_, "err");
-    } else {
-      *error += lua_isstring(lua_, -1) != 0 ? lua_tostring(lua_, -1) : "execution failure";
-    }
-    functions_ = {};
-    clear_load_state();
-    return false;
+  if (sandbox_.run_library(lua_)) {
+    Loaded& loaded = libraries_.try_emplace(loading_->name, Loaded{{}, LUA_NOREF}).first->second;
+    loaded.library = loading_;
+    std::swap(loaded.callbacks, callbacks_);  // The callbacks of an earlier version are released.
+  } else {
+    error_ = "Error registering functions: ";
+    error_ += lua_istable(lua_, -1) != 0    ? text_field(lua_, lua_gettop(lua_), "err")
+              : lua_isstring(lua_, -1) != 0 ? lua_tostring(lua_, -1)
+                                            : "execution failure";
   }
-  // After the swap, clear_load_state() releases the callbacks of any earlier version.
-  Loaded& loaded = libraries_.try_emplace(loading_->name, Loaded{{}, LUA_NOREF}).first->second;
-  loaded.library = loading_;
-  std::swap(loaded.callbacks, callbacks_);
-  clear_load_state();
-  return true;
-}
-
-void ScriptRunner::clear_load_state() {
-  luaL_unref(lua_, LUA_REGISTRYINDEX, std::exchange(callbacks_, LUA_NOREF));
-  loading_ = nullptr;
-  lua_settop(lua_, 0);
-  set_library_globals(variables_);
+  luaL_unref(lua_, LUA_REGISTRYINDEX, callbacks_);
 }
 
 bool ScriptRunner::has_loaded(const catalog::Library& library) const {
   const auto found = libraries_.find(library.name);
   return found != libraries_.end() && found->second.library.lock().get() == &library;
-}
-
-void ScriptRunner::forget_libraries() {
-  for (const auto& [name, loaded] : std::exchange(libraries_, {})) {
-    luaL_unref(lua_, LUA_REGISTRYINDEX, loaded.callbacks);
-  }
-}
-
-void ScriptRunner::start(const catalog::Library& library, const catalog::LibraryFunction& function,
-                         std::span<const std::string_view> keys,
-                         std::span<const std::string_view> args, int32_t seed) {
-  begin(function.name, seed);
-  if (!admit(keys, args)) {
-    return;
-  }
-  lua_pushcfunction(lua_, describe_error);
-  lua_rawgeti(lua_, LUA_REGISTRYINDEX, libraries_.at(library.name).callbacks);
-  lua_getfield(lua_, -1, function.name.c_str());
-  lua_remove(lua_, -2);
-  push_strings(lua_, keys);
-  push_strings(lua_, args);
 }
 
 catalog::LibraryFunction& ScriptRunner::next_function() {

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <atomic>
+#include <chrono>
+#include <csetjmp>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -9,28 +12,40 @@
 #include <utility>
 #include <vector>
 
-#include <chrono>
 #include "protocol/resp/writer.h"
 #include "protocol/scripts/library.h"
 #include "server/scripting/api/random.h"
+#include "server/scripting/runtime/fiber.h"
+#include "server/scripting/runtime/heap.h"
+#include "server/scripting/runtime/sandbox.h"
+#include "server/scripting/runtime/ticker.h"
 
+struct lua_Debug;
 struct lua_State;
 
 namespace kindred::scripting {
 
-class Fiber;
 class ScriptEngine;
 
-/// Runs one script at a time as a coroutine. Call start(), and then call resume() and handle each
-/// Pause until it returns kEnd. The ScriptEngine owns the runner.
-class ScriptRunner {
+/// The arguments of a script or function. They must stay valid until it ends.
+struct Invocation {
+  std::span<const std::string_view> keys;
+  std::span<const std::string_view> args;
+  int32_t seed = 0;                                       // The seed of math.random.
+  resp::RespVersion version = resp::RespVersion::kResp2;  // The protocol of the result.
+};
+
+/// A Lua interpreter that runs one script at a time on a fiber. Call a start method, and then call
+/// resume() and handle each Pause until it returns kEnd. Only the fiber changes the interpreter, so
+/// a script can be suspended or abandoned anywhere. The ScriptEngine owns the runner.
+class ScriptRunner final : private Ticker::Listener {
  public:
   enum class Pause : uint8_t {
     /// The script called redis.call() or redis.pcall(). Respond with answer() or refuse().
     kCommand,
     kAccess,  // The script called redis.acl_check_cmd(). Respond with answer_access() or refuse().
     kTimeSliceOver,  // The script's time slice is over.
-    kEnd,            // The script has ended. Call write_result().
+    kEnd,            // The script has ended.
   };
 
   explicit ScriptRunner(ScriptEngine& engine);
@@ -38,21 +53,20 @@ class ScriptRunner {
   ScriptRunner(const ScriptRunner&) = delete;
   ScriptRunner& operator=(const ScriptRunner&) = delete;
 
-  /// Prepares to run a script that the engine has compiled. `seed` seeds math.random.
-  void start(const catalog::Script& script, std::span<const std::string_view> keys,
-             std::span<const std::string_view> args, int32_t seed);
+  /// Prepares to run a script, which must outlive the run. Call take_result() when it has ended.
+  void start(const catalog::Script& script, const Invocation& invocation);
   /// Prepares to run a function of a library that this runner has loaded.
-  void start(const catalog::Library& library, const catalog::LibraryFunction& function,
-             std::span<const std::string_view> keys, std::span<const std::string_view> args,
-             int32_t seed);
+  void start(const catalog::Library& library, std::string_view function,
+             const Invocation& invocation);
+  /// Prepares to run a library's code, which registers its functions. Call error() when it has
+  /// ended.
+  void start_load(std::shared_ptr<const catalog::Library> library);
   [[nodiscard]] Pause resume();
 
-  /// Prepares to run a library's code, which registers its functions. Call end_load() when the code
-  /// has ended. On failure, both set `error` and return false.
-  [[nodiscard]] bool start_load(std::shared_ptr<const catalog::Library> library,
-                                std::string* error);
-  [[nodiscard]] bool end_load(std::string* error);
-  bool is_loading() const { return loading_ != nullptr; }
+  /// Returns whether the runner was last started by start_load().
+  bool is_loading() const { return job_ == Job::kLoad; }
+  /// Returns why a library failed to load, without an error prefix, or an empty string on success.
+  std::string error() const;
   /// Returns whether this exact library object is loaded. As in Redis, a library's variables
   /// persist between calls, but each runner has its own set.
   bool has_loaded(const catalog::Library& library) const;
@@ -77,22 +91,53 @@ class ScriptRunner {
   void answer_access(bool is_allowed);
   /// Fails the pending call without running it. `text` has no error prefix.
   void refuse(std::string_view text);
-  /// Makes the script fail with an uncatchable error when it next runs. `text` has no error prefix.
-  void abort(std::string_view text);
+  /// Makes the next resume() end the script, and free its interpreter, without running any more
+  /// Lua. `text` has no error prefix.
+  void abort(std::string_view text) { abort_text_.assign(text); }
   bool is_aborted() const { return !abort_text_.empty(); }
-  /// Aborts the script if it is still running, and runs it until its stack has unwound.
-  void finish();
 
-  /// Writes the script's result or error. Call this once, after kEnd. An aborted script always
-  /// produces the abort error. A result that is too large aborts the script.
-  void write_result(resp::ReplyWriter& reply);
+  /// Moves out the script's RESP-encoded result or error. Call this once, after kEnd.
+  resp::ReplyBuffer take_result();
 
   // --- Interface for the C functions that Lua calls ---
+  // These methods may leave through longjmp, like Lua's own functions, so their callers must not
+  // hold objects with destructors.
+
+  static ScriptRunner& of(lua_State* lua);
+  Sandbox& sandbox() { return sandbox_; }
+  /// Aborts the script at once. pcall() cannot catch this.
+  [[noreturn]] void fail(const char* text);
+  /// Records work, in bytes or elements, and suspends the script if its time slice is over. Every
+  /// loop whose length a script controls must call this.
+  void spend(size_t work) {
+    constexpr size_t kWorkPerTimeCheck = 4096;
+    spent_ += work;
+    if (spent_ >= kWorkPerTimeCheck || is_overdue_.load(std::memory_order_relaxed)) {
+      check_time_slice(nullptr);
+    }
+  }
+  /// Makes a new coroutine check the time slice after each instruction, because ticks cannot tell
+  /// which coroutine is running.
+  static void watch_coroutine(lua_State* coroutine);
+
+  /// Returns a buffer for text that a C function builds without calling the script. Clear it first,
+  /// and fill it with append() unless the text is short.
+  std::string& scratch() { return scratch_; }
+  /// Appends to scratch() within the memory limit.
+  void append(std::string_view bytes);
+  /// Pushes scratch() as a Lua string, and frees it if it is large.
+  void push_scratch(lua_State* lua);
+  /// Counts a result of `bytes` that is being written. Returns false if it does not fit in memory.
+  [[nodiscard]] bool has_room_for_result(size_t bytes);
+  /// Aborts the script if the strings among the current call's arguments total more than the memory
+  /// limit. They may all be the same Lua string, but the function processes each of them.
+  void limit_arguments(lua_State* lua);
 
   /// Records all values on the stack as the call's arguments. On failure, pushes an error and
   /// returns false.
   [[nodiscard]] bool take_arguments(lua_State* lua);
-  /// Suspends the script until the next resume(). Raises a Lua error if the script is aborted.
+  /// Suspends the script until the next resume(). `lua` is the running coroutine, or null if the
+  /// interpreter may be in the middle of an operation.
   void pause(lua_State* lua, Pause reason);
   /// Pushes the command's reply, and returns true if it is an error.
   bool push_answer(lua_State* lua);
@@ -101,6 +146,7 @@ class ScriptRunner {
   bool push_access(lua_State* lua);
   void set_resp_version(resp::RespVersion version) { resp_version_ = version; }
   ScriptRandom& random() { return random_; }
+  void log(int level, std::string_view text) const;
   /// The maximum length of a function's name or description.
   static constexpr size_t kTextBytesMax = size_t{1} << 20;
   /// These two implement redis.register_function(). next_function() returns an empty record for the
@@ -108,60 +154,78 @@ class ScriptRunner {
   /// callback at stack index 2, and returns an error message, or null on success.
   catalog::LibraryFunction& next_function();
   const char* add_function(lua_State* lua);
-  /// Yields if the time slice is over, and raises an error if the script is aborted. Lua's
-  /// instruction count hook calls this.
-  void check_time_slice(lua_State* lua);
-  /// Records that the script changed cjson's settings, which must be reset afterwards.
-  void note_json_changed() { is_json_changed_ = true; }
-  bool is_json_changed() const { return is_json_changed_; }
 
  private:
   friend class ScriptEngine;
+
+  enum class Job : uint8_t { kNone, kCompile, kScript, kLoad, kFunction };
 
   struct Loaded {
     std::weak_ptr<const catalog::Library> library;
     int callbacks = 0;  // A Lua registry reference to the table of callbacks.
   };
 
-  void begin(std::string_view name, int32_t seed);
-  void reset_hook();
-  [[nodiscard]] bool admit(std::span<const std::string_view> keys,
-                           std::span<const std::string_view> args);
+  void begin(Job job, std::string_view name, const Invocation& invocation);
+  void start_compile(const catalog::Script& script);
+  void finish();
+  void close();
+
+  static void* allocate(void* self, void* bytes, size_t old_size, size_t new_size);
+  void require_room(size_t bytes);
+  void set_buffer_bytes(size_t bytes);
+  void release_scratch();
+  static void hook(lua_State* lua, lua_Debug*);
+  void tick(bool is_in_lua) override;
+  void check_time_slice(lua_State* lua);
+
   void run();
-  void clear();
-  void set_library_globals(int table);
-  void clear_load_state();
-  void forget_libraries();
-  void end_if_aborted(lua_State* lua);
-  bool is_abort_error();
-  void write_error(resp::ReplyWriter& reply);
+  void run_job();
+  void open();
+  [[nodiscard]] bool push_script();
+  void push_arguments();
+  void call(int argument_count);
+  void write_error();
+  void load_library();
 
   ScriptEngine& engine_;
-  std::unique_ptr<Fiber> fiber_;
-  lua_State* lua_ = nullptr;  // This runner's Lua thread within the engine's state.
-  int globals_ = 0;           // This and the next two fields are Lua registry references.
-  int variables_ = 0;
-  int library_globals_ = 0;
-  bool is_in_use_ = false;
-  bool is_json_changed_ = false;
+  Fiber fiber_;
+  std::jmp_buf abort_target_{};
+  bool is_closing_ = false;
+
+  // The interpreter. It is created for the first script, and again after close().
+  lua_State* lua_ = nullptr;
+  LuaHeap heap_;
+  Sandbox sandbox_;
+  int scripts_ = 0;  // A registry reference to the table of compiled scripts, keyed by SHA-1.
+  std::map<std::string, Loaded> libraries_;  // Keyed by library name.
+  size_t used_bytes_ = 0;                    // This runner's share of ScriptEngine::memory_bytes().
+  size_t buffer_bytes_ = 0;  // The part of `used_bytes_` for `scratch_` or the result.
+  std::string scratch_;
+
+  Job job_ = Job::kNone;
+  const catalog::Script* script_ = nullptr;
   std::string name_;  // The script's SHA-1 or the function's name.
+  Invocation invocation_;
+  resp::RespVersion resp_version_ = resp::RespVersion::kResp2;
+  ScriptRandom random_;
+  resp::ReplyWriter result_;
+  std::string error_;           // Why the code failed to compile, or the library to load.
+  std::string abort_text_;      // Empty unless the script has been aborted.
+  std::string abort_position_;  // The source and line at which it was aborted, if known.
 
   Pause reason_ = Pause::kEnd;
-  bool has_failed_ = false;
-  bool is_closing_ = false;
   std::chrono::steady_clock::time_point time_slice_end_;
+  std::atomic<bool> is_overdue_ = false;  // Whether a tick has found the time slice over.
+  size_t spent_ = 0;
+
   std::vector<std::string_view> arguments_;
   lua_State* caller_ = nullptr;  // The Lua thread whose stack holds `arguments_`.
   std::string answer_;
   bool is_refused_ = false;
   bool is_allowed_ = false;
-  std::string abort_text_;  // Empty unless the script has been aborted.
-  resp::RespVersion resp_version_ = resp::RespVersion::kResp2;
-  ScriptRandom random_;
 
-  std::map<std::string, Loaded> libraries_;  // Keyed by library name.
   std::shared_ptr<const catalog::Library> loading_;
-  int callbacks_ = 0;  // A registry reference to the callbacks of the library that is loading.
+  int callbacks_ = 0;  // A registry reference to the callbacks of the current library.
   std::vector<catalog::LibraryFunction> functions_;
   size_t functions_bytes_ = 0;
   catalog::LibraryFunction next_function_;

@@ -52,11 +52,22 @@ void push_strings(lua_State* lua, std::span<const std::string_view> strings) {
   }
 }
 
-std::string_view text_field(lua_State* lua, const char* name) {
+std::string_view text_field(lua_State* lua, int index, const char* name) {
   lua_pushstring(lua, name);
-  lua_rawget(lua, -2);
+  lua_rawget(lua, index);
   const char* text = lua_tostring(lua, -1);
   return text == nullptr ? std::string_view() : std::string_view(text);
+}
+
+bool compile_text(lua_State* lua, std::string_view code, const char* name) {
+  if (code.starts_with(LUA_SIGNATURE[0])) {
+    lua_pushfstring(lua, "user_script:1: %s", kBytecodeRefused);
+    return false;
+  }
+  lua_pushstring(lua, name);  // Lua's parser does not protect the name from garbage collection.
+  const int status = luaL_loadbuffer(lua, code.data(), code.size(), lua_tostring(lua, -1));
+  lua_remove(lua, -2);
+  return status == 0;
 }
 
 }  // namespace kindred::scripting

@@ -4,6 +4,8 @@
 #include <cstdlib>
 #include <string>
 
+#include "server/scripting/runtime/runner.h"
+
 namespace kindred::scripting {
 
 namespace {
@@ -14,14 +16,11 @@ namespace {
 /// longjmp.
 class ReplyPusher {
  public:
-  ReplyPusher(lua_State* lua, std::string_view reply, void (*yield)(lua_State*))
-      : lua_(lua), rest_(reply), yield_(yield) {}
+  ReplyPusher(lua_State* lua, std::string_view reply)
+      : lua_(lua), runner_(ScriptRunner::of(lua)), rest_(reply) {}
 
   void push() {
-    constexpr size_t kValuesPerYield = 1024;
-    if (++pushed_ % kValuesPerYield == 0) {
-      yield_(lua_);
-    }
+    runner_.spend(1);
     luaL_checkstack(lua_, 6, "too many results");
     const char type = rest_.front();
     const std::string_view line = take_line();
@@ -130,9 +129,8 @@ class ReplyPusher {
   }
 
   lua_State* lua_;
+  ScriptRunner& runner_;
   std::string_view rest_;
-  void (*yield_)(lua_State*);
-  size_t pushed_ = 0;
 };
 
 // --- values to replies ---
@@ -165,18 +163,13 @@ std::string one_line(std::string_view text) {
 class ValueWriter {
  public:
   ValueWriter(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply)
-      : lua_(lua), version_(version), reply_(reply) {}
+      : lua_(lua), runner_(ScriptRunner::of(lua)), version_(version), reply_(reply) {}
 
   /// Pops and writes the top value. The output is limited, because a table that contains itself
   /// could expand without bound.
   bool write_all() {
-    const size_t begin = reply_.size();
     write();
-    is_too_large_ = is_too_large_ || reply_.size() > kReplyBytesMax;
-    if (is_too_large_) {
-      reply_.buffer().truncate(begin);
-    }
-    return !is_too_large_;
+    return !is_too_large_ && reply_.size() <= kReplyBytesMax;
   }
 
  private:
@@ -185,8 +178,10 @@ class ValueWriter {
 
   void write() {
     const size_t bytes = lua_type(lua_, -1) == LUA_TSTRING ? lua_objlen(lua_, -1) : 0;
-    is_too_large_ =
-        is_too_large_ || ++values_ > kReplyValuesMax || reply_.size() + bytes > kReplyBytesMax;
+    runner_.spend(1 + bytes);
+    is_too_large_ = is_too_large_ || ++values_ > kReplyValuesMax ||
+                    reply_.size() + bytes > kReplyBytesMax ||
+                    !runner_.has_room_for_result(reply_.size() + bytes);
     if (is_too_large_) {
       lua_pop(lua_, 1);
       return;
@@ -271,8 +266,8 @@ class ValueWriter {
     if (!has_field(lua_, "format", LUA_TSTRING)) {
       return false;
     }
-    std::string format(std::string_view(lua_tostring(lua_, -1)).substr(0, 3));
-    format.resize(3, ' ');
+    char format[] = "   ";
+    std::string_view(lua_tostring(lua_, -1)).copy(format, sizeof(format) - 1);
     lua_pop(lua_, 1);
     if (!has_field(lua_, "string", LUA_TSTRING)) {
       return false;
@@ -286,6 +281,7 @@ class ValueWriter {
   void write_keys(bool with_values) {
     size_t size = 0;
     for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+      runner_.spend(1);
       ++size;
     }
     if (with_values) {
@@ -313,6 +309,7 @@ class ValueWriter {
     int size = 0;
     for (lua_rawgeti(lua_, -1, 1); !lua_isnil(lua_, -1); lua_rawgeti(lua_, -1, size + 1)) {
       lua_pop(lua_, 1);
+      runner_.spend(1);
       ++size;
     }
     lua_pop(lua_, 1);
@@ -324,6 +321,7 @@ class ValueWriter {
   }
 
   lua_State* lua_;
+  ScriptRunner& runner_;
   resp::RespVersion version_;
   resp::ReplyWriter& reply_;
   size_t values_ = 0;
@@ -332,8 +330,8 @@ class ValueWriter {
 
 }  // namespace
 
-void push_reply(lua_State* lua, std::string_view reply, void (*yield)(lua_State*)) {
-  ReplyPusher(lua, reply, yield).push();
+void push_reply(lua_State* lua, std::string_view reply) {
+  ReplyPusher(lua, reply).push();
 }
 
 void push_error(lua_State* lua, std::string_view text) {

@@ -161,7 +161,7 @@ bool CommandRunner::start_command() {
     start_call(*next.spec);
     return true;
   }
-  lua_ = scripts.take_runner();
+  lua_ = scripts.engine().take_runner();
   if (lua_ == nullptr) {
     return false;
   }
@@ -258,16 +258,18 @@ void CommandRunner::abort(std::string_view error) {
 /// yet, this starts loading it instead, and end_lua() calls this method again afterwards.
 void CommandRunner::start_lua() {
   const ScriptRequest& script = *command().script;
-  const auto keys = command().args.subspan(kFirstScriptKey, script.key_count);
-  const auto args = command().args.subspan(kFirstScriptKey + script.key_count);
-  const auto seed = static_cast<int32_t>(request_.seed + result_.commands.size());
+  const scripting::Invocation invocation = {
+      .keys = command().args.subspan(kFirstScriptKey, script.key_count),
+      .args = command().args.subspan(kFirstScriptKey + script.key_count),
+      .seed = static_cast<int32_t>(request_.seed + result_.commands.size()),
+      .version = command().version};
   lua_->begin_time_slice();
   if (script.script != nullptr) {
-    lua_->start(*script.script, keys, args, seed);
+    lua_->start(*script.script, invocation);
   } else if (lua_->has_loaded(*script.library)) {
-    lua_->start(*script.library, {std::string(script.function), {}, {}}, keys, args, seed);
-  } else if (std::string error; !lua_->start_load(script.library, &error)) {
-    abort("ERR " + error);
+    lua_->start(*script.library, script.function, invocation);
+  } else {
+    lua_->start_load(script.library);
   }
 }
 
@@ -296,11 +298,10 @@ bool CommandRunner::resume_lua() {
 
 void CommandRunner::end_lua() {
   if (lua_->is_loading()) {
-    std::string error;
-    return lua_->end_load(&error) ? start_lua() : abort("ERR " + error);
+    const std::string error = lua_->error();
+    return error.empty() ? start_lua() : abort("ERR " + error);
   }
-  resp::ReplyWriter reply(command().version);
-  lua_->write_result(reply);
+  const resp::ReplyBuffer reply = lua_->take_result();
   if (lua_->is_aborted() && is_atomic()) {
     result_.status = ProcedureResult::Status::kAborted;
   }
@@ -310,7 +311,7 @@ void CommandRunner::end_lua() {
 void CommandRunner::release_lua() {
   if (lua_ != nullptr) {
     hub_.scripts().note_ended(this);
-    hub_.scripts().recycle(std::exchange(lua_, nullptr));
+    hub_.scripts().engine().recycle(std::exchange(lua_, nullptr));
   }
 }
 

@@ -38,7 +38,7 @@ std::string parse_eval(WorkerScripts& scripts, bool by_sha, std::span<const std:
   }
   request->script =
       by_sha ? scripts.catalog().find_script(args[1]) : cache_script(scripts, args[1], &error);
-  if (request->script == nullptr || !scripts.engine().compile(*request->script, &error)) {
+  if (request->script == nullptr) {
     return by_sha ? std::string(kNoScript) : error;
   }
   request->sha = request->script->sha;
@@ -68,19 +68,17 @@ std::shared_ptr<const catalog::Script> cache_script(WorkerScripts& scripts, std:
                                                     std::string* error) {
   std::shared_ptr<const catalog::Script> known =
       scripts.catalog().find_script(scripts.sha_of(body));
-  std::string reason;
-  if (known == nullptr) {
-    known = scripts::make_script(body, &reason);
-  }
-  if (known == nullptr) {
-    *error = "ERR " + reason;
-  } else if (!scripts.engine().compile(*known, &reason)) {
-    *error = "ERR Error compiling script (new function): " + reason;
-  } else {
-    scripts.catalog().cache_script(known);
+  if (known != nullptr) {
     return known;
   }
-  return nullptr;
+  std::string reason;
+  known = scripts::make_script(body, &reason);
+  if (known == nullptr || !scripts.engine().check_syntax(*known, &reason)) {
+    *error = "ERR " + reason;
+    return nullptr;
+  }
+  scripts.catalog().cache_script(known);
+  return known;
 }
 
 std::optional<ScriptRequest> parse_script_request(WorkerScripts& scripts,
@@ -123,7 +121,7 @@ bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
     }
     scripts.catalog().cache_script(request->script);
   }
-  return scripts.engine().compile(*request->script, &error);
+  return true;
 }
 
 }  // namespace kindred::session

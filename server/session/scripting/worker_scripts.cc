@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "protocol/resp/number.h"
-#include "server/scripting/runtime/runner.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/command_runner.h"
 #include "server/session/scripting/script_session.h"
@@ -49,21 +48,6 @@ const std::string& WorkerScripts::sha_of(std::string_view body) {
     last_body_ = body.size() <= kKeptBytesMax ? body : std::string_view();
   }
   return last_sha_;
-}
-
-scripting::ScriptRunner* WorkerScripts::take_runner() {
-  if (free_runners_.empty()) {
-    return engine_.make_runner();
-  }
-  scripting::ScriptRunner* const runner = free_runners_.back();
-  free_runners_.pop_back();
-  return runner;
-}
-
-void WorkerScripts::recycle(scripting::ScriptRunner* runner) {
-  runner->finish();
-  engine_.clean(*runner);
-  free_runners_.push_back(runner);
 }
 
 std::unique_ptr<ScriptSession> WorkerScripts::take_session() {

@@ -39,7 +39,7 @@ class ScriptCaller : public boost::intrusive::list_base_hook<
 };
 
 /// The state that all scripts and transactions on one worker thread share, such as the Lua engine
-/// and the pools of runners and internal sessions. Not thread-safe.
+/// and the pool of internal sessions. Not thread-safe.
 class WorkerScripts {
  public:
   WorkerScripts(SessionHub& hub, std::shared_ptr<scripting::SharedCatalog> shared_catalog,
@@ -53,12 +53,10 @@ class WorkerScripts {
   /// Returns sha1_hex(body), and caches the last result. It is valid until the next call.
   const std::string& sha_of(std::string_view body);
 
-  /// These take a Lua runner or an internal session from its pool, creating one if necessary. They
-  /// return null if the worker already has the maximum number.
-  [[nodiscard]] scripting::ScriptRunner* take_runner();
+  /// Takes an internal session from the pool, creating one if necessary. Returns null if the worker
+  /// already has the maximum number.
   [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
-  /// These return an object to its pool, and abort whatever it is still running.
-  void recycle(scripting::ScriptRunner* runner);
+  /// Returns a session to the pool, and aborts whatever it is still running.
   void recycle(std::unique_ptr<ScriptSession> session);
 
   /// These convert an ACL user to and from the rule text that is sent to the partition leader with
@@ -91,7 +89,6 @@ class WorkerScripts {
   SessionHub& hub_;
   std::shared_ptr<scripting::SharedCatalog> catalog_;
   scripting::ScriptEngine engine_;
-  std::vector<scripting::ScriptRunner*> free_runners_;
   std::vector<std::unique_ptr<ScriptSession>> free_sessions_;
   std::map<std::shared_ptr<const access::User>, std::string> rules_;
   std::map<std::string, std::shared_ptr<const access::User>> users_;

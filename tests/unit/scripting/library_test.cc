@@ -27,20 +27,17 @@ class LibraryTest : public testing::Test {
 
   /// Loads the library. Returns the error, or an empty string on success.
   std::string load(const std::shared_ptr<const catalog::Library>& library) {
-    std::string error;
-    if (!runner_->start_load(library, &error)) {
-      engine_.clean(*runner_);
-      return error;
-    }
+    runner_->start_load(library);
     for (int turns = 0; runner_->resume() != Pause::kEnd; ++turns) {
-      if (turns == 3) {
+      if (turns == 100) {
         runner_->abort("enough");
       }
     }
-    if (runner_->end_load(&error)) {
+    std::string error = runner_->error();
+    if (error.empty()) {
       functions_ = runner_->take_functions();
     }
-    engine_.clean(*runner_);
+    reuse_runner();
     return error;
   }
 
@@ -49,19 +46,24 @@ class LibraryTest : public testing::Test {
       if (known.name == function) {
         const std::vector<std::string_view> keys = {"k"};
         const std::vector<std::string_view> args = {"a", "b"};
-        runner_->start(library, known, keys, args, 1);
-        EXPECT_EQ(runner_->resume(), Pause::kEnd);
-        resp::ReplyWriter reply;
-        runner_->write_result(reply);
-        engine_.clean(*runner_);
+        runner_->start(library, known.name, {keys, args});
+        while (runner_->resume() != Pause::kEnd) {
+        }
+        const resp::ReplyBuffer reply = runner_->take_result();
+        reuse_runner();
         return std::string(reply.view());
       }
     }
     return "there is none";
   }
 
+  void reuse_runner() {
+    engine_.recycle(runner_);
+    runner_ = engine_.take_runner();
+  }
+
   scripting::ScriptEngine engine_{[](int, std::string_view) {}};
-  scripting::ScriptRunner* runner_ = engine_.make_runner();
+  scripting::ScriptRunner* runner_ = engine_.take_runner();
   std::vector<catalog::LibraryFunction> functions_;  // of the last library that was loaded
 };
 
