@@ -1,23 +1,39 @@
 """Builds and runs the fuzzers: ./kindred fuzz [--seconds N] [NAME ...].
 
-What a run finds goes to build/fuzz/findings; new inputs that reach new code go to
+`commands` and `lua` generate requests for servers that are built with sanitizers, or for KINDRED_SERVER. `decoders`
+stands for all libFuzzer programs. What those find goes to build/fuzz/findings, and inputs that reach new code go to
 build/fuzz/corpus/<name>, so that a later run goes on from there. The kept corpus is only read.
 """
 
 import argparse
 import os
 import pathlib
+import random
 import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path[0] = str(ROOT / "tests")
+
+from fuzz.commands import Commands  # noqa: E402
+from fuzz.lua import Lua  # noqa: E402
+
 BUILD = ROOT / "build" / "fuzz"
+GENERATORS = {"commands": Commands, "lua": Lua}
 
 
-def build():
-    configure = ["cmake", "--preset", "fuzz", "-Wno-dev", "--log-level=WARNING"]
-    subprocess.run(configure, cwd=ROOT, check=True)
-    subprocess.run(["ninja", "-C", str(BUILD), "fuzzers"], check=True)
+def build(preset, target):
+    subprocess.run(["cmake", "--preset", preset, "-Wno-dev", "--log-level=WARNING"], cwd=ROOT, check=True)
+    subprocess.run(["ninja", "-C", str(ROOT / "build" / preset), target], check=True)
+
+
+def generate(name, seconds, seed):
+    """True if `seconds` of generated requests found nothing."""
+    if "KINDRED_SERVER" not in os.environ:
+        build("asan-ubsan", "kindred-server")
+        os.environ["KINDRED_SERVER"] = str(ROOT / "build" / "asan-ubsan" / "kindred-server")
+    print(f"== {name}: {seconds} s with --seed {seed}", flush=True)
+    return GENERATORS[name](seed).run(seconds)
 
 
 def fuzzers():
@@ -46,15 +62,19 @@ def fuzz(name, program, kept, seconds):
 def main():
     parser = argparse.ArgumentParser(prog="./kindred fuzz")
     parser.add_argument("--seconds", type=int, default=60, help="run time for each fuzzer")
-    parser.add_argument("name", nargs="*")
+    parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6), help="the generators' seed (random)")
+    parser.add_argument("name", nargs="*", default=[*GENERATORS, "decoders"], help="commands, lua, decoders, or one decoder")
     arguments = parser.parse_args()
-    build()
-    known = fuzzers()
-    unknown = [name for name in arguments.name if name not in known]
+    known, names = {}, arguments.name
+    if set(names) - set(GENERATORS):
+        build("fuzz", "fuzzers")
+        known = fuzzers()
+        names = [one for name in names for one in (known if name == "decoders" else [name])]
+    unknown = [name for name in names if name not in {**GENERATORS, **known}]
     if unknown:
-        parser.error(f"no fuzzer {unknown[0]}; there are: {' '.join(known)}")
-    results = {name: fuzz(name, *known[name], arguments.seconds)
-               for name in arguments.name or known}
+        parser.error(f"no fuzzer {unknown[0]}; there are: {' '.join([*GENERATORS, *known])}")
+    results = {name: generate(name, arguments.seconds, arguments.seed) if name in GENERATORS
+               else fuzz(name, *known[name], arguments.seconds) for name in names}
     for name, clean in results.items():
         print(f"{name}: {'no finding' if clean else 'FOUND SOMETHING'}")
     passed = sum(results.values())

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 
-import bug_tests
+import bug_bank
 import runner
 import tally
 import tidy
@@ -173,16 +173,13 @@ def stage_deploy(log):
 
 
 def stage_bug_bank(log):
-    """Checks that each planted bug is caught by its recorded seed or test."""
-    names = sorted({name for _, name, _ in bug_tests.known()})
-    output = ROOT / "build/bug-bank/build/release"
+    """Checks that each planted bug is caught by a test or a simulator seed."""
     steps = ([PYTHON, "tests/mutations/instrument.py"],
              ["cmake", "-S", "build/bug-bank", "--preset", "release", "--log-level=WARNING"],
-             ["ninja", "-C", output, "kindred-sim", *names])
+             ["ninja", "-C", bug_bank.BUILD, "kindred-sim", *bug_bank.test_programs()])
     if any(runner.run(log, step)[0] != 0 for step in steps):
         return Tally(failed=1)
-    return (tally.of_exit_code(runner.run(log, [output / "kindred-sim", "--replay-bug-bank"])[0])
-            + bug_tests.run(log, {name: next((output / "tests").rglob(name)) for name in names}))
+    return bug_bank.run(log)
 
 
 def end_to_end(log, group):
@@ -208,6 +205,22 @@ def stage_instructions(log):
     baseline = ROOT / "bench" / "baselines" / "instructions.json"
     code, output = runner.run(log, [PYTHON, "bench/instructions.py", "--check", baseline])
     return tally.of_closing_line(code, output)
+
+
+def fuzz(log, seconds, *names):
+    """The seed is fixed, so that a failure is a regression. ./kindred fuzz explores other seeds."""
+    command = [PYTHON, "tests/fuzz/run.py", "--seconds", seconds, "--seed", 1, *names]
+    return tally.of_closing_line(*runner.run(log, command))
+
+
+def stage_fuzz(log):
+    """Sends generated commands and scripts to servers with address and UB sanitizers."""
+    return fuzz(log, 90, "commands", "lua")
+
+
+def stage_fuzz_decoders(log):
+    """Runs each decoder's libFuzzer program."""
+    return fuzz(log, 20, "decoders")
 
 
 def asan_targets(log):
@@ -251,6 +264,7 @@ CI_STAGES = {
     "simulator": stage_simulator,
     "e2e-extended": stage_e2e_extended,
     "instructions": stage_instructions,
+    "fuzz": stage_fuzz,
 }
 SLOW_STAGES = {
     "compilers": stage_compilers,
@@ -260,6 +274,7 @@ SLOW_STAGES = {
     "bug-bank": stage_bug_bank,
     ASAN: stage_asan,
     "tsan": stage_tsan,
+    "fuzz-decoders": stage_fuzz_decoders,
 }
 STAGES = {**CI_STAGES, **SLOW_STAGES}
 GROUPS = {"--all": CI_STAGES, "--slow": SLOW_STAGES}

@@ -188,4 +188,9 @@ class Cluster:
             for node in self.nodes:
                 node.check_no_crash()
         finally:
-            shutil.rmtree(self._folder, ignore_errors=True)
+            self.discard()
+
+    def discard(self):
+        """Like destroy(), for a caller that has already examined how the nodes ended."""
+        self.kill()
+        shutil.rmtree(self._folder, ignore_errors=True)

@@ -18,8 +18,7 @@ target_link_libraries(kindred_sim PUBLIC
   kindred_colocation kindred_context kindred_order kindred_peer kindred_resolvers kindred_shard)
 kindred_program(kindred-sim SOURCES main.cc progress.cc DEPENDS kindred_colocation kindred_context kindred_peer
   kindred_shard kindred_sim)
-target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}"
-  KINDRED_BUG_SEEDS="${PROJECT_SOURCE_DIR}/tests/mutations/caught_by.txt")
+target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}")
 
 add_test(NAME sim_smoke_test COMMAND kindred-sim --seeds 30 --seconds 10)
 set_tests_properties(sim_smoke_test PROPERTIES TIMEOUT 120)

@@ -4,7 +4,6 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
-#include <fstream>
 #include <iterator>
 #include <optional>
 #include <set>
@@ -30,9 +29,7 @@ struct Options {
   uint32_t seconds = 30;
   std::string bug;
   bool is_verbose = false;
-  bool replays_bug_bank = false;
   bool traces = false;
-  std::string bug_seeds = KINDRED_BUG_SEEDS;
   bool keeps_going = false;
   bool runs_twice = false;
   std::string resume;  // The file that records the progress of the run.
@@ -55,8 +52,7 @@ constexpr const char* kUsage =
     "  --trace                     print each event as it happens, even if the run aborts\n"
     "  --list-bugs                 list the planted bugs\n"
     "Only in the build with planted bugs:\n"
-    "  --bug NAME                  enable one planted bug\n"
-    "  --replay-bug-bank           check that each bug is caught by its known seed\n";
+    "  --bug NAME                  enable one planted bug\n";
 
 struct BugName {
   const char* name;
@@ -212,64 +208,6 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
               with_address_changes ? " --address-changes" : "",
               with_busy_disks ? " --busy-disks" : "", workload_list.empty() ? "" : " --clients ",
               workload_list.c_str(), options.bug.empty() ? "" : " --bug ", options.bug.c_str());
-}
-
-/// Each bug's known seed must fail with the bug and pass without it.
-int replay_bug_bank(const Options& options) {
-  std::ifstream file(options.bug_seeds);
-  if (!file) {
-    std::fprintf(stderr, "can't read %s\n", options.bug_seeds.c_str());
-    return 2;
-  }
-  Trace silent(Trace::Mode::kOff);
-  Probes probes;
-  with_sites = false;
-  int failures = 0;
-  std::set<std::string> replayed;  // a bug may have several lines
-  for (std::string line; std::getline(file, line);) {
-    if (line.empty() || line.front() == '#') {
-      continue;
-    }
-    std::istringstream fields(line);
-    std::string name;
-    uint64_t seed = 0;
-    fields >> name;
-    replayed.insert(name);
-    if (!(fields >> seed)) {
-      std::printf("%-28s is caught by a test, not by a seed\n", name.c_str());
-      continue;
-    }
-    std::string clients;
-    fields >> clients;
-    if (!select_workloads(clients)) {
-      std::printf("%-28s names an unknown workload: %s\n", name.c_str(), clients.c_str());
-      ++failures;
-      continue;
-    }
-    if (!activate(name)) {
-      std::printf("%-28s is not compiled in\n", name.c_str());
-      ++failures;
-      continue;
-    }
-    const std::string with_bug = run_seed(seed, options.seconds, silent, probes);
-    (void)activate("");
-    const std::string without = run_seed(seed, options.seconds, silent, probes);
-    const bool good = !with_bug.empty() && without.empty();
-    failures += good ? 0 : 1;
-    std::printf("%-28s seed %-6llu %s%s\n", name.c_str(), static_cast<unsigned long long>(seed),
-                good               ? "caught: "
-                : with_bug.empty() ? "NOT CAUGHT"
-                                   : "FAILS WITHOUT THE BUG: ",
-                (good ? with_bug : without).substr(0, 110).c_str());
-    std::fflush(stdout);
-  }
-  for (const BugName& bug : kBugs) {
-    if (const std::string name(bug.name); !replayed.contains(name)) {
-      std::printf("%-28s IS MISSING FROM caught_by.txt\n", name.c_str());
-      ++failures;
-    }
-  }
-  return failures == 0 ? 0 : 1;
 }
 
 /// Runs a seed twice, and returns true if both runs produce the same events.
@@ -492,8 +430,6 @@ int main(int argc, char** argv) {
         std::printf("%-28s %s\n", bug.name, bug.text);
       }
       return 0;
-    } else if (name == "--replay-bug-bank") {
-      options.replays_bug_bank = true;
     } else if (name == "--trace") {
       options.traces = true;
       std::setvbuf(stdout, nullptr, _IOLBF, 0);
@@ -532,9 +468,6 @@ int main(int argc, char** argv) {
       std::fprintf(stderr, "unknown argument %s\n%s", name.c_str(), sim::kUsage);
       return 2;
     }
-  }
-  if (options.replays_bug_bank) {
-    return sim::replay_bug_bank(options);
   }
   if (!sim::activate(options.bug)) {
     std::fprintf(stderr, "no such bug, or not compiled in: %s\n", options.bug.c_str());

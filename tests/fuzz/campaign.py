@@ -1,0 +1,188 @@
+"""Runs a generator's clients against real nodes, and watches the nodes for crashes, stalls and memory growth."""
+
+import collections
+import concurrent.futures
+import os
+import random
+import socket
+import threading
+import time
+
+from harness.cluster import Cluster
+from harness.memory import resident_bytes
+from harness.wait import wait_for_time
+
+SANITIZER_OPTIONS = {
+    "ASAN_OPTIONS": "abort_on_error=1:quarantine_size_mb=64",
+    "UBSAN_OPTIONS": "abort_on_error=1:print_stacktrace=1",
+}
+SANITIZER_REPORTS = ("runtime error:", "Sanitizer")
+# A stall is measured in the node's processor time, so that a busy machine does not cause one.
+STALL_CPU_S = 4
+REPLY_TIMEOUT_S = 120
+RESIDENT_BYTES_MAX = 3 << 30
+PROBE_INTERVAL_S = 0.05
+PROGRESS_INTERVAL_S = 15
+RECENT_CASES = 3
+
+
+class Finding(Exception):
+    """A node misbehaved."""
+
+
+def encode(command):
+    words = [word if isinstance(word, bytes) else str(word).encode() for word in command]
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+
+def describe(command):
+    return " ".join(repr(word) if len(str(word)) < 20_000 else f"{word[:20]!r}...({len(word)} bytes)" for word in command)
+
+
+class Client:
+    """Sends test cases, which are lists of commands, to one node. It does not parse the replies."""
+
+    END = b"the end of this case"
+    KEPT_BYTES = 4096
+
+    def __init__(self, node, seed):
+        self.node = node
+        self.random = random.Random(seed)
+        self.cases = 0
+        self.recent = collections.deque(maxlen=RECENT_CASES)
+        self._socket = None
+
+    def close(self):
+        if self._socket is not None:
+            self._socket.close()
+        self._socket = None
+
+    def run(self, commands, patience_s=REPLY_TIMEOUT_S, on_silence=None):
+        """Sends the commands, and returns the last few kilobytes of the replies.
+
+        Whenever the node is silent for `patience_s`, on_silence() decides whether to keep waiting. Returns None if it
+        says no, or if the node closes the connection, as it does after QUIT.
+        """
+        self.cases += 1
+        self.recent.append(commands)
+        request = b"".join(map(encode, [*commands, ["CLIENT", "REPLY", "ON"], ["RESET"], ["ECHO", self.END]]))
+        deadline, replies = time.monotonic() + REPLY_TIMEOUT_S, b""
+        try:
+            self._socket = self._socket or socket.create_connection((self.node.host, self.node.port))
+            self._socket.settimeout(REPLY_TIMEOUT_S)
+            self._socket.sendall(request)
+            self._socket.settimeout(patience_s)
+            while not replies.endswith(b"\r\n" + self.END + b"\r\n"):
+                if time.monotonic() > deadline:
+                    raise Finding(f"{self.node.name} did not finish a case within {REPLY_TIMEOUT_S} s")
+                try:
+                    replies = (replies + self._receive())[-self.KEPT_BYTES:]
+                except TimeoutError:
+                    if on_silence is not None and not on_silence():
+                        return self.close()
+            return replies
+        except ConnectionError:
+            return self.close()
+
+    def _receive(self):
+        received = self._socket.recv(1 << 20)
+        if not received:
+            raise ConnectionResetError
+        return received
+
+
+class Campaign:
+    """One run of a generator. Subclasses describe the cluster and its clients."""
+
+    NODES = 1
+    DIRECTIVES = {}
+
+    def __init__(self, seed):
+        self.seed = seed
+        self.longest_stall_s = 0
+        self._is_over = threading.Event()
+
+    def prepare(self, nodes):
+        """Returns a (node, step) pair for each client. step(client) runs one case."""
+        raise NotImplementedError
+
+    def summary(self):
+        """Describes what the run has covered."""
+        raise NotImplementedError
+
+    def run(self, seconds):
+        """Returns True if the run found nothing. Otherwise it prints the finding, the last cases and the logs."""
+        os.environ.update(SANITIZER_OPTIONS)
+        cluster, clients = Cluster(self.NODES, self.DIRECTIVES, ready_timeout_s=REPLY_TIMEOUT_S), []
+        try:
+            cluster.start()
+            steps = self.prepare(cluster.nodes)
+            clients = [Client(node, f"{self.seed}/{number}") for number, (node, _) in enumerate(steps)]
+            self._drive(cluster, zip(clients, (step for _, step in steps)), clients, seconds)
+            codes = cluster.stop()  # LeakSanitizer reports when a node exits.
+            if any(codes) or any(report in node.log() for node in cluster.nodes for report in SANITIZER_REPORTS):
+                raise Finding(f"the nodes exited with {codes}, or a sanitizer reported something")
+            print(f"{sum(client.cases for client in clients)} cases; {self.summary()}; "
+                  f"the longest stall took {self.longest_stall_s:.2f} s of processor time")
+            return True
+        except Exception as error:  # A generator that cannot go on has usually lost a node.
+            for number, client in enumerate(clients):
+                for commands in client.recent:
+                    print(f"-- client {number} at {client.node.name}:", *map(describe, commands), sep="\n")
+            for node in cluster.nodes:
+                print(f"-- the log of {node.name}:\n{node.log()[-8000:]}")
+            print(f"FOUND with --seed {self.seed}: {error!r}", flush=True)
+            return False
+        finally:
+            cluster.discard()
+
+    def _drive(self, cluster, steps, clients, seconds):
+        def repeat(client, step):
+            while not self._is_over.is_set():
+                step(client)
+            client.close()
+
+        began = time.monotonic()
+        probes = [(Client(node, 0), self._probe) for node in cluster.nodes for _ in range(self.DIRECTIVES["workers"])]
+        with concurrent.futures.ThreadPoolExecutor(len(clients) + len(probes)) as pool:
+            running = [pool.submit(repeat, *pair) for pair in (*steps, *probes)]
+            try:
+                while running:
+                    left_s = began + seconds - time.monotonic()
+                    if left_s <= 0:
+                        self._is_over.set()
+                    done, running = concurrent.futures.wait(
+                        running, min(left_s, PROGRESS_INTERVAL_S) if left_s > 0 else None, "FIRST_EXCEPTION")
+                    for future in done:
+                        future.result()
+                    print(f"{time.monotonic() - began:.0f} s: {sum(client.cases for client in clients)} cases", flush=True)
+            except BaseException:
+                self._is_over.set()
+                self._end_hung_nodes(cluster)
+                raise
+
+    @staticmethod
+    def _end_hung_nodes(cluster):
+        """Ends the nodes, which frees the clients. A node that is writing a sanitizer's report may finish it."""
+        wait_for_time(time.time() + 5)
+        cluster.kill()
+
+    def _probe(self, client):
+        node = client.node
+
+        def check():
+            if not node.alive():
+                raise Finding(f"{node.name} {node.condition()}")
+            if resident_bytes(node.pid) > RESIDENT_BYTES_MAX:
+                raise Finding(f"{node.name} uses over {RESIDENT_BYTES_MAX >> 30} GB")
+            return node.cpu_ticks() / os.sysconf("SC_CLK_TCK")
+
+        def check_stall():
+            self.longest_stall_s = max(self.longest_stall_s, stall_s := check() - before_s)
+            if stall_s > STALL_CPU_S:
+                raise Finding(f"{node.name} computed for {stall_s:.1f} s without answering PING")
+            return True
+
+        before_s = check()
+        client.run([["PING"]], PROBE_INTERVAL_S, check_stall)
+        wait_for_time(time.time() + PROBE_INTERVAL_S)
