@@ -43,6 +43,13 @@ class PackageTest(unittest.TestCase):
         self.assertEqual(redis_cli(port, "GET", "k"), "v")
         self.assertIn("one version", output_of(self.root / "usr/bin/kindred-ctl", "-p", str(port), "explain", "k"))
 
+    def test_the_programs_are_hardened(self):
+        for program in ("kindred-server", "kindred-ctl"):
+            described = output_of("readelf", "--wide", "--dynamic", "--segments", "--dyn-syms", self.root / "usr/bin" / program)
+            for mark in ("BIND_NOW", "Flags: NOW PIE", "GNU_RELRO", "__stack_chk_fail", "__glibcxx_assert_fail"):
+                self.assertIn(mark, described)
+            self.assertRegex(described, r"GNU_STACK .* RW ")
+
     def test_declares_its_dependencies_and_configuration_files(self):
         needed = output_of("dpkg-deb", "--field", self.package, "Depends")
         for library in ("librocksdb", "libuv1", "libhiredis"):

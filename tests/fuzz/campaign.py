@@ -23,6 +23,7 @@ REPLY_TIMEOUT_S = 120
 RESIDENT_BYTES_MAX = 3 << 30
 PROBE_INTERVAL_S = 0.05
 PROGRESS_INTERVAL_S = 15
+REPORT_S = 5  # How long a failing node may take to write a sanitizer's report.
 RECENT_CASES = 3
 
 
@@ -63,12 +64,12 @@ class Client:
         Whenever the node is silent for `patience_s`, on_silence() decides whether to keep waiting. Returns None if it
         says no, or if the node closes the connection, as it does after QUIT.
         """
+        self._socket = self._socket or socket.create_connection((self.node.host, self.node.port))
         self.cases += 1
         self.recent.append(commands)
         request = b"".join(map(encode, [*commands, ["CLIENT", "REPLY", "ON"], ["RESET"], ["ECHO", self.END]]))
         deadline, replies = time.monotonic() + REPLY_TIMEOUT_S, b""
         try:
-            self._socket = self._socket or socket.create_connection((self.node.host, self.node.port))
             self._socket.settimeout(REPLY_TIMEOUT_S)
             self._socket.sendall(request)
             self._socket.settimeout(patience_s)
@@ -130,7 +131,7 @@ class Campaign:
                 for commands in client.recent:
                     print(f"-- client {number} at {client.node.name}:", *map(describe, commands), sep="\n")
             for node in cluster.nodes:
-                print(f"-- the log of {node.name}:\n{node.log()[-8000:]}")
+                print(f"-- the log of {node.name}, which {node.condition()}:\n{node.log()[-8000:]}")
             print(f"FOUND with --seed {self.seed}: {error!r}", flush=True)
             return False
         finally:
@@ -158,14 +159,9 @@ class Campaign:
                     print(f"{time.monotonic() - began:.0f} s: {sum(client.cases for client in clients)} cases", flush=True)
             except BaseException:
                 self._is_over.set()
-                self._end_hung_nodes(cluster)
+                wait_for_time(time.time() + REPORT_S)
+                cluster.kill()  # This frees the clients that wait for a hung node.
                 raise
-
-    @staticmethod
-    def _end_hung_nodes(cluster):
-        """Ends the nodes, which frees the clients. A node that is writing a sanitizer's report may finish it."""
-        wait_for_time(time.time() + 5)
-        cluster.kill()
 
     def _probe(self, client):
         node = client.node

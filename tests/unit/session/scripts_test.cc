@@ -159,13 +159,13 @@ TEST_F(ScriptsTest, ASegmentThatFailsReturnsItsErrorForEachCommand) {
 
 TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
   scripting::ScriptRunner* last = nullptr;
-  while (scripting::ScriptRunner* const runner = worker_.hub().scripts().take_runner()) {
+  while (scripting::ScriptRunner* const runner = worker_.hub().scripts().engine().take_runner()) {
     last = runner;
   }
   receive(session_, incr_script("a"));
   worker_.service().serve(served_++);
   EXPECT_EQ(sent(session_), "");
-  worker_.hub().scripts().recycle(last);
+  worker_.hub().scripts().engine().recycle(last);
   EXPECT_EQ(serve_all(), ":1\r\n");
 }
 
