@@ -9,13 +9,14 @@ import re
 
 from fuzz.campaign import Campaign
 from harness.clients import connect
+from harness.cluster import SECRET
 
 # These commands stop the service on purpose, and only an administrator may run them.
 EXCLUDED = {"shutdown", "client|pause", "ring|commit", "ring|drain", "ring|recover"}
 # These wait for other nodes, although the table does not call them blocking.
 WAITING = {"wait", "waitaof"}
 BLOCKED_S = 0.05
-CASES_BETWEEN_REFILLS = 150
+CASES_BETWEEN_REFILLS = 100
 
 INTEGERS = sorted({sign * (2 ** power + step) for sign in (1, -1) for step in (-1, 0, 1)
                    for power in (0, 7, 8, 16, 24, 29, 31, 32, 46, 48, 52, 53, 62, 63, 64)}
@@ -57,6 +58,7 @@ PLAUSIBLE = [
     (r"field|member.?|element|pivot|group|consumer|.*channel|.*name|function|prefix|password", NAMES),
     (r"value|message", ["v", "10", "1.5", "v" * 3000]),
 ]
+COUNTS = ("numkeys", "numfields", "numids")
 SMALL_NUMBERS = [0, 1, 1, 2, 3, 10, 100, -1, -1, -3]
 # The ordinary range limits, where they are not numbers.
 RANGES = {"stream": ["-", "+", "0", "5-0", "(7-0"], "lex": ["-", "+", "[a", "(m7"], "sorted-set": ["-inf", "+inf", "(1", "[a"]}
@@ -147,7 +149,7 @@ class Draw:
                 for part in argument["arguments"]:
                     self._add(as_map(part))
             elif argument["type"] != "pure-token":
-                if argument["type"] != "key" or self._random.random() < 0.05:
+                if (argument["type"] != "key" and argument["name"] not in COUNTS) or self._random.random() < 0.1:
                     self._slots.append(len(self.words))
                 self.words.append(self._ordinary(argument["name"], argument["type"]))
 
@@ -156,7 +158,7 @@ class Draw:
         if kind == "key":
             own_type = TYPE_OF_GROUP.get(group) if self._random.random() < 0.9 else None
             return f"{own_type or choose(TYPES)}:{choose(list(SIZES))}"
-        if name in ("numkeys", "numfields", "numids"):
+        if name in COUNTS:
             self._count_at = len(self.words)
             return 0
         if name in self._samples:
@@ -179,7 +181,8 @@ class Draw:
 
 class Commands(Campaign):
     NODES = 3
-    DIRECTIVES = {"workers": 2, "cluster-secret": "a secret for the fuzzer's nodes", "request-memory-limit": "32mb",
+    # With few partitions, commands such as KEYS do not take most of the time.
+    DIRECTIVES = {"workers": 2, "ring-partitions": 16, "cluster-secret": SECRET, "request-memory-limit": "32mb",
                   "notify-keyspace-events": "KEA"}
 
     def __init__(self, seed):
@@ -210,20 +213,20 @@ class Commands(Campaign):
         if client.cases % CASES_BETWEEN_REFILLS == CASES_BETWEEN_REFILLS - 1:
             client.run(self._refill_all())
             return
-        commands = random.choices(self._table, self._weights, k=random.choice([1, 2, 4, 8]))
+        way = random.choice(["alone", "alone", "transaction", "script", "function"])
+        commands = random.choices(self._table, self._weights, k=random.choice([1, 4, 8, 24]))
+        commands.sort(key=lambda command: way == "alone" and command.blocks)  # Nothing runs behind a blocked command.
         self._used.update(command.name for command in commands)
         drawn = [Draw(command, random, self._samples).words for command in commands]
         before = [["HELLO", random.choice([2, 3])], *refill(random.choice(TYPES), random.choice(["small", "{t}small"]))]
-        way = random.choice(["alone", "alone", "transaction", "script", "function"])
         if way == "transaction":
             drawn = [["MULTI"], *drawn, ["EXEC"]]
         elif way == "script":
             drawn = [["EVAL", SCRIPT_OF_SEVERAL, 1, "hash:{t}small", *(word for words in drawn for word in (len(words), *words))]]
         elif way == "function":
-            drawn = [["FCALL", "a", 0, *words] for words in drawn]
-        if way in ("alone", "transaction") and any(command.blocks for command in commands):
+            drawn = [["FUNCTION", "LOAD", LIBRARY], *(["FCALL", "a", 0, *words] for words in drawn)]
+        waits = sum(command.blocks for command in commands) if way == "alone" else 0
+        client.run([*before, *drawn[:len(drawn) - waits]])
+        for words in drawn[len(drawn) - waits:]:
             # Only a disconnection ends some waits. The probes notice if the silence is a stall instead.
-            client.run(before)
-            client.run([before[0], *drawn], BLOCKED_S, on_silence=lambda: False)
-        else:
-            client.run([*before, *drawn])
+            client.run([before[0], words], BLOCKED_S, on_silence=lambda: False)
