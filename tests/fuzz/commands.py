@@ -12,7 +12,7 @@ from harness.clients import connect
 from harness.cluster import SECRET
 
 # These commands stop the service on purpose, and only an administrator may run them.
-EXCLUDED = {"shutdown", "client|pause", "ring|commit", "ring|drain", "ring|recover"}
+EXCLUDED = {"shutdown", "client|pause", *(f"ring|{name}" for name in ("drain", "leave", "recover", "remove", "replace", "replicas"))}
 # These wait for other nodes, although the table does not call them blocking.
 WAITING = {"wait", "waitaof"}
 BLOCKED_S = 0.05
