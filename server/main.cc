@@ -23,6 +23,7 @@
 #include "server/config/startup_notes.h"
 #include "server/io/allocator.h"
 #include "server/io/loop.h"
+#include "server/log/crash_report.h"
 #include "server/log/log.h"
 #include "server/node/config_check.h"
 #include "server/node/daemon.h"
@@ -159,6 +160,7 @@ int run_node(const config::Config& config) {
   if (log == nullptr) {
     return fail("directive 'logfile': " + error);
   }
+  logging::report_crashes(config);
   plugins::Registry engines;
   plugins::ResolverRegistry resolvers;
   error = load_plugins(config, &engines, &resolvers);

@@ -71,7 +71,7 @@ void fields(Io& io, Of<Io, TransactionStep>& step) {
   io.choice(step.kind, TransactionStep::Kind::kWound);
   io.wide(step.incarnation, step.age.began);
   io(step.age.home, step.transaction, step.number, step.now_ms, step.earliest_now_ms);
-  io(step.keys, step.effects);
+  io(step.tag, step.keys, step.effects);
 }
 
 template <typename Io>
@@ -121,7 +121,7 @@ template <typename Io>
 void fields(Io& io, Of<Io, ExecuteRequest>& request) {
   io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
   io.wide(request.requester, request.leader, request.after, request.finished_below);
-  io(request.term, request.id, request.attempt, request.is_in_doubt);
+  io(request.term, request.id, request.attempt, request.is_in_doubt, request.interruptions);
   io(request.replicas, request.synced, request.dot, request.step, request.site);
   /// The operation must be the last field, because its value extends to the end of the message.
   io(request.operation);
@@ -133,9 +133,9 @@ void fields(Io& io, Of<Io, ExecuteRequest>& request) {
 
 template <typename Io>
 void fields(Io& io, Of<Io, ExecuteReply>& reply) {
-  io.choice(reply.status, ExecuteReply::Status::kUnknown);
+  io.choice(reply.status, ExecuteReply::Status::kInterrupted);
   io.wide(reply.requester);
-  io(reply.id, reply.attempt, reply.step, reply.versions, reply.outcome);
+  io(reply.id, reply.attempt, reply.interruptions, reply.step, reply.versions, reply.outcome);
   io.check(
       [&] { return (reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr); });
 }

@@ -66,6 +66,7 @@ char* store_operation(char* to, const Operation& operation) {
   to = store_enum(to, operation.kind);
   to = store_enum(to, operation.modification);
   to = record::store_le(to, operation.flags);
+  to = record::store_le(to, operation.tag);
   to = record::store_le(to, operation.quorum.r);
   to = record::store_le(to, operation.quorum.w);
   to = record::store_le(to, operation.quorum.dw);
@@ -84,6 +85,7 @@ bool load_operation(record::ByteReader& body, const KeyPartitions& partitions,
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
   operation->modification = read_enum(body, Modification::kNone, Modification::kEvict);
   operation->flags = body.u16();
+  operation->tag = body.u32();
   operation->quorum.r = body.u8();
   operation->quorum.w = body.u8();
   operation->quorum.dw = body.u8();
@@ -134,7 +136,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
 }
 
 bool load_outcome(record::ByteReader& body, Outcome* outcome) {
-  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kRequestTooLarge);
+  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kInterrupted);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
   outcome->unmet = read_enum(body, QuorumPart::kResponses, QuorumPart::kDurable);

@@ -24,6 +24,17 @@ constexpr uint64_t kBusyGraceUs = 4'500'000;
 
 }  // namespace
 
+void note_interruption(core::ShardCore& core, ExecuteRequest& request, Epoch epoch, Now now) {
+  // A move or a flush ends several terms in quick succession. No request is the cause of that, so
+  // only those that have already taken long are charged for it.
+  if (epoch == core.topology.cluster().epoch ||
+      now.cluster_ms >
+          stamp_unix_ms(request.id.sequence) + core.topology.request_timeout_us() / 1000) {
+    request.interruptions += request.is_exhausted() ? 0 : 1;
+  }
+  core.metrics.leader_reexecutions += request.is_exhausted() ? 0 : 1;
+}
+
 bool Forwarder::Request::is_in_doubt() const {
   return (message.is_in_doubt || sent_by) && message.step == nullptr &&
          message.purpose != ExecuteRequest::Purpose::kConfirmWrite;
@@ -31,6 +42,7 @@ bool Forwarder::Request::is_in_doubt() const {
 
 void Forwarder::Request::abandon_attempt() {
   message.is_in_doubt = message.is_in_doubt || sent_by;
+  begun_in = sent_by ? sent_by.term : begun_in;
   sent_by = {};
 }
 
@@ -50,7 +62,7 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   Queue& queue = queues_[partition];
   Request& request =
       queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
-  request.submitted_us = now.mono_us;
+  request.submitted_us = request.progress_us = now.mono_us;
   if (const LeaderLocator::Route route = locator_.route(partition, now); route) {
     send(partition, queue, request, route, now);
   }
@@ -98,6 +110,11 @@ void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
     return;
   }
   request.abandon_attempt();
+  if (request.begun_in != route.term && std::exchange(request.begun_in, 0) != 0 &&
+      message.step == nullptr && message.purpose == ExecuteRequest::Purpose::kExecute) {
+    note_interruption(core_, message, request.epoch, now);
+  }
+  request.epoch = core_.topology.cluster().epoch;
   core_.metrics.leader_retries += message.is_in_doubt ? 1 : 0;
   core_.metrics.forwarded_requests += route.leader != core_.self ? 1 : 0;
   message.term = route.term;
@@ -143,8 +160,8 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
 /// Extends the deadline while a replica is busy, unless the client has chosen how long to wait.
 void Forwarder::extend_while_busy(uint16_t partition, Request& request) const {
   const auto& asked = request.message.operation;
-  const uint64_t start_us = core_.busy.timeout_start_us(partition, request.submitted_us);
-  if (start_us > request.submitted_us &&
+  const uint64_t start_us = core_.busy.timeout_start_us(partition, request.progress_us);
+  if (start_us > request.progress_us &&
       (asked == nullptr || asked->operation.quorum.timeout_ms == 0)) {
     request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(start_us));
   }
@@ -163,6 +180,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
     return;
   }
   Request& request = found->second;
+  request.message.interruptions = std::max(request.message.interruptions, reply.interruptions);
   switch (reply.status) {
     case Status::kDone:
       if (reply.outcome->code == OutcomeCode::kNotAReplica) {
@@ -178,6 +196,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       // Extend the deadline only after half of the timeout has passed, so that a request still
       // fails on time if its leader loses the majority early on.
       if (now.mono_us - request.submitted_us > core_.topology.request_timeout_us() / 2) {
+        request.progress_us = now.mono_us;
         request.deadline_us =
             std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
       }
@@ -188,6 +207,9 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       return;
     case Status::kMissing:
       return request.abandon_attempt();
+    case Status::kInterrupted:
+      request.begun_in = request.message.term;
+      [[fallthrough]];
     case Status::kRefused:
       request.sent_by = {};
       [[fallthrough]];

@@ -47,8 +47,9 @@ bool PeerMonitor::watch(NodeId node) {
 bool PeerMonitor::was_heard_recently(NodeId node, Now now) const {
   const auto peer = peers_.find(node);
   return core_.topology.is_up(node) && peer != peers_.end() && peer->second.heard_us != 0 &&
-         now.mono_us < peer->second.heard_us + peer->second.timeout_us +
-                           core_.topology.distance_us(node) - kHeartbeatIntervalUs;
+         now.mono_us < std::max(peer->second.heard_us, core_.busy.reported_us(node)) +
+                           peer->second.timeout_us + core_.topology.distance_us(node) -
+                           kHeartbeatIntervalUs;
 }
 
 void PeerMonitor::tick(Now now) {

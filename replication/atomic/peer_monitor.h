@@ -33,8 +33,8 @@ class PeerMonitor {
   /// Returns is_reachable(node) and starts monitoring the node. Call it on every tick while waiting
   /// for the node, because the timeout runs only while the calls continue.
   bool watch(NodeId node);
-  /// Returns true if a message from the node arrived well within its timeout, so that other nodes
-  /// have no reason to consider it dead.
+  /// Returns true if a message or a busy report from the node arrived well within its timeout, so
+  /// that other nodes have no reason to consider it dead.
   bool was_heard_recently(NodeId node, Now now) const;
 
   void tick(Now now);

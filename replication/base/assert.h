@@ -11,7 +11,11 @@
 
 namespace kindred {
 
+/// The invariant that this thread has found broken, for the log. Standard error may be closed.
+inline constinit thread_local const char* broken_invariant = nullptr;
+
 [[noreturn]] inline void assertion_failed(const char* file, int line, const char* invariant) {
+  broken_invariant = invariant;
   std::fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, invariant);
   std::abort();
 }

@@ -328,6 +328,7 @@ struct CoordinatedOp {
   OpKind kind = OpKind::kRead;
   uint16_t flags = 0;  // A copy of Operation::flags.
   Stage stage = Stage::kForwarded;
+  RequestTag tag = 0;
   KeyHolder key;
   uint64_t started_us = 0;
   uint64_t deadline_us = 0;

@@ -59,6 +59,7 @@ QuorumScope Coordinator::scope_of(const Origin& origin, const Operation& operati
 }
 
 void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
+  const RequestScope request_scope(operation.tag);
   if (!core_.topology.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
@@ -89,6 +90,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.origin = origin;
   op.kind = operation.kind;
   op.flags = operation.flags;
+  op.tag = operation.tag;
   op.key.assign(operation.key);
   op.spec = operation.quorum;
   op.scope = scope;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/flat_map.hpp>
 #include <cstdint>
 #include <span>
@@ -18,7 +19,9 @@ class BusyNodes {
 
   explicit BusyNodes(const Topology& topology) : topology_(topology) {}
 
-  void note(NodeId node, uint64_t now_us) { reported_us_[node] = now_us; }
+  void note(NodeId node, uint64_t now_us) {
+    reported_us_[node] = std::max(reported_us_[node], now_us);
+  }
   /// Returns the monotonic time of the node's last report, or 0 if there was none.
   uint64_t reported_us(NodeId node) const;
 

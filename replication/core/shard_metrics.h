@@ -15,6 +15,7 @@ struct ShardMetrics {
   uint64_t leader_requests = 0;      // Requests that this shard executed as leader.
   uint64_t leader_entries = 0;       // Log entries that this shard committed as leader.
   uint64_t leader_retries = 0;       // Requests resent after a leader change or a lost message.
+  uint64_t leader_reexecutions = 0;  // Requests started again because of a leader change.
   uint64_t leaderless_requests = 0;  // Requests that proceeded without a leader.
   /// Cross-partition transactions committed by this coordinator, including read-only ones.
   uint64_t cross_partition_commits = 0;

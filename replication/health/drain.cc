@@ -118,7 +118,8 @@ void Drain::on_progress(const Handover& left, uint64_t now_us) {
       waiter.done("");
     } else if (left.leaderships > 0) {
       waiter.done("TRYAGAIN this node still leads " + std::to_string(left.leaderships) +
-                  " partitions; repeat RING DRAIN, or run RING UNDRAIN to return it to service");
+                  " partitions, perhaps for a long script or transaction; repeat RING DRAIN, or "
+                  "run RING UNDRAIN to return it to service");
     } else {
       // Hints that nobody accepts stay on disk and need not prevent a restart. However, another
       // member may have failed during the handover.

@@ -151,7 +151,16 @@ struct ExecuteRequest {
   std::shared_ptr<const TransactionStep> step = {};
   /// The local writes that the request must see, or null if none of its keys can have local scope.
   std::shared_ptr<const SiteView> site = {};
+  /// How many executions leader changes may have interrupted. A two-phase commit message carries
+  /// the number of its procedure.
+  uint8_t interruptions = 0;
 
+  RequestTag tag() const {
+    return operation != nullptr ? operation->operation.tag : step != nullptr ? step->tag : 0;
+  }
+  /// Whether the request must not be executed again, because it may be what deposes its leaders.
+  /// It is still answered with the reply of an execution that has committed.
+  bool is_exhausted() const { return interruptions > 2; }
   /// Whether the message only asks for the status of the request.
   bool is_query() const { return operation == nullptr && step == nullptr; }
 };
@@ -170,6 +179,9 @@ struct ExecuteReply {
     /// A status query found that the request is waiting for work that is making progress.
     kInProgress,
     kUnknown,  // The leader cannot tell whether an earlier attempt was executed.
+    /// The receiver is no longer the leader. It had begun to execute the request, but logged
+    /// nothing.
+    kInterrupted,
   };
   NodeId requester = 0;
   RequestId id;
@@ -181,6 +193,7 @@ struct ExecuteReply {
   std::shared_ptr<const StepReply> step = {};
   /// If the request had a SiteView, the writes that it has read or made.
   std::vector<KeyVersion> versions = {};
+  uint8_t interruptions = 0;  // The leader adds those that other partitions have caused.
 };
 
 /// Carries a two-phase commit message, a VersionQuery or a reply between two shards of the same

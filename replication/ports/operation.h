@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/request_tag.h"
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
 #include "replication/keyspace/key_partitions.h"
@@ -190,6 +191,7 @@ struct Operation {
   OpKind kind = OpKind::kRead;
   Modification modification = Modification::kNone;
   uint16_t flags = 0;
+  RequestTag tag = current_request();
   KeyRef key;
   Value value;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
@@ -264,6 +266,8 @@ enum class OutcomeCode : uint8_t {
   kKeyInDoubt,
   kLocksLost,        // A transaction lost its locks in every attempt. Nothing was applied.
   kRequestTooLarge,  // The request would exceed `request-memory-limit`. Nothing was applied.
+  /// Leader changes interrupted every execution that a request is allowed. Nothing was applied.
+  kInterrupted,
 };
 
 /// The three counts that a quorum can require: responses from any nodes (R or W), responses from

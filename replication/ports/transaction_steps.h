@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/base/request_tag.h"
 #include "replication/causal/context.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
@@ -16,7 +17,9 @@ namespace kindred {
 /// The priority of a request that competes for a lock. A smaller value means an older request,
 /// which gets the lock first.
 struct LockAge {
-  uint64_t began = 0;
+  static constexpr uint64_t kPerMs = uint64_t{1} << 22;
+
+  uint64_t began = 0;  // The cluster time in milliseconds, times kPerMs, plus a counter.
   uint16_t home = 0;
 
   friend constexpr auto operator<=>(const LockAge&, const LockAge&) = default;
@@ -58,6 +61,7 @@ struct TransactionStep {
   uint64_t earliest_now_ms = 0;
   std::vector<KeyHolder> keys;
   std::vector<KeyEffect> effects;
+  RequestTag tag = 0;  // The tag of the procedure.
 };
 
 /// A key that a participant has locked.

@@ -279,6 +279,7 @@ void replication_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "leader_requests", shard.leader_requests);
   line(out, "leader_entries", shard.leader_entries);
   line(out, "leader_retries", shard.leader_retries);
+  line(out, "leader_reexecutions", shard.leader_reexecutions);
   line(out, "leaderless_requests", shard.leaderless_requests);
   line(out, "cross_partition_commits", shard.cross_partition_commits);
   line(out, "transaction_restarts", shard.transaction_restarts);

@@ -206,6 +206,8 @@ constexpr MetricSpec kMetrics[] = {
      of_shard<&ShardMetrics::leader_entries>},
     {"kindred_leader_retries_total", kCounter, "leader_retries", "Requests that were sent again after a leader change or a lost message.",
      of_shard<&ShardMetrics::leader_retries>},
+    {"kindred_leader_reexecutions_total", kCounter, "leader_reexecutions", "Requests that were started again because a leader change may have interrupted them.",
+     of_shard<&ShardMetrics::leader_reexecutions>},
     {"kindred_leaderless_requests_total", kCounter, "leaderless_requests", "Requests that proceeded without a leader.",
      of_shard<&ShardMetrics::leaderless_requests>},
     {"kindred_cross_partition_commits_total", kCounter, "cross_partition_commits", "Cross-partition transactions that this node coordinated and committed.",

@@ -17,6 +17,7 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.leader_requests += other.shard.leader_requests;
   shard.leader_entries += other.shard.leader_entries;
   shard.leader_retries += other.shard.leader_retries;
+  shard.leader_reexecutions += other.shard.leader_reexecutions;
   shard.leaderless_requests += other.shard.leaderless_requests;
   shard.cross_partition_commits += other.shard.cross_partition_commits;
   shard.transaction_restarts += other.shard.transaction_restarts;

@@ -93,6 +93,7 @@ std::string Listeners::load_tls(const config::Config& config) {
   if (error.empty()) {
     client_tls_ = std::move(contexts.for_clients);
     channel_.links().set_tls(std::move(contexts.for_peers));
+    channel_.update_watchdog();
   }
   return error;
 }

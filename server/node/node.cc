@@ -13,6 +13,7 @@
 #include "server/config/listening.h"
 #include "server/config/machine.h"
 #include "server/config/resources.h"
+#include "server/log/crash_report.h"
 #include "server/node/daemon.h"
 #include "server/node/disk/backup_files.h"
 #include "server/node/service_manager.h"
@@ -91,6 +92,7 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
                                  std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
   }
   if (error->empty()) {
+    logging::set_reported_users(node->users_.current()->names());
     node->make_components();
     node->access_log_->set_entries_max(node->config_->acllog_max_len);
     node->catalog_->load();
@@ -480,6 +482,7 @@ void Node::compare_catalogs() {
 }
 
 void Node::publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) {
+  logging::set_reported_users(users->names());
   if (admin_) {
     admin_->users_changed();
   }

@@ -47,6 +47,7 @@ class IncomingLink final : public io::TcpHandler {
   /// `LinkContext::kStallCheckMs` and counts calls instead of elapsed time, so that a pause of this
   /// node is not blamed on the peer.
   bool has_stalled();
+  void note_busy(NodeId peer) { stalled_checks_ = peer == from_.node ? 0 : stalled_checks_; }
   bool has_partial_frame() const { return reader_.buffered_bytes() > 0; }
   void close_stalled() { reject("timed out waiting for the rest of a frame"); }
 

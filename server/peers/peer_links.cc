@@ -31,6 +31,18 @@ void PeerLinks::set_hello(const peer::LinkHello& hello) {
   }
 }
 
+void PeerLinks::set_identity(const LinkIdentity& identity) {
+  set_hello(identity.hello);
+  set_secret(identity.secret, identity.alternate_secret);
+  set_tls(identity.tls);
+}
+
+void PeerLinks::note_busy(NodeId peer) {
+  for (const auto& link : incoming_) {
+    link->note_busy(peer);
+  }
+}
+
 void PeerLinks::set_cluster(membership::ClusterId cluster_id) {
   context_.cluster_id = cluster_id;
   for (const auto& link : incoming_) {

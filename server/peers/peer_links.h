@@ -13,9 +13,19 @@
 
 namespace kindred::peers {
 
+/// Everything by which a node identifies and authenticates itself on a link.
+struct LinkIdentity {
+  peer::LinkHello hello;
+  std::string secret;
+  std::string alternate_secret;
+  std::shared_ptr<const tls::TlsContext> tls;
+
+  bool operator==(const LinkIdentity&) const = default;
+};
+
 /// The node's connections to other nodes. Links are one-way: a node sends over the link that it
 /// opens to each peer, and receives over the links that peers open. Broken links reconnect with
-/// exponential backoff. This class runs on worker 0's thread.
+/// exponential backoff. Use it only on the thread of its event loop.
 class PeerLinks final : private IncomingLinkPorts {
  public:
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
@@ -33,6 +43,10 @@ class PeerLinks final : private IncomingLinkPorts {
   void set_tls(std::shared_ptr<const tls::TlsContext> tls) { context_.tls = std::move(tls); }
   /// Sets the hello message that starts every link, and sends it on the established links.
   void set_hello(const peer::LinkHello& hello);
+  LinkIdentity identity() const {
+    return {context_.hello, context_.secret, context_.alternate_secret, context_.tls};
+  }
+  void set_identity(const LinkIdentity& identity);
   /// Rejects data frames from any other cluster from now on.
   void set_cluster(membership::ClusterId cluster_id);
   /// Lists the addresses of the members in other data centres, each with its round-trip time. Links
@@ -58,6 +72,8 @@ class PeerLinks final : private IncomingLinkPorts {
   /// Drops the large frames queued for a node that is considered down. The node receives the
   /// dropped writes later through hinted handoff.
   void drop_large(const membership::Address& to);
+  /// Waits longer for the rest of a peer's frames, because it has reported that it is busy.
+  void note_busy(NodeId peer);
   /// Takes ownership of a socket accepted on the peer port.
   void serve(int socket);
   /// Closes idle outgoing links. Call this periodically.

@@ -357,6 +357,7 @@ void Session::queue(const commands::CommandSpec& spec, std::span<const std::stri
 /// Starts a command. Returns false, without side effects, if it must wait for commands in flight.
 bool Session::execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, commands::CommandHandler handler) {
+  const RequestScope scope(tag_of(spec));
   if (!limiter_.has_reply_capacity(spec, args) ||
       (hub_.settings().strict_pipeline_order && !slots().empty())) {
     return false;
@@ -509,6 +510,7 @@ void Session::start_segment() {
   slots().at(sequence).started_us = hub_.service().mono_us();
   {
     const HandlerScope entry(depth_);
+    const RequestScope scope(tag_of(*slots().at(sequence).spec));
     Call call(*this, sequence, {}, nullptr);
     transaction_.take_segment_handler()(call);
   }
@@ -548,6 +550,7 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
                  "A response must belong to a pending reply slot.");
   {
     const HandlerScope entry(depth_);
+    const RequestScope scope(tag_of(*slots().at(sequence).spec));
     Call call(*this, sequence, {}, nullptr);
     deliver(call, slots().at(sequence));
   }

@@ -55,6 +55,7 @@ struct InternalMode {
   bool is_in_procedure = false;
   /// Whether the current command was called by Lua rather than sent or queued by a client.
   bool is_lua_call = false;
+  RequestTag tag = 0;          // The tag of the script or transaction.
   uint32_t databases = 0;      // The number of databases at the client's node, or 0 if unknown.
   uint64_t frozen_now_ms = 0;  // The time that all commands of an atomic run see, or 0.
   /// The uncommitted writes of an atomic run, which SCAN and DBSIZE must include, or null.
@@ -215,6 +216,10 @@ class Session final : private resp::LargeBulkSender {
   }
   uint32_t push_slot(const commands::CommandSpec* spec) {
     return replies_.reserve(spec, transaction_.running() && transaction_.silent());
+  }
+
+  RequestTag tag_of(const commands::CommandSpec& spec) const {
+    return is_internal() ? internal_.tag : auth_.tag() | (static_cast<RequestTag>(spec.id) + 1);
   }
 
   bool parse_batch();

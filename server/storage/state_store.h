@@ -125,6 +125,8 @@ class StateStore {
   QueueMeter& replica_queue() { return replica_queue_; }
   /// Counts the loads that were passed to reader threads.
   core::QueueCounts read_counts() const { return read_counts_; }
+  /// Returns the processor time that the writer thread has used, or 0 if there is none.
+  virtual uint64_t writer_cpu_us() const { return 0; }
 
  protected:
   EnginePageReader page_reader_;

@@ -40,6 +40,10 @@ struct NodeShared {
   std::atomic<uint64_t> shed_writes{0};
   std::atomic<size_t> replica_queue_bytes{0};  // See StateStore::replica_queue().
   std::atomic<uint64_t> last_save_s{0};        // The Unix time in seconds that LASTSAVE returns.
+  /// The monotonic times at which node::StallWatchdog last found any worker stalled, and worker 0,
+  /// which runs the links.
+  std::atomic<uint64_t> stalled_us{0};
+  std::atomic<uint64_t> links_stalled_us{0};
   peers::TransferProgress transfers;
   peers::LargeValueThrottle large_value_throttle;
 

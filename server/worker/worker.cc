@@ -140,6 +140,9 @@ void Worker::take_mail() {
 // sessions issue new commands, which may in turn complete immediately. The steps below therefore
 // repeat until none of them has work left.
 void Worker::end_iteration() {
+  state_.iterations.store(state_.iterations.load(std::memory_order_relaxed) + 1,
+                          std::memory_order_relaxed);
+  shard_host_.busy_reporter().note_stalls();
   clients_.process_gathered();
   const bool waits =
       clients_.batch_delay().waits_for_more(state_.now.mono_us, state_.config->batch_delay_us);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "server/log/crash_report.h"
+
 namespace kindred::worker {
 
 Worker& WorkerPool::add(const Worker::Setup& setup) {
@@ -14,7 +16,10 @@ Worker& WorkerPool::add(const Worker::Setup& setup) {
 
 void WorkerPool::start_threads() {
   for (size_t i = 1; i < size(); ++i) {
-    threads_.emplace_back([&loop = loops_[i]] { loop.run(); });
+    threads_.emplace_back([&loop = loops_[i]] {
+      logging::report_crashes_of_thread();
+      loop.run();
+    });
   }
 }
 

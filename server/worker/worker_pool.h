@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/io/cpu_clock.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/worker.h"
 #include "server/worker/worker_mail.h"
@@ -30,6 +31,10 @@ class WorkerPool {
   Worker& operator[](size_t index) { return *workers_[index]; }
   Worker& main() { return *workers_.front(); }
   io::Loop& main_loop() { return loops_.front(); }
+  /// Call this on the main thread, between start_threads() and close().
+  io::CpuClock cpu_clock(size_t index) {
+    return io::CpuClock(index == 0 ? ::pthread_self() : threads_[index - 1].native_handle());
+  }
   bool all_replicas_bootstrapped() const;
 
   void post_to_all(const std::function<void(Worker&)>& job);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "server/io/loop.h"
@@ -38,8 +39,9 @@ struct WorkerState {
   std::shared_ptr<const config::Config> config;
   std::shared_ptr<const ClusterView> view = std::make_shared<ClusterView>();
   Now now{};
-  ShardDriver* driver = nullptr;      // Null until the node has joined a cluster.
-  bool is_startup_scan_done = false;  // True once the worker has read its stored records.
+  ShardDriver* driver = nullptr;        // Null until the node has joined a cluster.
+  bool is_startup_scan_done = false;    // True once the worker has read its stored records.
+  std::atomic<uint64_t> iterations{0};  // Any thread may read this count of loop iterations.
 };
 
 }  // namespace kindred::worker

@@ -4,6 +4,7 @@ import concurrent.futures
 import unittest
 
 import redis
+from harness.clients import metric
 from harness.cluster import Cluster
 from harness.wait import wait_until
 
@@ -38,6 +39,15 @@ class LargeTransactionsTest(unittest.TestCase):
             first, last = self.clients[0].pipeline().get(keys[0]).get(keys[-1]).execute()
             self.assertEqual(first, last)
         self.assertEqual(writing.result(), [[True] * 1000] * 20)
+
+    def test_scripts_on_150_000_undeclared_keys_run_once(self):
+        self.start(3, {"cluster-secret": "s" * 32})
+        for command in ("'SET', '{t}' .. i, i", "'DEL', '{t}' .. i"):
+            script = f"redis.log(redis.LOG_WARNING, 'begun') for i = 1, 150000 do redis.call({command}) end return 1"
+            self.assertEqual(self.clients[0].eval(script, 1, "{t}"), 1)
+        self.assertEqual(sum(node.log().count("begun") for node in self.cluster.nodes), 2)
+        self.assertEqual(metric(self.cluster.nodes, "leader_reexecutions"), 0)
+        self.assertEqual(self.clients[1].exists("{t}1", "{t}150000"), 0)
 
     def test_100_mb_beside_small_transactions_of_the_same_partition(self):
         self.start(4, {"large-value-rate": "64mb"})

@@ -162,6 +162,9 @@
   X(promise_not_stored, "a replica votes without storing its promise")                             \
   X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \
   X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                    \
+  X(interruptions_unlimited, "a request is executed again after every leader change")              \
+  X(interrupted_ignores_history, "a request that committed is reported as interrupted")            \
+  X(handover_ignores_procedures, "a leader hands over in the middle of a long procedure")          \
   X(pipeline_commits_together, "all entries in flight commit together with the first")             \
   X(pipeline_forgets_replies, "a retry misses its reply in an earlier uncommitted entry")          \
   X(leader_survives_restart, "a restarted leader continues its term")                              \

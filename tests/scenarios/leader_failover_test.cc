@@ -330,6 +330,20 @@ TEST_F(BusyReplicas, RequestsOutlastTheirTimeout) {
   EXPECT_EQ(total(&core::ShardMetrics::leader_elections), elections);
 }
 
+TEST_F(BusyReplicas, SilentLeaderStaysWhileItsVotersKnowThatItIsBusy) {
+  const uint64_t elections = total(&core::ShardMetrics::leader_elections);
+  isolate(1);
+  const ClientToken token = submit(4, increment());
+  for (int reports = 0; reports < 10; ++reports) {
+    shard(2).note_busy(1, world_.now);
+    shard(3).note_busy(1, world_.now);
+    pass_ms(50);
+  }
+  heal();
+  EXPECT_EQ(await(token).integer, 1);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_elections), elections);
+}
+
 TEST_F(BusyReplicas, RequestsFailOneTimeoutAfterTheLastReport) {
   delay_replica_answers();
   const auto tokens = submit_all_kinds();

@@ -335,5 +335,110 @@ TEST_F(TransactionRecovery, KeyInDoubtStaysLockedWhenItsPartitionSplits) {
   EXPECT_EQ(read_all(), "1 1 1");
 }
 
+class Interruptions : public TransactionCluster {
+ protected:
+  /// Cuts off the partition's leader until another replica has been elected.
+  void replace_leader(uint16_t partition) {
+    const auto leader_except = [&](NodeId former) {
+      NodeId node = kNodes;
+      while (node != 0 && (node == former || !shard(node).leads(partition))) {
+        --node;
+      }
+      return node;
+    };
+    const NodeId former = leader_except(0);
+    isolate(former);
+    EXPECT_TRUE(run_until([&] { return leader_except(former) != 0; }));
+    heal();
+  }
+  /// Submits a procedure at node 4, and returns while its third execution is suspended.
+  ClientToken interrupt_twice() {
+    procedure_ending_ = Procedure::Status::kSuspended;
+    const ClientToken token = submit(4, procedure({increment()}));
+    pass_ms(300);
+    for (int interruptions = 0; interruptions < 2; ++interruptions) {
+      replace_leader(kPartition);
+      pass_ms(300);
+    }
+    EXPECT_FALSE(is_answered(token));
+    procedure_ending_ = Procedure::Status::kCommit;
+    return token;
+  }
+  void wake_procedures() {
+    procedure_ending_ = Procedure::Status::kCommit;
+    for (NodeId node = 1; node <= 3; ++node) {
+      shard(node).wake_procedure(kPartition);
+    }
+  }
+  uint64_t reexecutions() { return total(&core::ShardMetrics::leader_reexecutions); }
+};
+
+TEST_F(Interruptions, RequestIsExecutedAgainAtMostTwice) {
+  const ClientToken token = interrupt_twice();
+  replace_leader(kPartition);
+  EXPECT_EQ(await(token).code, OutcomeCode::kInterrupted);
+  EXPECT_EQ(reexecutions(), 2U);
+  EXPECT_EQ(read(4), "nil");
+}
+
+TEST_F(Interruptions, LastExecutionIsAnsweredIfItCommitted) {
+  const ClientToken token = interrupt_twice();
+  wake_procedures();
+  hop();  // The followers store the entry.
+  replace_leader(kPartition);
+  EXPECT_EQ(await(token).integer, 1);
+  EXPECT_EQ(read(4), "1");
+}
+
+TEST_F(Interruptions, LeaderChangesOfAParticipantCount) {
+  const ClientToken token = submit(1, procedure({increment(kRemote), increment()}));
+  for (int interruptions = 0; interruptions < 3; ++interruptions) {
+    run_until_step(StepKind::kLock);
+    run_until_step(StepKind::kPrepare);
+    replace_leader(kRemotePartition);
+  }
+  EXPECT_EQ(await(token).code, OutcomeCode::kInterrupted);
+  EXPECT_EQ(reexecutions(), 2U);
+  EXPECT_EQ(read_all(), "nil nil nil");
+}
+
+TEST_F(Interruptions, BurstOfConfigurationChangesIsNotChargedToAShortRequest) {
+  const ClientToken token = submit_suspended({increment()});
+  for (int changes = 0; changes < 5; ++changes) {
+    advance_epoch();
+    pass_ms(50);
+  }
+  wake_procedures();
+  EXPECT_EQ(await(token).integer, 1);
+}
+
+TEST_F(Interruptions, DrainedLeadersWaitForALongProcedure) {
+  const ClientToken token = submit_suspended({increment(kRemote), increment()});
+  shard(1).yield();
+  shard(4).yield();
+  pass_ms(5000);
+  wake_procedures();
+  EXPECT_EQ(await(token).integer, 1);
+  EXPECT_EQ(reexecutions(), 0U);
+  EXPECT_TRUE(run_until([&] {
+    return shard(1).transferable_leaderships() + shard(4).transferable_leaderships() == 0;
+  }));
+}
+
+TEST_F(Interruptions, LaterProceduresDoNotProlongADrain) {
+  const ClientToken first = submit_suspended({increment(kRemote)});
+  shard(4).yield();
+  pass_ms(2000);
+  const Procedure::Status suspended = Procedure::Status::kSuspended;
+  world_.make_procedure = [&](const Operation&) {
+    return std::make_unique<ListedProcedure>(std::vector{increment(kNeighbour)}, &suspended);
+  };
+  submit(3, modify(Modification::kProcedure, "", kOther));
+  pass_ms(20);
+  wake_procedures();
+  EXPECT_EQ(await(first).integer, 1);
+  EXPECT_TRUE(run_until([&] { return shard(4).transferable_leaderships() == 0; }));
+}
+
 }  // namespace
 }  // namespace kindred::leader_test

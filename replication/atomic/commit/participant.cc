@@ -101,6 +101,7 @@ std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, N
   }
   if (is_new) {
     step_ = step.number;
+    is_repeated_ = request.interruptions != 0;
     result_.reset();
     staged_->set_site(request);
     staged_->set_time({step.now_ms, step.earliest_now_ms});
@@ -135,8 +136,8 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
 }
 
-/// Aborts the transaction in this partition and returns the reply for the coordinator. If no
-/// `error` is given, the coordinator retries the transaction.
+/// Aborts the transaction in this partition and returns the reply for the coordinator. Without an
+/// `error`, or with kLocksLost, the coordinator retries the transaction.
 StepResult Participant::refuse(Outcome error) {
   KINDRED_ASSERT(phase_ == Phase::kActive, "A prepared participant does not abort by itself.");
   phase_ = Phase::kEnded;
@@ -196,7 +197,7 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
   record_.effects = request.step->effects;
   merge_effects(encoder_->take(), &record_.effects);
   if (!may_prepare()) {
-    return refuse();
+    return refuse(failure(OutcomeCode::kLocksLost));
   }
   for (const KeyEffect& effect : record_.effects) {
     term_.core.clock.observe(now.cluster_ms, effect.highest.stamp);

@@ -41,6 +41,11 @@ class Participant {
   /// appended again so that the old entry can be truncated.
   void run(LogIndex relog_through, Now now);
   bool has_ended() const { return phase_ == Phase::kEnded; }
+  /// Returns nullopt once the transaction is prepared, because it then survives a leader change.
+  std::optional<ProcedureAge> age() const {
+    return phase_ == Phase::kActive ? std::optional(locks_.procedure_age(is_repeated_))
+                                    : std::nullopt;
+  }
 
  private:
   enum class Phase : uint8_t { kActive, kPrepared, kCommitting, kEnded };
@@ -66,6 +71,7 @@ class Participant {
   // These are used until the transaction is prepared.
   std::optional<StagedTransaction> staged_;
   std::optional<EffectEncoder> encoder_;
+  bool is_repeated_ = false;
   uint64_t incarnation_ = 0;
   uint64_t step_ = 0;  // The sequence number of the coordinator's latest message.
   /// The reply to message `step_`, which is kept to answer duplicates.

@@ -23,6 +23,7 @@ class Participants {
   [[nodiscard]] std::optional<StepResult> try_step(const ExecuteRequest& request, Now now);
   void run(LogIndex relog_through, Now now);
   bool empty() const { return participants_.empty(); }
+  const std::map<TransactionId, Participant>& all() const { return participants_; }
 
  private:
   TermState& term_;

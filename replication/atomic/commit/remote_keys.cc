@@ -164,7 +164,9 @@ void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation*
   step.age = age_;
   step.now_ms = staged_.time().now_ms;
   step.earliest_now_ms = staged_.time().earliest_now_ms;
+  step.tag = request_.tag();
   ExecuteRequest request;
+  request.interruptions = request_.interruptions;
   if (operation != nullptr) {
     request.operation = std::make_shared<const OwnedOperation>(*operation);
   } else if (step.kind == TransactionStep::Kind::kPrepare) {
@@ -198,13 +200,16 @@ void RemoteKeys::send_abort(uint16_t partition) {
 void RemoteKeys::on_reply(uint16_t partition, TransactionStep::Kind kind,
                           const ExecuteReply& reply) {
   using Kind = TransactionStep::Kind;
+  Participant& participant = participants_.at(partition);
+  has_lost_locks_ = participant.steps > 1 &&
+                    (reply.step == nullptr || (reply.step->status != StepReply::Status::kOk &&
+                                               reply.outcome->code == OutcomeCode::kOk));
   if (reply.step == nullptr) {
     error_ = reply.status == ExecuteReply::Status::kRefused
                  ? no_majority_error(term_.core, partition)
                  : failure(OutcomeCode::kLocksLost);
     return;
   }
-  Participant& participant = participants_.at(partition);
   const Outcome& outcome = *reply.outcome;
   const bool is_accepted = reply.step->status == StepReply::Status::kOk;
   if (is_accepted && kind == Kind::kRun) {

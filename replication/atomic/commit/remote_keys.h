@@ -34,6 +34,8 @@ class RemoteKeys {
   /// Returns the error, if any, that prevents this attempt from committing. After kLocksLost or
   /// kNoReplicas, a new attempt may succeed.
   const std::optional<Outcome>& error() const { return error_; }
+  /// Returns true if the error is that a leader which had granted locks has failed or changed.
+  bool has_lost_locks() const { return has_lost_locks_; }
   /// Returns true if some participating partition does not have a majority of its replicas up.
   bool lacks_majority() const;
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
@@ -102,6 +104,7 @@ class RemoteKeys {
   std::optional<Outcome> result_;
   std::optional<Outcome> error_;
   bool has_waited_ = false;
+  bool has_lost_locks_ = false;
   CallbackGuard guard_;
 };
 

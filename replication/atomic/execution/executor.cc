@@ -65,7 +65,7 @@ void Executor::reply(const Request& request, ExecuteReply::Status status) {
       request.reply_to, term_.partition(),
       ExecuteReply{message.requester, message.id, message.attempt, status,
                    is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr,
-                   is_done ? request.versions : std::vector<KeyVersion>()},
+                   is_done ? request.versions : std::vector<KeyVersion>(), message.interruptions},
       request.transfer);
 }
 
@@ -115,8 +115,8 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   Request& request = requests_.emplace(message.id, std::move(arrived)).first->second;
   const Operation& operation = request.operation();
   if (operation.modification == Modification::kProcedure) {
-    request.procedure = core.ports.make_procedure(operation);
-    announce_if_large(term_.core, request.procedure.get());
+    const RequestScope scope(operation.tag);
+    request.procedure = message.is_exhausted() ? nullptr : core.ports.make_procedure(operation);
   } else {
     request.site_writes = term_.site_writes_for(message);
   }
@@ -144,7 +144,7 @@ bool Executor::follows_queued(const Request& request) const {
   return predecessor != requests_.end() && predecessor->second.phase == Phase::kQueued;
 }
 
-void Executor::run(LogIndex relog_through, Now now) {
+void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
   if (term_.working_set.is_sealing()) {
     return;
   }
@@ -157,14 +157,17 @@ void Executor::run(LogIndex relog_through, Now now) {
   }
   term_.working_set.release_applied();
   participants_.run(relog_through, now);
-  run_concurrent(now);
-  run_queue(now);
+  if (!is_handing_over) {
+    run_concurrent(now);
+    run_queue(now);
+  }
   decisions_.run(relog_through, now);
 }
 
 void Executor::run_concurrent(Now now) {
   for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
     Request& request = **next;
+    const RequestScope scope(request.message.tag());
     const bool is_executed = request.message.step != nullptr ? run_step(request, now)
                              : request.run != nullptr        ? run_procedure(request, now)
                              : request.background            ? finish_background(request, now)
@@ -187,6 +190,7 @@ void Executor::run_queue(Now now) {
   };
   if (running_ != nullptr && !term_.batch.is_full()) {
     const auto position = std::ranges::find(queue_, running_);
+    const RequestScope scope(running_->message.tag());
     move_on(position, run_procedure(**position, now));
   }
   const bool scans_all = std::exchange(is_scan_due_, false);
@@ -201,6 +205,11 @@ bool Executor::try_execute(Request& request, Now now) {
     return true;
   }
   const Operation& operation = request.operation();
+  const RequestScope scope(operation.tag);
+  if (request.message.is_exhausted()) {
+    // Once the history has shown that no attempt was logged, it is certain that none took effect.
+    return request.is_new && complete(request, failure(OutcomeCode::kInterrupted));
+  }
   if (const core::Topology& topology = term_.core.topology;
       topology.has_layers() &&
       topology.with_partition(operation.key).partition != term_.partition()) {
@@ -501,6 +510,9 @@ bool Executor::run_procedure(Request& request, Now now) {
     ++term_.core.metrics.leader_requests;
   }
   std::optional<Outcome> outcome = request.run->advance(decisions_, now);
+  if (ProcedureAttempt* attempt = request.run->attempt(); attempt != nullptr) {
+    request.age = attempt->locks().procedure_age(request.message.interruptions != 0);
+  }
   if (!request.is_concurrent) {
     request.is_concurrent = request.run->is_concurrent();
     running_ = outcome || request.is_concurrent ? nullptr : &request;
@@ -553,6 +565,10 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
+  if (outcome && outcome->code == OutcomeCode::kInterrupted) {
+    // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
+    request.message.replicas = request.message.synced = 0;
+  }
   if (std::exchange(request.site_writes, nullptr) != nullptr && request.loaded_keys != 0) {
     const WorkingKey& key = term_.working_set.get(request.operation().key);
     request.versions.push_back({key.name, key.current.head().context, term_.core.self});
@@ -644,6 +660,13 @@ bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const
          });
 }
 
+bool Executor::has_procedure(const std::function<bool(const ProcedureAge&)>& matches) const {
+  const auto accepts = [&](const std::optional<ProcedureAge>& age) { return age && matches(*age); };
+  return std::ranges::any_of(requests_, [&](const auto& one) { return accepts(one.second.age); }) ||
+         std::ranges::any_of(participants_.all(),
+                             [&](const auto& one) { return accepts(one.second.age()); });
+}
+
 bool Executor::has_started_procedures() const {
   return std::ranges::any_of(requests_, [](const auto& one) {
     const Request& request = one.second;
@@ -655,7 +678,11 @@ bool Executor::has_started_procedures() const {
 
 void Executor::resign() {
   for (const auto& [id, request] : requests_) {
+    const ProcedureAttempt* attempt = request.run != nullptr ? request.run->attempt() : nullptr;
+    const bool has_begun = request.phase == Phase::kExecuted || request.background ||
+                           (attempt != nullptr && attempt->has_begun());
     reply(request, request.phase == Phase::kSealed ? ExecuteReply::Status::kDeposed
+                   : has_begun                     ? ExecuteReply::Status::kInterrupted
                                                    : ExecuteReply::Status::kRefused);
   }
 }

@@ -44,8 +44,8 @@ class Executor {
 
   /// Executes the queued requests that are ready, until the current batch is full. Two-phase commit
   /// records at log indexes up to `relog_through` are appended again, so that the old entries can
-  /// be truncated.
-  void run(LogIndex relog_through, Now now);
+  /// be truncated. If `is_handing_over`, it executes nothing, because the work would be lost.
+  void run(LogIndex relog_through, bool is_handing_over, Now now);
   void tick(Now now) {
     is_scan_due_ = true;
     term_.working_set.tick(now, queue_.size());
@@ -67,6 +67,9 @@ class Executor {
   /// Returns true if a request may be doing slow work in the background, which a new leader would
   /// have to repeat.
   bool runs_long_operation(Now now) const;
+  /// Returns true if `matches` accepts a procedure that has started here and is not answered yet,
+  /// or one that holds locks here and is not prepared yet.
+  bool has_procedure(const std::function<bool(const ProcedureAge&)>& matches) const;
   /// Returns true if any procedure has started and has not been answered yet.
   bool has_started_procedures() const;
   /// Returns the commit decisions in progress, or null until run() has restored those of earlier
@@ -102,6 +105,7 @@ class Executor {
     /// The decoded script or transaction. `run` takes it over when execution starts.
     std::unique_ptr<Procedure> procedure;
     std::unique_ptr<ProcedureRun> run;
+    std::optional<ProcedureAge> age;  // It is set when `run` starts, and outlasts it.
     /// The lock of a single-key operation that found its key locked or writes in the background.
     std::unique_ptr<LockOwner> lock;
     std::optional<BackgroundOperation> background;

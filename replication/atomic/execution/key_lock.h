@@ -18,6 +18,13 @@ struct KeyLock {
   std::vector<LockOwner*> waiters;  // The waiting requests, oldest first.
 };
 
+/// What a leader needs to know of a procedure to decide whether a handover may interrupt it.
+struct ProcedureAge {
+  uint64_t began_ms = 0;     // The cluster time at which it first asked for a lock.
+  bool has_waited = false;   // True if it has waited for a lock.
+  bool is_repeated = false;  // True if a leader change has interrupted it before.
+};
+
 /// The key locks of one request or transaction in one partition. Deadlocks are prevented by
 /// wound-wait: an older waiter marks a younger holder as wounded, and a wounded holder restarts
 /// rather than wait for another lock (docs/design/two-phase-commit.md).
@@ -39,6 +46,9 @@ class LockOwner {
 
   bool is_waiting() const { return awaited_ != nullptr; }
   bool has_waited() const { return has_waited_; }
+  ProcedureAge procedure_age(bool is_repeated) const {
+    return {age_.began / LockAge::kPerMs, has_waited_, is_repeated};
+  }
   /// Returns true if an older request has had to wait for one of this owner's locks.
   bool is_wounded() const { return is_wounded_; }
   void wound();

@@ -21,6 +21,7 @@ constexpr size_t kRetainedEntriesMax = 128;
 constexpr size_t kRetainedLargeEntriesMax = 8;
 constexpr size_t kRememberedResolutionsMax = 1024;
 constexpr uint64_t kHandoverPauseUsMax = 500'000;
+constexpr uint64_t kShortProcedureMs = 100;
 
 }  // namespace
 
@@ -98,7 +99,7 @@ void Leader::run(Now now) {
   log_.apply(now);
   truncate();
   if (executor_ && is_established() && can_continue(now)) {
-    executor_->run(relog_limit(), now);
+    executor_->run(relog_limit(), /*is_handing_over=*/now.mono_us < paused_until_us_, now);
     if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() &&
         window_.is_open(log_.distance_us(), now.mono_us) && !is_log_full() && can_continue(now)) {
       seal(now);
@@ -115,16 +116,34 @@ uint64_t Leader::handover_pause_us() const {
   return std::min(context_.request_timeout_us() / 5, kHandoverPauseUsMax + 2 * log_.distance_us());
 }
 
+/// Returns false if the leader's disk has stalled. It would then wait for its requests in vain.
+bool Leader::is_handover_planned() const {
+  return log_.is_suitable_leader() || context_.core.yields || context_.core.draining;
+}
+
+/// Returns true if a planned handover must be postponed, because a procedure would have to start
+/// again. Short procedures postpone it only twice, because a busy partition always has some.
+bool Leader::spares_procedures(Now now) {
+  const core::ShardCore& core = context_.core;
+  const bool spares_all = postponements_++ < 2 && !core.draining;
+  const uint64_t timeout_ms = context_.request_timeout_us() / 1000;
+  return is_handover_planned() && executor_->has_procedure([&](const ProcedureAge& age) {
+    if (yields_since_ms_ != 0 && age.began_ms > yields_since_ms_ + timeout_ms) {
+      return false;  // Otherwise a series of long procedures could prolong a drain forever.
+    }
+    const uint64_t short_ms =
+        (age.has_waited ? timeout_ms : kShortProcedureMs) + 5 * core.topology.farthest_us() / 1000;
+    return spares_all || age.is_repeated || now.cluster_ms > age.began_ms + short_ms;
+  });
+}
+
 /// Asks the successor to take over once the logged requests have been answered. The successor could
 /// not answer all of them, because the log omits large replies.
 void Leader::hand_over(Now now) {
   if (successor_ == 0) {
     return;
   }
-  // A leader whose disk has stalled would wait in vain.
-  const bool is_planned =
-      log_.is_suitable_leader() || context_.core.yields || context_.core.draining;
-  if (is_planned && !batches_.empty() && now.mono_us < paused_until_us_) {
+  if (is_handover_planned() && !batches_.empty() && now.mono_us < paused_until_us_) {
     return;
   }
   paused_until_us_ = now.mono_us + handover_pause_us();
@@ -287,11 +306,16 @@ void Leader::tick(Now now) {
     return;
   }
   executor_->tick(now);
+  postponements_ = executor_->is_busy() ? postponements_ : 0;
+  if (context_.core.yields != (yields_since_ms_ != 0)) {
+    yields_since_ms_ = context_.core.yields ? now.cluster_ms : 0;
+  }
   // After a failed handover, serve requests for a while before pausing for the next attempt.
   if (is_established() && !executor_->runs_procedure() && !executor_->runs_long_operation(now) &&
       !executor_->working_set().is_sealing() && !followers_.is_transferring(now) &&
       now.mono_us >= paused_until_us_ + handover_pause_us()) {
-    if (const NodeId successor = followers_.take_successor(now); successor != 0) {
+    if (const NodeId successor = followers_.take_successor(now);
+        successor != 0 && !spares_procedures(now)) {
       successor_ = successor;
       paused_until_us_ = now.mono_us + handover_pause_us();
     }

@@ -65,6 +65,8 @@ class Leader {
   void seal(Now now);
   void answer(Now now);
   uint64_t handover_pause_us() const;
+  bool is_handover_planned() const;
+  bool spares_procedures(Now now);
   void hand_over(Now now);
   bool may_lack_replicas(const ExecuteRequest& request) const;
   [[nodiscard]] bool try_answer(const SealedBatch& batch, const RequestId& id, Now now);
@@ -91,6 +93,8 @@ class Leader {
   uint64_t progress_us_;
   NodeId successor_ = 0;          // The follower that is about to be asked to take over, or 0.
   uint64_t paused_until_us_ = 0;  // During a handover, no batch is closed before this time.
+  uint32_t postponements_ = 0;    // The handovers postponed since the leader last had no requests.
+  uint64_t yields_since_ms_ = 0;  // The cluster time at which this node was drained, or 0.
 };
 
 }  // namespace kindred::atomic

@@ -2,18 +2,9 @@
 
 #include <utility>
 
-#include "replication/atomic/progress_ids.h"
 #include "replication/atomic/sites/site_rules.h"
 
 namespace kindred::atomic {
-
-void announce_if_large(core::ShardCore& core, const Procedure* procedure) {
-  constexpr size_t kLargeProcedureKeys = 16'384;
-  if (procedure != nullptr && procedure->declared_keys().size() >= kLargeProcedureKeys &&
-      procedure->busy_error() == OutcomeCode::kOk) {
-    core.large.note_progress(kVeryLargeProgressId);
-  }
-}
 
 ProcedureAttempt::ProcedureAttempt(TermState& term, ExecuteRequest& request,
                                    std::unique_ptr<Procedure> procedure, const LockAge& age,
@@ -93,7 +84,6 @@ bool ProcedureAttempt::is_contended() const {
 }
 
 ProcedureAttempt::Progress ProcedureAttempt::advance(Decisions& decisions, Now now) {
-  announce_if_large(term_.core, procedure_.get());
   std::optional<Progress> progress;
   while (!progress) {
     progress = await_keys(now);

@@ -33,6 +33,8 @@ class ProcedureAttempt final : private ProcedureKeys {
   /// Runs the attempt until it finishes or has to wait. Call it again only if it returned kWaiting.
   [[nodiscard]] Progress advance(Decisions& decisions, Now now);
   Outcome& outcome() { return outcome_; }
+  /// Returns true once the declared keys are locked and the procedure has begun to run.
+  bool has_begun() const { return phase_ >= Phase::kRunning; }
   /// Returns true while one of the operations runs in the background.
   bool is_computing() const { return staged_.is_computing(); }
   bool has_waited_for_site() const { return staged_.has_waited_for_site(); }
@@ -83,9 +85,5 @@ class ProcedureAttempt final : private ProcedureKeys {
   size_t written_bytes_ = 0;
   Outcome outcome_;
 };
-
-/// Makes all nodes use longer peer timeouts if the procedure declares very many keys. Locking those
-/// keys delays heartbeats, which could otherwise depose the leader. `procedure` may be null.
-void announce_if_large(core::ShardCore& core, const Procedure* procedure);
 
 }  // namespace kindred::atomic

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "replication/atomic/forwarder.h"
+
 namespace kindred::atomic {
 
 namespace {
@@ -14,7 +16,10 @@ constexpr uint32_t kLostAttemptsMin = 3;
 
 ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
                            std::unique_ptr<Procedure> procedure, Now now)
-    : term_(term), request_(request), age_(term.age_for(request, now)) {
+    : term_(term),
+      request_(request),
+      age_(term.age_for(request, now)),
+      epoch_(term.core.topology.cluster().epoch) {
   attempt_.emplace(term, request, std::move(procedure), age_, /*was_wounded=*/false);
 }
 
@@ -29,6 +34,7 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
     if (now.mono_us < restart_at_us_) {
       return std::nullopt;
     }
+    epoch_ = term_.core.topology.cluster().epoch;
     const Operation& operation = request_.operation->operation;
     attempt_.emplace(term_, request_, term_.core.ports.make_procedure(operation), age_,
                      was_wounded_);
@@ -44,6 +50,13 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
       request_.replicas = request_.synced = 0;
     }
     return std::move(attempt_->outcome());
+  }
+  if (progress == Progress::kFailed && attempt_->has_begun() &&
+      attempt_->remote()->has_lost_locks()) {
+    note_interruption(term_.core, request_, epoch_, now);
+    if (request_.is_exhausted()) {
+      return failure(OutcomeCode::kInterrupted);
+    }
   }
   attempt_.reset();
   ++term_.core.metrics.transaction_restarts;

@@ -34,6 +34,7 @@ class ProcedureRun {
   TermState& term_;
   ExecuteRequest& request_;
   const LockAge age_;
+  Epoch epoch_;  // The cluster configuration under which the current attempt began.
   std::optional<ProcedureAttempt> attempt_;
   uint64_t restart_at_us_ = 0;
   uint64_t first_failure_us_ = 0;

@@ -46,10 +46,9 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
 /// Lock priority follows arrival time. A retry uses the time of its first attempt, so that it keeps
 /// its priority when the leader changes.
 LockAge TermState::age_for(const ExecuteRequest& request, Now now) {
-  constexpr uint64_t kAgesPerMs = uint64_t{1} << 22;
   const uint64_t began_ms =
       request.attempt > 1 ? stamp_unix_ms(request.id.sequence) : now.cluster_ms;
-  return {began_ms * kAgesPerMs + ages_++ % kAgesPerMs, partition()};
+  return {began_ms * LockAge::kPerMs + ages_++ % LockAge::kPerMs, partition()};
 }
 
 uint64_t TermState::next_number() {

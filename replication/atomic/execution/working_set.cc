@@ -19,6 +19,9 @@ constexpr uint64_t kDistantLoggedKeyBytesMax = 65'536;
 /// Writes to a paged collection pause when the leader has changed this much of it in memory.
 constexpr size_t kUnsavedBytesMax = size_t{1} << 20;
 constexpr uint64_t kEvictionIntervalUs = 100'000;
+/// Each locked key prolongs the interval. A procedure with very many keys would otherwise spend
+/// most of its time waiting for scans that cannot evict them.
+constexpr uint64_t kEvictionDelayPerLockUs = 5;
 constexpr size_t kKeysPerQueuedRequest = 16;
 constexpr uint64_t kMergeRetryUs = 200'000;
 constexpr uint32_t kEarlyMergeAttemptsMax = 8;
@@ -396,6 +399,7 @@ void WorkingSet::tick(Now now, size_t queued) {
     const bool is_kept = std::exchange(key.was_used, false) || keeps_all || key.awaits_release ||
                          key.lock.holder != nullptr || key.phase == WorkingKey::Phase::kLoading ||
                          key.phase == WorkingKey::Phase::kFailed || has_unapplied_effects(key);
+    evict_at_us_ += key.lock.holder != nullptr ? kEvictionDelayPerLockUs : 0;
     one = is_kept ? std::next(one) : keys_.erase(one);
   }
 }

@@ -1,6 +1,8 @@
 #include "replication/atomic/log/log_applier.h"
 
+#include <algorithm>
 #include <utility>
+
 #include "replication/atomic/progress_ids.h"
 
 namespace kindred::atomic {
@@ -8,6 +10,8 @@ namespace kindred::atomic {
 namespace {
 
 constexpr uint64_t kApplyRetryUs = 20'000;
+/// An entry with more effects is applied in slices, between which the event loop does other work.
+constexpr size_t kSliceEffectsMax = 4096;
 
 }  // namespace
 
@@ -73,15 +77,25 @@ void LogApplier::on_progress(bool ok, Now now) {
 
 void LogApplier::load_next(Now now) {
   core::KeyRefs keys;
-  for (const KeyEffect& effect : items_[started_].entry->effects) {
+  const auto rest =
+      std::span(items_[started_].entry->effects).subspan(items_[started_].started_effects);
+  for (const KeyEffect& effect : rest.first(std::min(rest.size(), kSliceEffectsMax))) {
     keys.push_back(context_.core.topology.with_partition(effect.key.ref()));
   }
   is_loading_ = true;
   const auto then = [this](LoadStatus status, core::KeyLoads::Keys loaded,
                            std::span<core::LocalKeyState> held, Now later) {
     is_loading_ = false;
-    const bool ok = status == LoadStatus::kLoaded && apply(items_[started_], loaded, held, later);
-    ++started_;
+    Item& item = items_[started_];
+    const bool ok = status == LoadStatus::kLoaded && apply(item, loaded, held, later);
+    item.started_effects += loaded.size();
+    if (item.started_effects == item.entry->effects.size()) {
+      ++started_;
+    } else if (ok) {
+      retry_at_us_ = later.mono_us + 1;
+      context_.core.large.note_progress(
+          log_progress_id(context_.core.topology.partitions().first_layer(partition_)));
+    }
     on_progress(ok, later);
   };
   context_.loads.load(keys, now, guard_(then));
@@ -99,7 +113,8 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
     }
     const StoreToken token = context_.make_token(core::IdKind::kLogApply, partition_);
     const std::optional<core::Updated> updated =
-        store_effect(item.entry->effects[i], keys[i], held[i], options_for(item, token), now);
+        store_effect(item.entry->effects[item.started_effects + i], keys[i], held[i],
+                     options_for(item, token), now);
     if (!updated) {
       ++item.deferred_updates;
     } else if (!track_store(item, token, updated->status)) {
@@ -210,7 +225,7 @@ void LogApplier::abandon_started() {
   is_loading_ = false;
   started_ = applied_;
   for (Item& item : items_) {
-    item.deferred_updates = 0;
+    item.started_effects = item.deferred_updates = 0;
   }
 }
 

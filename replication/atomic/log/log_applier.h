@@ -38,12 +38,16 @@ class LogApplier {
     }
   }
   size_t size() const { return items_.size(); }
-  /// Returns true while keys are being loaded or updated in the background.
-  bool is_waiting() const { return is_loading_ || applied_ < started_; }
+  /// Returns true while keys are being loaded or updated, in the background or in slices.
+  bool is_waiting() const {
+    return is_loading_ || applied_ < started_ ||
+           (started_ < items_.size() && items_[started_].started_effects != 0);
+  }
 
  private:
   struct Item {
     SharedEntry entry;
+    size_t started_effects = 0;
     size_t deferred_updates = 0;
     size_t pending_stores = 0;
   };

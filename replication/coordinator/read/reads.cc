@@ -523,6 +523,7 @@ void Reads::answer_watch(Op& op, Now now) {
 }
 
 void Reads::answer(Op& op, Now now) {
+  const RequestScope scope(op.tag);
   if (op.read.paged != nullptr) {
     return answer_from_paged(op, now);
   }

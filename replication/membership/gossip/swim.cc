@@ -127,7 +127,7 @@ void Swim::link_lost(NodeId member, uint64_t now_us, SwimEffects* effects) {
 }
 
 void Swim::note_busy(NodeId member, uint64_t now_us) {
-  constexpr uint64_t kUnansweredUsMax = 10'000'000;
+  constexpr uint64_t kUnansweredUsMax = 30'000'000;
   begin_step(now_us, nullptr);
   if (SwimPeer* peer = find_peer(member);
       peer != nullptr &&

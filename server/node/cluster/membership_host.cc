@@ -216,6 +216,7 @@ void MembershipHost::update_hello() {
   channel_.links().set_hello(
       {membership_.self(),
        announced(context_.config->announce_peer_port, context_.config->effective_peer_port())});
+  channel_.update_watchdog();
 }
 
 membership::ChangeToken MembershipHost::register_change(ChangeDone done) {
@@ -224,6 +225,13 @@ membership::ChangeToken MembershipHost::register_change(ChangeDone done) {
 }
 
 void MembershipHost::tick() {
+  const uint64_t stalled_us = context_.shared.links_stalled_us;
+  if (std::exchange(links_stalled_us_, stalled_us) != stalled_us) {
+    // The answers to probes may not have been read yet.
+    for (const membership::Member& member : channel_.cluster_config()->members) {
+      note_busy(member.id);
+    }
+  }
   membership_.tick(local_time());
   after_step();
 }

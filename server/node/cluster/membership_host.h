@@ -121,6 +121,7 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   /// are queued because they can occur during a call into `membership_`.
   std::vector<std::pair<membership::Address, bool>> link_changes_;
   uint64_t links_swept_us_ = 0;
+  uint64_t links_stalled_us_ = 0;
   metrics::GossipCount gossip_;
   std::vector<membership::MemberProgress> worker_progress_;
   std::map<membership::ChangeToken, ChangeDone> pending_changes_;

@@ -24,6 +24,7 @@ void PeerChannel::apply_secrets() {
     links_->set_secret(
         refuses_all_peers() ? unknowable_secret_ : context_.config->cluster_secret.value,
         context_.config->cluster_secret_alternate.value);
+    update_watchdog();
   }
 }
 
@@ -38,8 +39,23 @@ void PeerChannel::require_secret(bool is_required) {
   }
 }
 
+void PeerChannel::update_watchdog() {
+  if (!is_running_ || cluster_config_ == nullptr ||
+      (!watchdog_ && cluster_config_->members.size() < 2)) {
+    return;
+  }
+  StallWatchdog::Recipients recipients{links_->identity(), origin(), {}};
+  for (const membership::Member& member : cluster_config_->members) {
+    if (member.id != self_) {
+      recipients.members[member.id] = member.peer_address;
+    }
+  }
+  (watchdog_ ? *watchdog_ : watchdog_.emplace(context_)).set_recipients(std::move(recipients));
+}
+
 void PeerChannel::close() {
   is_running_ = false;
+  watchdog_.reset();
   links_.reset();
 }
 
@@ -55,6 +71,7 @@ void PeerChannel::set_cluster(std::shared_ptr<const membership::ClusterConfig> c
     return cluster_config_->find_member(one.first) == nullptr;
   });
   update_remote_peers();
+  update_watchdog();
 }
 
 void PeerChannel::set_distance(NodeId member, uint64_t distance_us) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/stall_watchdog.h"
 #include "server/node/node_context.h"
 #include "server/peers/peer_links.h"
 
@@ -24,13 +25,18 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
 
   void open(peers::PeerLinkEvents& events);
   /// Enables progress reports to the peers. Call this just before the main loop runs.
-  void start() { is_running_ = true; }
+  void start() {
+    is_running_ = true;
+    update_watchdog();
+  }
   void close();
   /// Passes the configured cluster secrets to the links, if they are open.
   void apply_secrets();
   /// With `is_required`, a node that has no cluster secret accepts no peer.
   void require_secret(bool is_required);
   bool refuses_all_peers() const { return !unknowable_secret_.empty(); }
+  /// Call this after changing the links' identity.
+  void update_watchdog();
   /// Returns the links, which exist between open() and close().
   peers::PeerLinks& links() { return *links_; }
 
@@ -72,6 +78,7 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
 
   const NodeContext& context_;
   std::optional<peers::PeerLinks> links_;
+  std::optional<StallWatchdog> watchdog_;  // It starts when the cluster gets a second member.
   std::map<NodeId, membership::Address> peer_addresses_;
   std::map<NodeId, uint64_t> distances_us_;
   std::shared_ptr<const membership::ClusterConfig> cluster_config_;

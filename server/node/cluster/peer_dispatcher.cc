@@ -69,6 +69,7 @@ void PeerDispatcher::receive_control(const peer::LinkHello& from,
   } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
     if (work->id == atomic::kBusyProgressId) {
       receivers_.membership.note_busy(from.node);
+      channel_.links().note_busy(from.node);
       return channel_.note_busy(from.node);
     }
     context_.shared.transfers.record(work->id, io::Loop::mono_us());

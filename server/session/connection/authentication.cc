@@ -6,6 +6,7 @@ namespace kindred::session {
 
 void Authentication::set_user(std::shared_ptr<const access::User> user, bool authenticated) {
   user_ = std::move(user);
+  tag_ = user_tag(user_->name());
   authenticated_ = authenticated;
   may_do_everything_ = user_->may_do_everything();
   is_limited_ = !user_->limits().none();

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "replication/base/request_tag.h"
 #include "server/access/user.h"
 
 namespace kindred::session {
@@ -20,6 +21,7 @@ class Authentication {
   /// Sets the user for the commands inside a script or transaction, and keeps the login state.
   void act_as(std::shared_ptr<const access::User> user) { user_ = std::move(user); }
   const std::shared_ptr<const access::User>& user() const { return user_; }
+  RequestTag tag() const { return tag_; }
   bool is_authenticated() const { return authenticated_; }
   bool may_do_everything() const { return may_do_everything_; }
   bool is_limited() const { return is_limited_; }
@@ -34,6 +36,7 @@ class Authentication {
 
  private:
   std::shared_ptr<const access::User> user_;
+  RequestTag tag_ = 0;  // The user_tag() of the user who has logged in.
   bool authenticated_ = true;
   bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
   bool is_limited_ = false;        // Whether the user has rate limits.

@@ -41,6 +41,10 @@ bool ignores_receivers(const ScriptRequest& script, const scripting::ScriptRunne
       lua.arguments()[0]);
 }
 
+std::string_view reported_name(const ScriptRequest& script) {
+  return script.function.empty() ? script.sha : script.function;
+}
+
 void skip_counting(Call& call) {
   call.reply().integer(0);
 }
@@ -92,6 +96,7 @@ CommandRunner::Progress CommandRunner::resume() {
   }
   const auto slice_end = std::chrono::steady_clock::now() + kProcedureTimeSlice;
   if (lua_ != nullptr) {
+    note_script(reported_name(*command().script));
     lua_->begin_time_slice();
   }
   while (result_.status == ProcedureResult::Status::kDone &&
@@ -258,6 +263,7 @@ void CommandRunner::abort(std::string_view error) {
 /// yet, this starts loading it instead, and end_lua() calls this method again afterwards.
 void CommandRunner::start_lua() {
   const ScriptRequest& script = *command().script;
+  note_script(reported_name(script));
   const scripting::Invocation invocation = {
       .keys = command().args.subspan(kFirstScriptKey, script.key_count),
       .args = command().args.subspan(kFirstScriptKey + script.key_count),

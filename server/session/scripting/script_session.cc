@@ -26,6 +26,7 @@ void ScriptSession::begin(Setup setup) {
   // are not charged again.
   session_.auth_.set_limited(false);
   session_.info_.id = setup_.client_id;
+  session_.internal_.tag = current_request();
   session_.internal_.databases = setup_.databases;
   session_.internal_.is_in_procedure = setup_.keys != nullptr;
   session_.internal_.store_overlay = setup_.keys != nullptr ? &setup_.keys->overlay() : nullptr;

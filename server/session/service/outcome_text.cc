@@ -105,6 +105,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
              "was applied";
     case OutcomeCode::kLocksLost:
       return "TRYAGAIN the transaction lost its locks during leader changes, nothing was applied";
+    case OutcomeCode::kInterrupted:
+      return "ERR leader changes interrupted the request three times, nothing was applied; it may "
+             "be their cause, so check the nodes' logs before you repeat it";
     case OutcomeCode::kBusyScript:
     case OutcomeCode::kBusyFunction:
       return busy_error(outcome.code == OutcomeCode::kBusyFunction);
@@ -117,9 +120,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
 }
 
 std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
-  const bool none_applied = outcome.code == OutcomeCode::kNoReplicas ||
-                            outcome.code == OutcomeCode::kOverloaded ||
-                            outcome.code == OutcomeCode::kKeyInDoubt;
+  const bool none_applied =
+      outcome.code == OutcomeCode::kNoReplicas || outcome.code == OutcomeCode::kOverloaded ||
+      outcome.code == OutcomeCode::kKeyInDoubt || outcome.code == OutcomeCode::kInterrupted;
   if (!none_applied) {
     return outcome_error(outcome, true, timeout_ms);
   }

@@ -261,7 +261,7 @@ bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
     // but only if no other command is in flight, because a later one may already have run.
     return is_bare_per_key() && session_.replies().in_flight() == 1;
   }
-  if (!works_without_majority()) {
+  if (!works_without_majority() || outcome.code == OutcomeCode::kInterrupted) {
     return false;
   }
   if (!request.is_transaction &&

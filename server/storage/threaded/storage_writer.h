@@ -10,6 +10,7 @@
 
 #include "plugins/api/engine.h"
 #include "server/io/background_thread.h"
+#include "server/io/cpu_clock.h"
 #include "server/storage/held_writes.h"
 #include "server/storage/paged/page_collector.h"
 #include "server/storage/threaded/storage_readers.h"
@@ -50,6 +51,7 @@ class StorageWriter {
   void stop_probing() { probes_.store(false, std::memory_order_relaxed); }
   /// Completes all submitted groups, and then stops the thread that writes them.
   void stop();
+  uint64_t cpu_us() const { return clock_.used_us(); }
 
  private:
   void write_loop();
@@ -94,6 +96,7 @@ class StorageWriter {
   Clock::time_point recovered_at_;
   std::chrono::milliseconds backoff_{0};
   std::thread writer_;
+  const io::CpuClock clock_{writer_.native_handle()};
   std::optional<io::BackgroundThread> large_writer_;  // Started by the first large record.
   Clock::time_point collect_at_;                      // Only the collecting thread uses this.
   std::optional<io::BackgroundThread> collecting_thread_;

@@ -53,6 +53,7 @@ class ThreadedStore final : public StateStore {
   bool has_deferred_writes() const override { return !is_awaited_ && !open_group_->empty(); }
   void release_deferred_writes() override { is_awaited_ = !open_group_->empty(); }
   bool deliver(StoreClient& client) override;
+  uint64_t writer_cpu_us() const override { return writer_.cpu_us(); }
   void expect_unsynced() override { writer_.stop_probing(); }
   void stop() override;
 

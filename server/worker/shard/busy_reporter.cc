@@ -25,7 +25,27 @@ void BusyReporter::schedule() {
   }
 }
 
+void BusyReporter::note_stalls() {
+  const uint64_t stalled_us = state_.shared.stalled_us;
+  if (std::exchange(stalled_us_, stalled_us) == stalled_us || state_.driver == nullptr) [[likely]] {
+    return;
+  }
+  const auto note = [this](NodeId node, uint64_t at_us) {
+    Now then;
+    then.mono_us = at_us;
+    state_.driver->shard().note_busy(node, then);
+  };
+  note(state_.view->self, stalled_us);
+  if (state_.index != 0) {
+    // This worker hears from no peer while worker 0 is stalled.
+    for (const membership::Member& member : state_.view->cluster_config->members) {
+      note(member.id, state_.shared.links_stalled_us);
+    }
+  }
+}
+
 void BusyReporter::poll() {
+  note_stalls();
   const Now now = state_.refresh_now();
   if (due_us_ == 0 || now.mono_us < due_us_) {
     return;
@@ -47,7 +67,10 @@ bool BusyReporter::sample_storage(uint64_t now_us) {
   const bool had_backlog = reads_.has_backlog() || were_writes_late;
   const bool is_disk_working = had_backlog && disk_.sample(now_us);
   const core::QueueCounts writes = store_.queue().counts();
-  const bool is_writing = writes_.sample(writes, is_disk_working);
+  // An engine can compute for a long time on a batch of very many keys before it writes a file.
+  const uint64_t cpu_us = writes.finished != writes.started ? store_.writer_cpu_us() : 0;
+  const bool is_computing = cpu_us > std::exchange(writer_cpu_us_, cpu_us) + interval_ms() * 100;
+  const bool is_writing = writes_.sample(writes, is_disk_working || is_computing);
   const bool is_reading = reads_.sample(store_.read_counts(), is_disk_working);
   if (!had_backlog && (reads_.has_backlog() || writes_.has_backlog())) {
     static_cast<void>(disk_.sample(now_us));  // Activity before the backlog does not count.

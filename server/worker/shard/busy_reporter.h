@@ -23,6 +23,8 @@ class BusyReporter {
   /// Takes a sample if one is due. Call this before the shard checks its timeouts, because the
   /// replies that it waits for may have arrived during a long iteration.
   void poll();
+  /// Tells the shard of the stalls that node::StallWatchdog has found since the last call.
+  void note_stalls();
 
  private:
   uint64_t interval_ms() const;
@@ -35,6 +37,8 @@ class BusyReporter {
   core::BacklogDetector reads_;
   core::BacklogDetector writes_;
   uint64_t finished_writes_ = 0;
+  uint64_t writer_cpu_us_ = 0;
+  uint64_t stalled_us_ = 0;
   uint64_t due_us_ = 0;  // The monotonic time of the next sample, or 0 if none is scheduled.
   io::Timer timer_{state_.loop, [this] { poll(); }};
 };

@@ -11,6 +11,7 @@
 #include "replication/atomic/progress_ids.h"
 #include "server/config/resources.h"
 #include "server/io/random_number.h"
+#include "server/log/crash_report.h"
 #include "server/session/transactions/leader_procedure.h"
 #include "server/storage/saved_replicas.h"
 #include "server/worker/settings.h"
@@ -26,6 +27,15 @@ constexpr uint64_t kStartupDataBytesMax = uint64_t{16} << 20;
 uint64_t cycle_interval_ms(const config::Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
+}
+
+/// Attributes a job for another thread to the request that is starting it.
+std::function<void()> for_current_request(std::function<void()> job) {
+  return [tag = current_request(), run = std::move(job)] {
+    logging::report_crashes_of_thread();
+    const RequestScope scope(tag);
+    run();
+  };
 }
 
 }  // namespace
@@ -190,20 +200,22 @@ void ShardHost::run_in_background(std::function<void()> job, std::function<void(
   if (!background_thread_) {
     background_thread_.emplace();
   }
-  background_thread_->post([this, job = std::move(job), done = std::move(done)] {
-    job();
-    mail_.post(Job{[this, done] {
-      state_.refresh_now();
-      done();
-    }});
-  });
+  background_thread_->post(
+      [this, job = for_current_request(std::move(job)), done = std::move(done)] {
+        job();
+        mail_.post(Job{[this, done] {
+          state_.refresh_now();
+          done();
+        }});
+      });
 }
 
 void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
-  page_threads_.add([this, job = std::move(work), done = std::move(then)]() mutable {
-    std::exchange(job, nullptr)();
-    mail_.post(Job{[this, finish = std::move(done)] { finish(state_.now); }});
-  });
+  page_threads_.add(
+      [this, job = for_current_request(std::move(work)), done = std::move(then)]() mutable {
+        std::exchange(job, nullptr)();
+        mail_.post(Job{[this, finish = std::move(done)] { finish(state_.now); }});
+      });
 }
 
 core::ShardConfig ShardHost::current_config() const {

@@ -48,6 +48,7 @@ class ShardHost final : private ShardOutlet {
   /// event loop iteration.
   void schedule_timers();
   EvictionDriver& eviction() { return eviction_; }
+  BusyReporter& busy_reporter() { return busy_reporter_; }
   void close_storage();
   /// Returns a replica's Merkle tree and key counts to save for the next startup
   /// (Shard::saved_replica()). Any thread may call this after close_storage().

@@ -114,7 +114,7 @@ TEST_F(SingleNodeSwimTest, BusyMemberMayLeaveProbesUnansweredForALimitedTime) {
       run_ms(100, {2, 3});
     }
   };
-  stay_busy(8'000);
+  stay_busy(28'000);
   EXPECT_THAT(effects_.changes, IsEmpty());
   stay_busy(6'000);
   EXPECT_FALSE(swim_.is_up(1));
