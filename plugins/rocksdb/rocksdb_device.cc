@@ -30,7 +30,7 @@ class EventLog : public rocksdb::Logger {
   EventLog& operator=(const EventLog&) = delete;
 
   using rocksdb::Logger::Logv;
-  void Logv(const char* format, va_list arguments) override {
+  [[gnu::format(printf, 2, 0)]] void Logv(const char* format, va_list arguments) override {
     if (file_ == nullptr) {
       return;
     }

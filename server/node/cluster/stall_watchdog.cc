@@ -11,9 +11,8 @@ namespace kindred::node {
 namespace {
 
 /// The kernel sends this signal to the watchdog whenever a worker has used kSampleCpuUs of
-/// processor time, so an idle node pays nothing. Its default action is none, and scripts use
-/// SIGURG.
-constexpr int kSampleSignal = SIGWINCH;
+/// processor time, so an idle node pays nothing. Its default action is none.
+constexpr int kSampleSignal = SIGURG;
 constexpr uint64_t kSampleCpuUs = 10'000;
 constexpr uint64_t kStallUs = 20'000;
 constexpr uint64_t kStallReportUs = 50'000;

@@ -1,5 +1,6 @@
 #include "server/scripting/runtime/engine.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/scripting/runtime/runner.h"
@@ -17,6 +18,10 @@ constexpr size_t kSmallScriptBytes = size_t{4} << 20;
 constexpr size_t kReserveBytes = size_t{64} << 20;
 /// The compiler's time slices end at a tick, so each takes about 5 ms.
 constexpr int kSyntaxTimeSlicesMax = 10;
+/// Checks of scripts that are not short may take a quarter of the time, and 100 ms in a row.
+constexpr size_t kShortScriptBytes = 1024;
+constexpr int kCheckPrice = 4;
+constexpr auto kCheckCredit = kCheckPrice * std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -25,7 +30,10 @@ ScriptEngine::ScriptEngine(Log log) : log_(std::move(log)) {}
 ScriptEngine::~ScriptEngine() = default;
 
 bool ScriptEngine::check_syntax(const catalog::Script& script, std::string* error) {
-  ScriptRunner* const runner = take_runner();
+  const auto begin = std::chrono::steady_clock::now();
+  const bool may_check =
+      script.body.size() <= kShortScriptBytes || checks_paid_ < begin + kCheckCredit;
+  ScriptRunner* const runner = may_check ? take_runner() : nullptr;
   if (runner == nullptr) {
     return true;
   }
@@ -36,6 +44,8 @@ bool ScriptEngine::check_syntax(const catalog::Script& script, std::string* erro
   }
   *error = has_ended ? runner->error() : "";
   recycle(runner);
+  checks_paid_ =
+      std::max(checks_paid_, begin) + kCheckPrice * (std::chrono::steady_clock::now() - begin);
   return error->empty();
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -33,7 +34,8 @@ class ScriptEngine {
   ScriptEngine& operator=(const ScriptEngine&) = delete;
 
   /// Returns false if the script does not compile, and stores the message in `error`. It gives up
-  /// and returns true after about 50 ms. An error in so large a script is reported when it runs.
+  /// and returns true after about 50 ms, or at once if recent checks have taken long. An error is
+  /// then reported when the script runs.
   [[nodiscard]] bool check_syntax(const catalog::Script& script, std::string* error);
 
   /// Returns an idle runner, which the engine owns, or null if 1,000 runners are in use.
@@ -58,6 +60,8 @@ class ScriptEngine {
   Log log_;
   Ticker ticker_;
   size_t memory_bytes_ = 0;
+  /// When the time that syntax checks have taken will have been paid for.
+  std::chrono::steady_clock::time_point checks_paid_;
   std::vector<ScriptRunner*> idle_;  // The most recently used runner is last.
   std::vector<std::unique_ptr<ScriptRunner>> runners_;
 };

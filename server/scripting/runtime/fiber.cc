@@ -1,5 +1,7 @@
 #include "server/scripting/runtime/fiber.h"
 
+#include <sys/mman.h>
+
 #include <boost/context/fiber.hpp>
 #include <boost/context/protected_fixedsize_stack.hpp>
 #include <memory>
@@ -69,6 +71,10 @@ void Fiber::suspend() {
   leave(inner_, outer_);
   contexts_->outside = std::move(contexts_->outside).resume();
   arrive(inner_, &outer_);
+}
+
+void Fiber::release_stack(size_t kept_bytes) {
+  ::madvise(const_cast<void*>(inner_.bottom), inner_.bytes - kept_bytes, MADV_DONTNEED);
 }
 
 void Fiber::leave([[maybe_unused]] Side& from, [[maybe_unused]] const Side& to) {

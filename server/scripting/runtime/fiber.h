@@ -22,6 +22,14 @@ class Fiber {
   /// Returns control to the caller of resume(). Must be called from inside the fiber.
   void suspend();
 
+  /// Returns how much of the stack is in use. Must be called from inside the fiber.
+  size_t depth_bytes() const {
+    return static_cast<size_t>(static_cast<const char*>(inner_.bottom) + inner_.bytes -
+                               static_cast<const char*>(__builtin_frame_address(0)));
+  }
+  /// Returns the stack's memory beyond a depth to the system. That part must not be in use.
+  void release_stack(size_t kept_bytes);
+
  private:
   /// Describes one stack to the sanitizers, so that they can follow stack switches.
   struct Side {

@@ -5,6 +5,7 @@
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
+#include "replication/base/assert.h"
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/stack.h"
 #include "server/scripting/runtime/values.h"
@@ -178,7 +179,8 @@ resp::ReplyBuffer ScriptRunner::take_result() {
 void ScriptRunner::finish() {
   if (reason_ != Pause::kEnd) {
     abort("the script was cancelled");
-    static_cast<void>(resume());
+    const Pause pause = resume();
+    KINDRED_ASSERT(pause == Pause::kEnd, "An aborted script ends at once.");
   }
   job_ = Job::kNone;
   loading_ = nullptr;
@@ -189,12 +191,15 @@ void ScriptRunner::finish() {
 
 /// Frees the interpreter without calling Lua, so its state does not matter.
 void ScriptRunner::close() {
-  lua_ = nullptr;
+  main_ = lua_ = nullptr;
   std::atomic_signal_fence(std::memory_order_seq_cst);  // tick() must not use a freed interpreter.
   heap_.clear();
   libraries_.clear();
   engine_.memory_bytes_ -= std::exchange(used_bytes_, 0);
   buffer_bytes_ = 0;
+  if (std::exchange(stack_bytes_, kStackStepBytes) > kStackStepBytes) {
+    fiber_.release_stack(kStackStepBytes);
+  }
 }
 
 // The following methods run on the script's fiber. Lua errors and aborts unwind with longjmp, so
@@ -215,9 +220,14 @@ void* ScriptRunner::allocate(void* self, void* bytes, size_t old_size, size_t ne
   if (moved == nullptr && new_size != 0) {
     runner.fail("not enough memory: the system refused an allocation");
   }
-  runner.used_bytes_ += new_size - old_size;
-  runner.engine_.memory_bytes_ += new_size - old_size;
+  runner.charge(new_size - old_size);
   return moved;
+}
+
+/// Adds to the memory in use. A negative amount wraps around.
+void ScriptRunner::charge(size_t bytes) {
+  used_bytes_ += bytes;
+  engine_.memory_bytes_ += bytes;
 }
 
 /// Collects garbage if `bytes` more would not fit, which the allocator itself cannot do.
@@ -231,9 +241,7 @@ void ScriptRunner::require_room(size_t bytes) {
 }
 
 void ScriptRunner::set_buffer_bytes(size_t bytes) {
-  const size_t growth = bytes - std::exchange(buffer_bytes_, bytes);  // It wraps if negative.
-  used_bytes_ += growth;
-  engine_.memory_bytes_ += growth;
+  charge(bytes - std::exchange(buffer_bytes_, bytes));
 }
 
 void ScriptRunner::append(std::string_view bytes) {
@@ -289,17 +297,29 @@ void ScriptRunner::fail(const char* text) {
 void ScriptRunner::pause(lua_State* lua, Pause reason) {
   reason_ = reason;
   fiber_.suspend();
-  if (is_aborted()) {
-    if (lua_Debug frame; lua != nullptr && find_lua_frame(lua, &frame)) {
-      abort_position_ = " script: " + name_ + ", on @" + frame.short_src + ":" +
-                        std::to_string(frame.currentline) + ".";
-    }
-    std::longjmp(abort_target_, 1);
+  if (!is_aborted()) {
+    return;
   }
+  if (lua_Debug frame; lua != nullptr && find_lua_frame(lua, &frame)) {
+    abort_position_ = " script: " + name_ + ", on @" + frame.short_src + ":" +
+                      std::to_string(frame.currentline) + ".";
+  }
+  // Scripts are often restarted at a command. The interpreter is then in order, and can be kept.
+  if (reason == Pause::kCommand && !is_loading()) {
+    lua_ = nullptr;
+  }
+  std::longjmp(abort_target_, 1);
 }
 
 void ScriptRunner::check_time_slice(lua_State* lua) {
   spent_ = 0;
+  for (; fiber_.depth_bytes() > stack_bytes_; stack_bytes_ += kStackStepBytes) {
+    if (!engine_.has_room(used_bytes_, kStackStepBytes)) {
+      stack_bytes_ = SIZE_MAX;  // This makes close() release the stack.
+      fail(ScriptEngine::kOutOfMemory);
+    }
+    charge(kStackStepBytes);
+  }
   if (is_time_slice_over()) {
     pause(lua, Pause::kTimeSliceOver);
   }
@@ -321,7 +341,7 @@ void ScriptRunner::watch_coroutine(lua_State* coroutine) {
 /// Stops a script that has missed the end of its time slice, because one instruction or C function
 /// takes long. If it cannot be suspended here, it is at its next instruction, call or allocation.
 void ScriptRunner::tick(bool is_in_lua) {
-  if (!is_time_slice_over()) {
+  if (is_aborted() || is_setting_hook_ || !is_time_slice_over()) {
     return;
   }
   if (is_in_lua) {
@@ -329,7 +349,10 @@ void ScriptRunner::tick(bool is_in_lua) {
   }
   is_overdue_.store(true, std::memory_order_relaxed);
   if (lua_ != nullptr) {
-    watch_coroutine(lua_);  // Lua allows lua_sethook() in a signal handler.
+    // Lua allows this in a signal handler. A further tick must not take it for the script's code.
+    is_setting_hook_ = true;
+    watch_coroutine(lua_);
+    is_setting_hook_ = false;
   }
 }
 
@@ -338,12 +361,11 @@ void ScriptRunner::tick(bool is_in_lua) {
 void ScriptRunner::run() {
   if (setjmp(abort_target_) == 0) {
     run_job();
+  } else if (lua_ != nullptr || reason_ != Pause::kCommand) {
+    close();
   }
   release_if_large(answer_);
   release_scratch();
-  if (is_aborted()) {
-    close();
-  }
 }
 
 // This must not be inlined into run(), where longjmp could clobber its variables.
@@ -351,8 +373,11 @@ void ScriptRunner::run() {
   if (is_aborted()) {
     return;
   }
-  if (lua_ == nullptr) {
+  if (main_ == nullptr) {
     open();
+  }
+  if (lua_ == nullptr) {
+    open_thread();
   }
   sandbox_.reset_settings();
   lua_pushcfunction(lua_, describe_error);
@@ -368,22 +393,27 @@ void ScriptRunner::run() {
     push_arguments();
     sandbox_.set_arguments(lua_);
     call(0);
-    lua_pushnil(lua_);
-    lua_pushnil(lua_);
-    sandbox_.set_arguments(lua_);
+    sandbox_.clear_arguments(lua_);
   }
   lua_settop(lua_, 0);
 }
 
 void ScriptRunner::open() {
-  lua_ = lua_newstate(allocate, this);
-  lua_atpanic(lua_, [](lua_State* lua) -> int {
+  main_ = lua_newstate(allocate, this);
+  lua_atpanic(main_, [](lua_State* lua) -> int {
     of(lua).fail(lua_type(lua, -1) == LUA_TSTRING ? lua_tostring(lua, -1) : "execution failure");
   });
-  sandbox_.open(lua_);
-  lua_newtable(lua_);
-  scripts_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
+  sandbox_.open(main_);
+  lua_newtable(main_);
+  scripts_ = luaL_ref(main_, LUA_REGISTRYINDEX);
+}
+
+/// Replaces the Lua thread, so that whatever an abandoned script has left on it becomes garbage.
+void ScriptRunner::open_thread() {
+  lua_settop(main_, 0);
+  lua_ = lua_newthread(main_);
   lua_sethook(lua_, hook, LUA_MASKCOUNT, kInstructionsPerCheck);
+  sandbox_.clear_arguments(lua_);
 }
 
 /// Pushes the compiled script, compiling it if necessary. On failure, sets `error_`.

@@ -91,7 +91,7 @@ class ScriptRunner final : private Ticker::Listener {
   void answer_access(bool is_allowed);
   /// Fails the pending call without running it. `text` has no error prefix.
   void refuse(std::string_view text);
-  /// Makes the next resume() end the script, and free its interpreter, without running any more
+  /// Makes the next resume() end the script without running any more
   /// Lua. `text` has no error prefix.
   void abort(std::string_view text) { abort_text_.assign(text); }
   bool is_aborted() const { return !abort_text_.empty(); }
@@ -108,11 +108,12 @@ class ScriptRunner final : private Ticker::Listener {
   /// Aborts the script at once. pcall() cannot catch this.
   [[noreturn]] void fail(const char* text);
   /// Records work, in bytes or elements, and suspends the script if its time slice is over. Every
-  /// loop whose length a script controls must call this.
+  /// loop or recursion whose length a script controls must call this.
   void spend(size_t work) {
     constexpr size_t kWorkPerTimeCheck = 4096;
     spent_ += work;
-    if (spent_ >= kWorkPerTimeCheck || is_overdue_.load(std::memory_order_relaxed)) {
+    if (spent_ >= kWorkPerTimeCheck || is_overdue_.load(std::memory_order_relaxed) ||
+        fiber_.depth_bytes() > stack_bytes_) {
       check_time_slice(nullptr);
     }
   }
@@ -160,6 +161,9 @@ class ScriptRunner final : private Ticker::Listener {
 
   enum class Job : uint8_t { kNone, kCompile, kScript, kLoad, kFunction };
 
+  /// The fiber's stack counts towards the memory limit in steps of this size, except the first.
+  static constexpr size_t kStackStepBytes = size_t{64} << 10;
+
   struct Loaded {
     std::weak_ptr<const catalog::Library> library;
     int callbacks = 0;  // A Lua registry reference to the table of callbacks.
@@ -171,6 +175,7 @@ class ScriptRunner final : private Ticker::Listener {
   void close();
 
   static void* allocate(void* self, void* bytes, size_t old_size, size_t new_size);
+  void charge(size_t bytes);
   void require_room(size_t bytes);
   void set_buffer_bytes(size_t bytes);
   void release_scratch();
@@ -181,6 +186,7 @@ class ScriptRunner final : private Ticker::Listener {
   void run();
   void run_job();
   void open();
+  void open_thread();
   [[nodiscard]] bool push_script();
   void push_arguments();
   void call(int argument_count);
@@ -193,13 +199,16 @@ class ScriptRunner final : private Ticker::Listener {
   bool is_closing_ = false;
 
   // The interpreter. It is created for the first script, and again after close().
+  lua_State* main_ = nullptr;
+  /// The Lua thread that runs scripts. It is null if a script has been abandoned on it.
   lua_State* lua_ = nullptr;
   LuaHeap heap_;
   Sandbox sandbox_;
   int scripts_ = 0;  // A registry reference to the table of compiled scripts, keyed by SHA-1.
   std::map<std::string, Loaded> libraries_;  // Keyed by library name.
   size_t used_bytes_ = 0;                    // This runner's share of ScriptEngine::memory_bytes().
-  size_t buffer_bytes_ = 0;  // The part of `used_bytes_` for `scratch_` or the result.
+  size_t buffer_bytes_ = 0;               // The part of `used_bytes_` for `scratch_` or the result.
+  size_t stack_bytes_ = kStackStepBytes;  // The greatest depth of the fiber, rounded up.
   std::string scratch_;
 
   Job job_ = Job::kNone;
@@ -216,6 +225,7 @@ class ScriptRunner final : private Ticker::Listener {
   Pause reason_ = Pause::kEnd;
   std::chrono::steady_clock::time_point time_slice_end_;
   std::atomic<bool> is_overdue_ = false;  // Whether a tick has found the time slice over.
+  std::atomic<bool> is_setting_hook_ = false;
   size_t spent_ = 0;
 
   std::vector<std::string_view> arguments_;

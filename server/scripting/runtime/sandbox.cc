@@ -353,6 +353,11 @@ void Sandbox::set_arguments(lua_State* lua) const {
   lua_pop(lua, 1);
 }
 
+void Sandbox::clear_arguments(lua_State* lua) const {
+  lua_settop(lua, lua_gettop(lua) + 2);
+  set_arguments(lua);
+}
+
 bool Sandbox::run_library(lua_State* lua) const {
   // The library gets its own empty environment. The metatable forwards reads, first to the globals
   // for loading and later to the ordinary ones.

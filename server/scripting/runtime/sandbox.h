@@ -19,6 +19,7 @@ class Sandbox {
   void reset_settings();
   /// Pops two values into the globals KEYS and ARGV.
   void set_arguments(lua_State* lua) const;
+  void clear_arguments(lua_State* lua) const;
   /// Calls the library code on top of the stack, with the error handler at index 1. While it runs,
   /// it sees only what it needs to register functions. On failure, pushes the error.
   [[nodiscard]] bool run_library(lua_State* lua) const;

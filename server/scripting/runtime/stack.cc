@@ -33,7 +33,7 @@ int describe_error(lua_State* lua) {
     return 1;
   }
   lua_getinfo(lua, "nSl", &frame);
-  if (frame.what[0] == 'C' && lua_getstack(lua, 2, &frame) != 0) {
+  for (int level = 2; frame.what[0] == 'C' && lua_getstack(lua, level, &frame) != 0; ++level) {
     lua_getinfo(lua, "nSl", &frame);
   }
   lua_pushstring(lua, frame.source);

@@ -19,8 +19,8 @@ namespace kindred::scripting {
 
 namespace {
 
-/// Nothing else uses this signal. Its default action is none, and debuggers do not stop at it.
-constexpr int kTickSignal = SIGURG;
+/// Nothing else uses this signal, and debuggers do not stop at it.
+constexpr int kTickSignal = SIGVTALRM;
 constexpr timespec kTickInterval = {.tv_sec = 0, .tv_nsec = 5'000'000};
 
 struct AddressRange {

@@ -290,7 +290,7 @@ class ValueWriter {
       reply_.set(size);
     }
     lua_pushnil(lua_);
-    while (lua_next(lua_, -2) != 0) {
+    for (; lua_next(lua_, -2) != 0; --size) {
       if (is_too_large_) {
         lua_pop(lua_, 2);  // Pops the key and the value that lua_next() pushed.
         return;
@@ -302,6 +302,10 @@ class ValueWriter {
       } else {
         lua_pop(lua_, 1);
       }
+    }
+    // The garbage collector may have removed entries from a weak table since they were counted.
+    for (size_t missing = with_values ? 2 * size : size; missing > 0; --missing) {
+      reply_.null();
     }
   }
 

@@ -171,7 +171,11 @@ bool CommandRunner::start_command() {
     return false;
   }
   scripts.note_running(this);
-  began_ms_ = asked_ms_ = verdict_ms_ = hub_.service().mono_ms();
+  verdict_ms_ = hub_.service().mono_ms();
+  // A transaction's scripts are timed together, or many short ones could never be killed.
+  if (!std::exchange(has_run_script_, true)) {
+    began_ms_ = asked_ms_ = verdict_ms_;
+  }
   has_visible_writes_ = false;
   is_out_of_memory_ =
       !next.script->declares_flags() &&

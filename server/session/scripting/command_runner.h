@@ -47,7 +47,7 @@ class CommandRunner {
   // The following methods inspect or stop the running script, for example for SCRIPT KILL and
   // FUNCTION STATS.
   uint64_t request_id() const { return request_.id; }
-  /// Returns how long the current script has been running, or 0 if no script is running.
+  /// Returns how long ago the request's first script started, or 0 if no script is running.
   uint64_t running_ms() const;
   /// Returns whether the script has exceeded busy-reply-threshold.
   bool is_busy() const;
@@ -105,11 +105,12 @@ class CommandRunner {
 
   scripting::ScriptRunner* lua_ = nullptr;  // Null unless a script is running.
   std::vector<TracedCommand> trace_;
-  /// The script's start time. This and the next three fields use the monotonic clock.
+  /// The first script's start time. This and the next three fields use the monotonic clock.
   uint64_t began_ms_ = 0;
   uint64_t blocked_ms_ = 0;  // When the current wait for a key began, or 0.
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
+  bool has_run_script_ = false;
   bool has_visible_writes_ = false;
   /// Whether the script's commands may fail with OOM. As in Redis, its first write ends that.
   bool is_out_of_memory_ = false;

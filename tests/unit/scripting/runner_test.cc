@@ -270,6 +270,13 @@ TEST_F(RunnerTest, TheCompilerIsInterruptible) {
   }
   std::string error;
   EXPECT_TRUE(engine_.check_syntax(script_of(slow), &error)) << error;
+  const Script wrong = script_of(slow.substr(0, 20'000) + " +");
+  int unchecked = 0;
+  for (int flood = 0; flood < 1000; ++flood) {
+    unchecked += engine_.check_syntax(wrong, &error) ? 1 : 0;
+  }
+  EXPECT_GT(unchecked, 100);
+  EXPECT_FALSE(engine_.check_syntax(script_of("short and wrong"), &error));
   expect_interruptible("", slow, std::vector<std::string_view>{"a"});
   expect_interruptible("", "loadstring(ARGV[1])", std::vector<std::string_view>{slow});
 }
@@ -310,6 +317,34 @@ TEST_F(RunnerTest, AbortErrorNamesTheLine) {
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
   EXPECT_EQ(take_result(), "-ERR enough script: " + script.sha + ", on @user_script:2.\r\n");
+}
+
+TEST_F(RunnerTest, ARestartKeepsTheInterpreterButNothingOfTheScript) {
+  const std::string identity = run("return tostring(redis)");
+  const Script script = script_of("pcall(coroutine.wrap(function() redis.call('PING') end))");
+  for (int restart = 0; restart < 5000; ++restart) {
+    runner_->start(script, {});
+    ASSERT_EQ(proceed(runner_), Pause::kCommand);
+    engine_.recycle(runner_);
+    ASSERT_GT(engine_.memory_bytes(), 0U);
+    runner_ = engine_.take_runner();
+  }
+  EXPECT_LT(engine_.memory_bytes(), 1U << 20);
+  EXPECT_EQ(run("return tostring(redis)"), identity);
+}
+
+TEST_F(RunnerTest, TheStackCountsAsMemory) {
+  EXPECT_EQ(run("return (('a'):rep(4990):find(('a?'):rep(4990)))"), ":1\r\n");
+  EXPECT_GT(engine_.memory_bytes(), 400'000U);
+}
+
+TEST_F(RunnerTest, AWeakTableThatShrinksStillMakesAWholeReply) {
+  const std::string reply =
+      run("local weak, kept = setmetatable({}, {__mode = 'v'}), {} "
+          "for i = 1, 2000 do kept[i] = {} weak[i] = kept[i] end "
+          "local result, s = {map = weak}, ('x'):rep(1e5) collectgarbage() kept = nil "
+          "s = s .. s .. s .. s return result");
+  EXPECT_EQ(std::ranges::count(reply, '\n'), 1 + std::stoi(reply.substr(1)));
 }
 
 TEST_F(RunnerTest, AScriptThatTakesAllMemoryDoesNotFailSmallOnes) {
