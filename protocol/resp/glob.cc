@@ -154,18 +154,27 @@ bool glob_match(std::string_view pattern, std::string_view text, GlobCase letter
   return GlobAttempt{pattern, text, letter_case, SIZE_MAX}.run();
 }
 
+GlobMatch glob_match_within(std::string_view pattern, std::string_view text, GlobCase letter_case,
+                            size_t steps_max, size_t* steps) {
+  GlobAttempt attempt{pattern, text, letter_case, steps_max};
+  const bool matches = attempt.run();
+  *steps = attempt.steps;
+  return attempt.steps > steps_max ? GlobMatch::kTooCostly
+         : matches                 ? GlobMatch::kYes
+                                   : GlobMatch::kNo;
+}
+
 GlobMatch GlobMatcher::match(std::string_view pattern, std::string_view text) {
   // Names of ordinary length get enough for any ordinary pattern, however many names there are.
   constexpr size_t kOrdinaryBytes = 256;
   constexpr size_t kStepsPerOrdinaryByte = 64;
-  const size_t size = many_ == Many::kTexts ? text.size() : pattern.size();
-  const size_t allowance = kStepsPerOrdinaryByte * std::min(size + 1, kOrdinaryBytes) + 2 * size;
-  GlobAttempt attempt{pattern, text, letter_case_, reserve_ + allowance};
-  const bool matches = attempt.run();
-  reserve_ -= std::min(reserve_, attempt.steps - std::min(attempt.steps, allowance));
-  return attempt.steps > attempt.steps_max ? GlobMatch::kTooCostly
-         : matches                         ? GlobMatch::kYes
-                                           : GlobMatch::kNo;
+  const size_t allowance =
+      kStepsPerOrdinaryByte * std::min(text.size() + 1, kOrdinaryBytes) + 2 * text.size();
+  size_t steps = 0;
+  const GlobMatch match =
+      glob_match_within(pattern, text, letter_case_, reserve_ + allowance, &steps);
+  reserve_ -= std::min(reserve_, steps - std::min(steps, allowance));
+  return match;
 }
 
 }  // namespace kindred::resp

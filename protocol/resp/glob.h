@@ -17,27 +17,28 @@ enum class GlobCase { kSensitive, kInsensitive };
 
 enum class GlobMatch { kNo, kYes, kTooCostly };
 
+// Like glob_match(), but gives up after `steps_max` steps, each of which compares about one byte.
+// Stores the number of steps taken in `steps`.
+[[nodiscard]] GlobMatch glob_match_within(std::string_view pattern, std::string_view text,
+                                          GlobCase letter_case, size_t steps_max, size_t* steps);
+
 inline constexpr std::string_view kGlobTooCostlyError =
     "ERR the pattern takes too long to match; use a shorter one, or fewer ? and [...] between two "
     "*";
 
-// Matches one pattern against many texts, or many patterns against one text, in linear time. Each
-// match gets an allowance in proportion to its own input, and all share a reserve that lasts a few
+// Matches one pattern against many texts in linear time. Each match gets an allowance in proportion
+// to its text, and all share a reserve that lasts a few
 // hundredths of a second.
 class GlobMatcher {
  public:
-  enum class Many { kTexts, kPatterns };
-
-  explicit GlobMatcher(Many many = Many::kTexts, GlobCase letter_case = GlobCase::kSensitive)
-      : many_(many), letter_case_(letter_case) {}
+  explicit GlobMatcher(GlobCase letter_case = GlobCase::kSensitive) : letter_case_(letter_case) {}
 
   // After kTooCostly, do not try the same pattern again.
   [[nodiscard]] GlobMatch match(std::string_view pattern, std::string_view text);
 
  private:
-  Many many_;
   GlobCase letter_case_;
-  size_t reserve_ = size_t{1} << 24;  // In steps, each of which compares one byte.
+  size_t reserve_ = size_t{1} << 24;  // In steps.
 };
 
 }  // namespace kindred::resp

@@ -113,6 +113,15 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
   if (change.kind == access::UserChange::Kind::kLoad) {
     return load_users_for_all(answer);
   }
+  // Applying the rules takes quadratic time, so the limit is checked before that too.
+  constexpr size_t kRulesBytesMax = 65'536;
+  size_t bytes = 0;
+  for (const std::string& word : change.words) {
+    bytes += word.size() + 1;
+  }
+  if (change.kind == access::UserChange::Kind::kSet && bytes > kRulesBytesMax) {
+    return answer(std::string(kTooManyUsers), 0);
+  }
   const auto count = std::make_shared<uint64_t>(0);
   ports_.edit_cluster_config(
       [this, own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {

@@ -214,7 +214,9 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
            "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
            "in this context";
   }
-  if (!session.hub().gateway().ready() && spec->needs_cluster) {
+  // A joining node does not know the cluster's users yet, so nothing may outlast the join.
+  if (!session.hub().gateway().ready() &&
+      (spec->needs_cluster || spec->group == "scripting" || spec->name == "client|pause")) {
     return "LOADING Kindred is forming or joining a cluster";
   }
   if (session.hub().is_stopping() &&

@@ -172,6 +172,25 @@ class RequestMemoryTest(unittest.TestCase):
     def refused(self):
         return self.assertRaisesRegex(redis.ResponseError, "request-memory-limit.*nothing was applied")
 
+    def test_each_key_counts(self):
+        keys = [f"absent{number}" for number in range(100_000)]
+        for command in (["SUNION", *keys], ["PFCOUNT", *keys], ["XREAD", "STREAMS", *keys, *[0] * len(keys)],
+                        ["EVAL", "for i = 1, 1e5 do redis.call('GET', KEYS[1] .. i) end", 1, "{absent}"]):
+            with self.subTest(command[0]), self.refused():
+                self.client.execute_command(*command)
+        self.assertEqual(self.client.delete(*(f"{{absent}}{number}" for number in range(5000))), 0)
+
+    def test_costly_patterns_disconnect_only_their_subscriber(self):
+        innocent, hostile = self.client.pubsub(), self.client.pubsub()
+        for subscriber, patterns in ((innocent, ["*aaa*"]), (hostile, [f"*{'?' * 120}b{number}*" for number in range(3000)])):
+            self.addCleanup(subscriber.close)
+            subscriber.psubscribe(*patterns)
+            for _ in patterns:
+                subscriber.get_message(timeout=60)
+        self.assertEqual(self.client.publish("a" * 190, "news"), 1)
+        self.assertEqual(innocent.get_message(timeout=60)["data"], b"news")
+        self.assertRaises(redis.ConnectionError, hostile.get_message, timeout=60)
+
     def test_repeated_inputs_are_read_once(self):
         for operation, times, expected in (("AND", REPEATS, VALUE), ("XOR", REPEATS, bytes(MB)), ("XOR", 5001, VALUE)):
             self.assertEqual(self.client.bitop(operation, "bits", *["string"] * times), MB)

@@ -157,7 +157,9 @@ class ChangeOfRightsTest(unittest.TestCase):
         new = self.cluster.add_node({"auto-join": "no"})
         new.start()
         wait_until(lambda: redis_cli(new.port, "PING") == "PONG", 20, "it listens")
-        self.assertRegex(redis_cli(new.port, "CONFIG", "SET", "cluster-secret-alternate", "a" * 16), "^LOADING")
+        for command in ("CONFIG SET cluster-secret-alternate " + "a" * 16, "SCRIPT FLUSH", "SCRIPT LOAD return", "FUNCTION FLUSH",
+                        "CLIENT PAUSE 99999999 WRITE"):
+            self.assertRegex(redis_cli(new.port, *command.split()), "^LOADING")
         with socket.create_connection(("127.0.0.1", new.port), timeout=60) as early:
             early.sendall(b"PING\r\n")
             self.assertEqual(early.recv(100), b"+PONG\r\n")

@@ -173,7 +173,7 @@ void run_function_list(Call& call) {
   const auto table = call.hub().scripts().catalog().table();
   std::vector<const catalog::Library*> wanted;
   wanted.reserve(table->libraries.size());
-  resp::GlobMatcher glob(resp::GlobMatcher::Many::kTexts, resp::GlobCase::kInsensitive);
+  resp::GlobMatcher glob(resp::GlobCase::kInsensitive);
   for (const auto& [name, library] : table->libraries) {
     const resp::GlobMatch match = glob.match(pattern.value_or("*"), name);
     if (match == resp::GlobMatch::kTooCostly) {

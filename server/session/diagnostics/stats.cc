@@ -23,7 +23,7 @@ void SessionStats::count_error(std::string_view text, uint64_t count) {
   error_replies += count;
   // A script can return any text as an error, and the prefix becomes a name in INFO and /metrics.
   constexpr size_t kPrefixBytesMax = 48;
-  text = text.substr(0, kPrefixBytesMax);
+  text = text.empty() || text[0] == ' ' ? "ERR" : text.substr(0, kPrefixBytesMax);
   std::string prefix(text.substr(0, text.find(' ')));
   std::ranges::replace_if(
       prefix,

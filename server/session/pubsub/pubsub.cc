@@ -1,5 +1,7 @@
 #include "server/session/pubsub/pubsub.h"
 
+#include <algorithm>
+#include <map>
 #include <string>
 
 #include "protocol/command/keyspace_events.h"
@@ -7,16 +9,28 @@
 
 namespace kindred::session {
 
-/// A subscriber whose pattern takes too long would miss the message, so it is disconnected, like
-/// one that reads too slowly.
+/// A subscriber whose own patterns take too long would miss the message, so it is disconnected,
+/// like one that reads too slowly. Subscribers are charged only once all patterns together have
+/// taken that long, which they normally do not.
 void PubSub::visit_matching(std::string_view channel, const auto& visit) {
-  resp::GlobMatcher glob(resp::GlobMatcher::Many::kPatterns);
+  const size_t steps_max = (size_t{4} << 20) + 16 * channel.size();
+  size_t total = 0;
+  std::map<uint32_t, size_t> charged;  // Keyed by the session's index.
+  const auto has_steps_left = [&](SessionId id) { return charged[id.index] <= steps_max; };
   for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
-    const resp::GlobMatch match = glob.match(pattern, channel);
-    if (match == resp::GlobMatch::kYes) {
+    if (total > steps_max && std::ranges::none_of(listeners, has_steps_left)) {
+      continue;
+    }
+    size_t steps = 0;
+    if (resp::glob_match_within(pattern, channel, resp::GlobCase::kSensitive, steps_max, &steps) ==
+        resp::GlobMatch::kYes) {
       visit(pattern, listeners);
-    } else if (match == resp::GlobMatch::kTooCostly && kill_) {
-      for (const SessionId id : listeners) {
+    }
+    if (total += steps; total <= steps_max) {
+      continue;
+    }
+    for (const SessionId id : listeners) {
+      if (has_steps_left(id) && (charged[id.index] += steps) > steps_max && kill_) {
         kill_(id, "its PSUBSCRIBE patterns take too long to match; use fewer or simpler ones");
       }
     }

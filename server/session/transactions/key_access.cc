@@ -123,13 +123,18 @@ bool KeyAccess::is_unchanged(const WatchedKey& watched) {
 }
 
 void KeyAccess::count_key(const KeyRef& key) {
-  if (hashes_.size() > 2 * sorted_) {
-    std::ranges::sort(hashes_);
+  constexpr size_t kUnsortedMax = 8192;
+  if (hashes_.size() > sorted_ + std::min(sorted_, kUnsortedMax)) {
+    const auto unsorted = hashes_.begin() + static_cast<ptrdiff_t>(sorted_);
+    std::sort(unsorted, hashes_.end());
+    std::inplace_merge(hashes_.begin(), unsorted, hashes_.end());
     hashes_.erase(std::unique(hashes_.begin(), hashes_.end()), hashes_.end());
     sorted_ = hashes_.size();
   }
   if (sorted_ > kKeysMax) {
     result_.refuse(kTooManyKeys);
+  } else if (sorted_ * kBytesPerKey > hub_.settings().request_memory_bytes_max) {
+    refuse_as_too_large();
   } else if (!std::ranges::binary_search(std::span(hashes_).first(sorted_),
                                          key.hash + key.database)) {
     result_.is_confined = false;
@@ -161,6 +166,7 @@ bool KeyAccess::has_memory_for(const Operation& operation) {
   }
   count_padding(operation);
   RequestMemory after = memory_;
+  after.add(sorted_ * kBytesPerKey);
   after.add_value(is_write(operation.kind) ? written_bytes(operation) : 0);
   if (after.exceeds(hub_.settings().request_memory_bytes_max)) {
     refuse_as_too_large();

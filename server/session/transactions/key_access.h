@@ -25,6 +25,8 @@ class SessionHub;
 class KeyAccess {
  public:
   static constexpr size_t kKeysMax = size_t{1} << 20;
+  /// About what the leader needs to lock a key and keep its state, whatever the key holds.
+  static constexpr size_t kBytesPerKey = 2000;
   static constexpr std::string_view kTooManyKeys =
       "ERR too large to run atomically: more than 1048576 keys, nothing was applied";
 

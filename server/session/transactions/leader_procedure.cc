@@ -32,6 +32,9 @@ class LeaderProcedure final : public Procedure {
       }
       full_keys_.push_back(key);
     });
+    if (has_too_many_keys_ = lacks_memory_for_keys(); has_too_many_keys_) {
+      full_keys_.clear();
+    }
     // This may be a restart of a request that has already run once. Record it as unfinished again,
     // so that the connection's next request cannot run ahead of this attempt.
     hub_.scripts().set_completed(request_.id, false);
@@ -45,6 +48,8 @@ class LeaderProcedure final : public Procedure {
       runner_.emplace(hub_, request_, nullptr, wake_);
       if (!may_start()) {
         runner_->result().status = Result::kResend;
+      } else if (has_too_many_keys_) {
+        runner_->keys().refuse_as_too_large();
       }
     }
     if (request_.layout_digest != hub_.gateway().layout().digest() ||
@@ -54,7 +59,8 @@ class LeaderProcedure final : public Procedure {
       runner_->result().status = Result::kResend;
     }
     runner_->keys().attach(keys);
-    if (!are_keys_open_ && !open_keys() && runner_->result().status == Result::kDone) {
+    if (!are_keys_open_ && !has_too_many_keys_ && !open_keys() &&
+        runner_->result().status == Result::kDone) {
       return Status::kWaitsForKeys;
     }
     const CommandRunner::Progress progress = runner_->resume();
@@ -93,6 +99,17 @@ class LeaderProcedure final : public Procedure {
         visit(layout.client_key(command.database, command.args[index]));
       });
     }
+  }
+
+  bool lacks_memory_for_keys() const {
+    const size_t keys_max = hub_.settings().request_memory_bytes_max / KeyAccess::kBytesPerKey;
+    if (full_keys_.size() <= keys_max) {
+      return false;
+    }
+    std::vector<uint64_t> hashes(full_keys_.size());
+    std::ranges::transform(full_keys_, hashes.begin(), &KeyRef::hash);
+    std::ranges::sort(hashes);
+    return hashes.size() - std::ranges::unique(hashes).size() > keys_max;
   }
 
   bool may_start() {
@@ -151,6 +168,7 @@ class LeaderProcedure final : public Procedure {
   /// A hash of the key-to-partition mapping at decode time, when the leader starts loading keys. If
   /// it differs from the sender's, a key may have been loaded from the wrong partition.
   uint64_t decoded_layout_digest_ = 0;
+  bool has_too_many_keys_ = false;  // The request is then refused before it locks any.
   bool are_keys_open_ = false;
 };
 
