@@ -20,7 +20,7 @@ local function long(part, megabytes) return part:rep(2^10 / #part):rep(2^10):rep
 local function nested(depth, key) local t = {} for i = 1, depth do t = {[key] = t} end return t end
 local function cyclic(key) local t = {} t[1], t[2], t[key] = t, t, t return t end
 local function shared(depth) local t = {} for i = 1, depth do t = {t, t} end return t end
-local function sparse() local s = 'return {' for i = 0, 30 do s = s .. '[2^' .. i .. '] = 1,' end return loadstring(s .. '}')() end
+local function sparse() local s = 'return {' for i = 0, 29 do s = s .. '[2^' .. i .. '] = 1,' end return loadstring(s .. '}')() end
 local function magic(f) return setmetatable({}, {__index = f, __newindex = f, __call = f, __lt = f, __concat = f, __tostring = f}) end
 local function endless() while true do end end
 local function recursive(...) return 1 + recursive(...) end

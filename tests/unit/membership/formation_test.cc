@@ -181,7 +181,8 @@ TEST(Formation, PromisesToALostDirectoryAreGivenAgain) {
   const std::size_t founder = lowest_of(world, all);
   const auto promises_synced = [&] {
     return std::ranges::all_of(all, [&](std::size_t node) {
-      return node == founder || world.disk(node)->promised_to.node == world.machine(founder).self();
+      return node == founder || (world.disk(node) && world.disk(node)->promised_to.node ==
+                                                         world.machine(founder).self());
     });
   };
   ASSERT_TRUE(world.run_until(promises_synced, 5'000));

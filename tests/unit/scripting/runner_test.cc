@@ -222,10 +222,10 @@ TEST_F(RunnerTest, LibraryLoopsAreInterruptible) {
   expect_interruptible(same, "table.sort(t)");
   expect_interruptible(same, "table.sort(t, string.find)");
   expect_interruptible("", "table.insert({}, -2^31, 1)");
-  // The length of this table is 2^30.
+  // The length of this table is 2^29.
   const std::string sparse =
-      "local code = 'return {' for i = 0, 30 do code = code .. '[2^' .. i .. '] = 1,' end "
-      "local t = loadstring(code .. '}')() assert(#t == 2^30)";
+      "local code = 'return {' for i = 0, 29 do code = code .. '[2^' .. i .. '] = 1,' end "
+      "local t = loadstring(code .. '}')() assert(#t == 2^29)";
   expect_interruptible(sparse, "table.remove(t, 1)");
   expect_interruptible(sparse, "table.foreachi(t, redis.debug)");
   for (const std::string call : {"find(p)", "match(p)", "gmatch(p)()", "gsub(p, '')"}) {
