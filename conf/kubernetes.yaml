@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: 4d1003a2ba1ee86f2852320165f71c1f590dc5371a4bdfbbab137208867b357f
+# Checksum: a1f9918f8c01df79ce96269476177a6411110325fe7a923d8baafb6990d4626b
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

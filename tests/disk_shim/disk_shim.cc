@@ -145,6 +145,11 @@ int open64(const char* path, int flags, ...) {
   return note_open(REAL(open64)(path, flags, mode), path, flags);
 }
 
+// With _FORTIFY_SOURCE, open() without a mode calls this function.
+int __open_2(const char* path, int flags) {
+  return open(path, flags, 0);
+}
+
 int close(int file) {
   if (is_ours(file)) {
     std::free(paths[file]);

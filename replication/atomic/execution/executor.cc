@@ -510,11 +510,16 @@ bool Executor::run_procedure(Request& request, Now now) {
     ++term_.core.metrics.leader_requests;
   }
   std::optional<Outcome> outcome = request.run->advance(decisions_, now);
+  bool is_long = false;
   if (ProcedureAttempt* attempt = request.run->attempt(); attempt != nullptr) {
     request.age = attempt->locks().procedure_age(request.message.interruptions != 0);
+    // A long procedure stops holding up the queue, and then blocks only the keys that it has
+    // locked.
+    constexpr uint64_t kExclusiveMsMax = 100;
+    is_long = attempt->has_begun() && now.cluster_ms > request.age->began_ms + kExclusiveMsMax;
   }
   if (!request.is_concurrent) {
-    request.is_concurrent = request.run->is_concurrent();
+    request.is_concurrent = is_long || request.run->is_concurrent();
     running_ = outcome || request.is_concurrent ? nullptr : &request;
   }
   if (outcome && outcome->code == OutcomeCode::kOk && request.message.site != nullptr) {
