@@ -2,6 +2,7 @@
 
 import redis
 from harness.browser import PHONE, BrowserTest, console_cluster
+from harness.cluster import SECRET
 from harness.wait import wait_until
 
 HOSTILE = "<img src=x onerror=alert(1)></td><script>alert(2)</script>{{7*7}}\"'&key=#%41`x`"
@@ -12,7 +13,7 @@ class KeysViewTest(BrowserTest):
     def setUpClass(cls):
         super().setUpClass()
         cls.cluster = cls.enterClassContext(console_cluster(3, {
-            "storage-engine": "memory", "ring-partitions": 16, "request-timeout-ms": 20000}))
+            "storage-engine": "memory", "ring-partitions": 16, "request-timeout-ms": 20000, "cluster-secret": SECRET}))
         cls.clients = [cls.enterClassContext(redis.Redis(port=port)) for port in cls.cluster.ports]
         cls.client = cls.clients[0]
 
