@@ -1,4 +1,3 @@
-#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/buffer/write_table.h"
 
 #include <xxhash.h>

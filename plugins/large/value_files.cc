@@ -1,4 +1,3 @@
-#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/large/value_files.h"
 
 #include <fcntl.h>

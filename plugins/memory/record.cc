@@ -1,6 +1,5 @@
 #include "plugins/memory/record.h"
 
-#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include <xxhash.h>
 
 #include <new>

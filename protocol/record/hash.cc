@@ -6,7 +6,6 @@
 #include "protocol/record/hash_avx2.h"
 #include "protocol/record/hash_stream.h"
 
-#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 namespace kindred::record {

@@ -2,7 +2,6 @@
 // could use their AVX2 versions elsewhere.
 #include "protocol/record/hash_avx2.h"
 
-#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 namespace kindred::record {

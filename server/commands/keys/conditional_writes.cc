@@ -1,4 +1,3 @@
-#define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "server/commands/keys/conditional_writes.h"
 
 #include <xxhash.h>
