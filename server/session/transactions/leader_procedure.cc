@@ -109,7 +109,8 @@ class LeaderProcedure final : public Procedure {
     std::vector<uint64_t> hashes(full_keys_.size());
     std::ranges::transform(full_keys_, hashes.begin(), &KeyRef::hash);
     std::ranges::sort(hashes);
-    return hashes.size() - std::ranges::unique(hashes).size() > keys_max;
+    hashes.erase(std::unique(hashes.begin(), hashes.end()), hashes.end());
+    return hashes.size() > keys_max;
   }
 
   bool may_start() {
