@@ -15,6 +15,7 @@ from harness.cluster import SECRET
 EXCLUDED = {"shutdown", "client|pause", *(f"ring|{name}" for name in ("drain", "leave", "recover", "remove", "replace", "replicas"))}
 # These wait for other nodes, although the table does not call them blocking.
 WAITING = {"wait", "waitaof"}
+ENDING_TRANSACTIONS = {"discard", "exec", "reset"}  # The commands after these could block.
 BLOCKED_S = 0.05
 CASES_BETWEEN_REFILLS = 100
 
@@ -215,6 +216,8 @@ class Commands(Campaign):
             return
         way = random.choice(["alone", "alone", "transaction", "script", "function"])
         commands = random.choices(self._table, self._weights, k=random.choice([1, 4, 8, 24]))
+        if way == "transaction":
+            commands = [command for command in commands if command.name not in ENDING_TRANSACTIONS]
         commands.sort(key=lambda command: way == "alone" and command.blocks)  # Nothing runs behind a blocked command.
         self._used.update(command.name for command in commands)
         drawn = [Draw(command, random, self._samples).words for command in commands]
