@@ -80,6 +80,18 @@ class HostileArgumentsTest(unittest.TestCase):
         self.client.publish(name, "message")
         wait_until(lambda: "patterns take too long" in self.node.log(), 30, "the subscriber is disconnected")
 
+    def test_commands_with_very_many_keys_run_in_slices_but_cannot_block(self):
+        keys = [f"many:{number}" for number in range(10_000)]
+        pop = ("LMPOP", len(keys), *keys, "LEFT")
+        self.client.rpush(keys[-1], *"abcde")
+        self.assertEqual(self.client.execute_command(*pop)[1], [b"a"])
+        self.assertEqual(self.client.pipeline().execute_command(*pop).exists(*keys).execute(), [[b"many:9999", [b"b"]], 1])
+        self.assertEqual(self.client.blpop(keys)[1], b"c")
+        self.assertEqual(self.client.delete(*keys), 1)
+        self.assertRaisesRegex(redis.ResponseError, "at most 4096 keys", self.client.blpop, keys[:4097])
+        self.assertRaisesRegex(redis.ResponseError, "at most 4096 keys", self.client.xread, dict.fromkeys(keys, 0), block=0)
+        self.assertIsNone(self.client.blpop(keys[:4096], 0.01))
+
     def test_lists_of_names_and_client_names_are_bounded(self):
         for command in ("COMMAND DOCS", "COMMAND INFO", "CONFIG GET", "LATENCY HISTOGRAM", "INFO"):
             with self.assertRaisesRegex(redis.ResponseError, "longer than 8 KB"):

@@ -1,8 +1,8 @@
 #include "server/commands/common/gather.h"
 
+#include <algorithm>
 #include <utility>
 
-#include <algorithm>
 #include "server/commands/common/read.h"
 #include "server/session/service/outcome_text.h"
 
@@ -27,17 +27,19 @@ Operation Gather::operation(Call& call, size_t index) {
 }
 
 /// Submits the next batch of operations. A response identifies its operation only by its index
-/// within the batch, so a batch starts only after the previous one has completed.
+/// within the batch, so a batch starts only after the previous one has completed. Other clients are
+/// served between batches.
 void Gather::submit_next(Call& call) {
   pump_.run([&] {
     if (submitted_ == total_ || submitted_ - completed_ >= window_ || is_over_limit_) {
       return false;
     }
     if (submitted_ - batch_begin_ == session::kPartsMax) {
-      if (completed_ != submitted_) {
-        return false;
+      if (completed_ == submitted_) {
+        batch_begin_ = submitted_;
+        call.yield_task();
       }
-      batch_begin_ = submitted_;
+      return false;
     }
     if (repeats_.is_repeat(submitted_)) {
       ++submitted_;

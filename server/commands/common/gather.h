@@ -21,6 +21,7 @@ class Gather : public session::Task {
   void start(Call& call) final;
   bool holds_arguments() const final { return submitted_ < total_ && !ended_; }
   void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
+  void number_done(Call& call, uint64_t) final { submit_next(call); }
 
  protected:
   size_t total() const { return total_; }

@@ -53,6 +53,11 @@ void KeyWait::found_nothing(Call& call) {
   if (end_ != session::WaitEnd::kNone || has_timed_out(call)) {
     return render_end(call);
   }
+  // A client renews its wait for each key every second, which must not keep the node busy.
+  if (options_.keys > session::kPartsMax) {
+    return call.error("ERR a command can wait for at most " + std::to_string(session::kPartsMax) +
+                      " keys; divide them among several connections");
+  }
   if (!woken_.empty()) {
     return try_again(call, std::exchange(woken_, {}));
   }
@@ -106,12 +111,8 @@ void KeyWait::woken(Call& call, uint32_t part) {
     // ends.
     return;
   }
-  // A wake-up identifies its key only by `part`, the key's index modulo kPartsMax, so try every key
-  // that it could refer to.
-  for (uint32_t key = part; key < options_.keys; key += session::kPartsMax) {
-    if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
-      woken_.push_back(key);
-    }
+  if (part < options_.keys && std::find(woken_.begin(), woken_.end(), part) == woken_.end()) {
+    woken_.push_back(part);
   }
   if (!is_trying_) {
     try_again(call, std::exchange(woken_, {}));
@@ -177,7 +178,7 @@ void KeyWait::send_wait(AwaitStatus part, uint32_t key) {
   const std::string full =
       layout.full_key(layout.id_of(database_), args_[options_.first_key + key]);
   wait.key = record::make_key(full, layout.partitions());
-  hub_->service().await(token_ + key % session::kPartsMax, wait);
+  hub_->service().await(token_ + key, wait);
 }
 
 void KeyWait::send_wait_for_all_keys(AwaitStatus part) {

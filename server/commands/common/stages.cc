@@ -36,7 +36,9 @@ void Stages::submit_all(Call& call, std::span<const Operation> operations, Next 
   }
   is_submitting_ = false;
   if (missing_ == 0) {
-    advance(call);
+    // Without this, a command with very many keys could keep the event loop to itself.
+    constexpr size_t kBytesPerOperation = Call::kInlineBytesMax / session::kPartsMax;
+    call.pace(operations.size() * kBytesPerOperation, [this](Call& later) { advance(later); });
   }
 }
 

@@ -211,6 +211,10 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
   EXPECT_EQ(asked(), 128U) << "the values in flight are bounded";
   EXPECT_FALSE(session_.wants_read()) << "the arguments lie in the receive buffer";
   for (size_t answered = 0; answered < keys; ++answered) {
+    if (answered != 0 && answered % kPartsMax == 0) {
+      ASSERT_EQ(asked(), answered) << "other clients are served between the rounds";
+      session_.hub().begin_iteration();
+    }
     ASSERT_LT(answered, asked());
     service().answer_value(answered, std::to_string(answered));
   }
