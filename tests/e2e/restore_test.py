@@ -120,17 +120,18 @@ class TransferTest(RestoreCase):
     def test_writes_that_exist_only_as_hints_are_restored(self):
         nodes = self.start_source(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1})
         placement = Placement(self.source)
-        self.assertEqual({placement.replicas(f"key:{number}")[0] for number in range(20)}, set(nodes))
+        keys = [key for node in nodes for key in placement.keys("key", 12, lambda replicas: replicas == [node])]
+        self.client.mset(dict.fromkeys(keys[::2], "old"))
         for node in nodes[1:]:
             self.save(node)
             node.kill()
         self.source.wait_for_members(nodes[0], 1)
-        for number in range(40):
-            self.client.set(f"key:{number}", "new")
+        for key in keys:
+            self.client.set(key, "new")
         self.save(nodes[0])
         target = self.new_node()
         restore(target, self.backup)
-        self.assertEqual(connect(target).mget(f"key:{number}" for number in range(40)), ["new"] * 40)
+        self.assertEqual(connect(target).mget(keys), ["new"] * len(keys))
 
     def test_an_outdated_checkpoint_brings_back_nothing_that_was_deleted(self):
         nodes = self.start_source(3, {"tombstone-grace-ms": 200, "anti-entropy-interval-ms": 200})

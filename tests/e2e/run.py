@@ -4,6 +4,7 @@
 import argparse
 import concurrent.futures
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -54,7 +55,7 @@ def run_here(patterns, folder, files):
 
 
 def run_in_parallel(patterns, jobs, group):
-    """Runs each file in a process of its own. The output of the files that failed comes last."""
+    """Runs each file in a process of its own. The failures are repeated at the end."""
     def run(name):
         return subprocess.run([sys.executable, __file__, "--file", name, *patterns], check=False, text=True,
                               errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -69,14 +70,13 @@ def run_in_parallel(patterns, jobs, group):
             done = future.result()
             result = tally.of_closing_line(done.returncode, done.stdout)
             total += result
+            print(done.stdout, end="")
             if result.failed:
-                failures.append(done.stdout)
-            else:
-                print(done.stdout, end="")
+                failures.append(done.stdout[max(done.stdout.find(Result.separator1), 0):])
             print(f"[{number}/{len(names)}] {futures[future]}: {result}", flush=True)
     finally:
         pool.shutdown(cancel_futures=True)
-        print(*failures, sep="\n")
+        print(*failures, *re.findall(r"^(?:FAIL|ERROR): .*", "".join(failures), re.MULTILINE), sep="\n")
     return total
 
 
