@@ -221,6 +221,9 @@
   X(function_list_not_sent, "a library is sent without its list of functions")                     \
   X(flushed_script_returns, "the catalog accepts entries older than its last flush")               \
   X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")                 \
+  X(unpack_count_wraps, "unpack() accepts a range of 2^32 values")                                 \
+  X(script_stack_uncounted, "a script's stack does not count as memory")                           \
+  X(script_takes_reserve, "a large script leaves no memory for small ones")                        \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 namespace kindred::bug_bank {
