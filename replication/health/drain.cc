@@ -18,7 +18,7 @@ constexpr const char* kDrainCancelled =
 }  // namespace
 
 void Drain::can_stop(std::string node, uint64_t now_us, Done done) {
-  const auto reply = [done](const std::string& error, uint64_t) { done(error); };
+  const auto reply = [done = std::move(done)](const std::string& error, uint64_t) { done(error); };
   run({std::move(node), /*is_for_drain=*/false, now_us + kStopSurveyUs, reply}, now_us);
 }
 
@@ -97,11 +97,12 @@ void Drain::hand_over(bool is_forced, uint64_t now_us, Done done) {
     ports_.yield(true);
   }
   // A peer answers this survey after it has stopped forwarding requests to this node.
-  health_.survey(now_us + kStopSurveyUs, [this, is_forced, done, before = cancellations_](
-                                             const Reports&, uint64_t later_us) {
-    cancellations_ == before ? waiters_.push_back({is_forced, done, later_us})
-                             : done(kDrainCancelled);
-  });
+  health_.survey(now_us + kStopSurveyUs,
+                 [this, is_forced, done = std::move(done), before = cancellations_](
+                     const Reports&, uint64_t later_us) {
+                   cancellations_ == before ? waiters_.push_back({is_forced, done, later_us})
+                                            : done(kDrainCancelled);
+                 });
 }
 
 void Drain::on_progress(const Handover& left, uint64_t now_us) {

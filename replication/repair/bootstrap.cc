@@ -87,7 +87,8 @@ void ReplicaBootstrap::add_source_sets(uint16_t partition, std::span<const NodeI
   add({owners.begin(), owners.end()}, factor);
   // A removed replica may have been part of the quorums of any site.
   const size_t removed = factor - std::min(factor, owners.size());
-  for (core::SiteId site = 0; site < topology.sites().count(); ++site) {
+  const auto site_count = static_cast<core::SiteId>(topology.sites().count());
+  for (core::SiteId site = 0; site < site_count; ++site) {
     std::vector<NodeId> there(owners.begin(), owners.end());
     std::erase_if(there, [&](NodeId node) { return topology.sites().of(node) != site; });
     if (!there.empty() && there.size() < owners.size() && needs_writes_of(partition, site)) {

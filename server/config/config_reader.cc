@@ -156,7 +156,7 @@ void ConfigReader::check_ignored() const {
   for (const auto& [directive, name, where] : ignored_) {
     if (const std::string error = directive->check(config_.ignored.at(name), config_);
         !error.empty()) {
-      problems_.add("directive '" + name + "' " + error, where);
+      problems_.add(("directive '" + name + "' ").append(error), where);
     }
   }
 }

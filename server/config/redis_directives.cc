@@ -141,6 +141,7 @@ constexpr RedisDirective kRedisDirectiveGroups[] = {
 };
 
 /// The directives of mechanisms that Kindred does not have.
+// NOLINTBEGIN(bugprone-suspicious-missing-comma): each row lists several directives.
 constexpr std::string_view kMeaninglessDirectives[] = {
     // Snapshots and the append-only file.
     "aof-disable-auto-gc aof-load-broken aof-load-broken-max-size aof-load-corrupt-tail-max-size "
@@ -203,6 +204,7 @@ constexpr std::string_view kMeaninglessDirectives[] = {
     "maxmemory-eviction-tenacity stream-idmp-duration stream-idmp-maxsize stream-node-max-bytes "
     "vset-force-single-threaded-execution",
 };
+// NOLINTEND(bugprone-suspicious-missing-comma)
 
 /// The directives of the modules that come with Redis 8. Other modules use MODULE.NAME.
 constexpr std::string_view kModulePrefixes[] = {"search-", "ts-", "bf-", "cf-"};

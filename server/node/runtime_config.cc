@@ -1,5 +1,7 @@
 #include "server/node/runtime_config.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -161,11 +163,12 @@ void RuntimeConfig::adopt_cluster_settings() {
                                   ? config::set_directive(*changed, name, {&value, 1})
                                   : "it is not a cluster-wide directive";
     if (!error.empty()) {
-      context_.log.warning("Ignoring the cluster's value of " + name + ": " + error);
+      context_.log.warning(fmt::format("Ignoring the cluster's value of {}: {}", name, error));
     } else if (const std::string before = config::find_directive(name)->value.print(*config_);
                before != value) {
-      context_.log.notice("Using " + name + " " + value + " instead of " + before +
-                          ", because CONFIG SET has set it for the whole cluster");
+      context_.log.notice(fmt::format(
+          "Using {} {} instead of {}, because CONFIG SET has set it for the whole cluster", name,
+          value, before));
     }
   }
   config_ = std::move(changed);

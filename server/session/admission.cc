@@ -31,6 +31,12 @@ bool is_allowed_on_sentinel_port(const commands::CommandSpec& spec) {
   return spec.group == "sentinel" || std::ranges::count(kNames, spec.name) != 0;
 }
 
+/// A joining node does not know the cluster's users yet, so it also refuses the local commands
+/// whose effects would outlast the join.
+bool is_allowed_before_join(const commands::CommandSpec& spec) {
+  return !spec.needs_cluster && spec.group != "scripting" && spec.name != "client|pause";
+}
+
 /// Without this limit, anonymous clients could fill maxmemory-clients and get others disconnected.
 bool exceeds_sentinel_subscriptions(Session& session, const commands::CommandSpec& spec,
                                     std::span<const std::string_view> args) {
@@ -214,9 +220,7 @@ std::string admit_request(Session& session, const commands::CommandSpec* spec,
            "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
            "in this context";
   }
-  // A joining node does not know the cluster's users yet, so nothing may outlast the join.
-  if (!session.hub().gateway().ready() &&
-      (spec->needs_cluster || spec->group == "scripting" || spec->name == "client|pause")) {
+  if (!session.hub().gateway().ready() && !is_allowed_before_join(*spec)) {
     return "LOADING Kindred is forming or joining a cluster";
   }
   if (session.hub().is_stopping() &&

@@ -32,8 +32,9 @@ def cache_dir():
 
 def configure():
     subprocess.run(["cmake", "-G", "Ninja", "-S", str(ROOT), "-B", str(BUILD), "-DCMAKE_BUILD_TYPE=Release",
-                    "-DCMAKE_UNITY_BUILD=ON", "-DKINDRED_BENCH=OFF", "-Wno-dev",
-                    "--log-level=WARNING"], check=True, stdout=subprocess.DEVNULL)
+                    "-DCMAKE_UNITY_BUILD=ON", "-DKINDRED_BENCH=OFF", "-DCMAKE_C_COMPILER=clang",
+                    f"-DCMAKE_CXX_COMPILER={PARSER}", "-Wno-dev", "--log-level=WARNING"],
+                   check=True, stdout=subprocess.DEVNULL)
 
 
 def checks():

@@ -148,7 +148,8 @@ void WriteHints::note_missed_sites(CoordinatedOp& op, size_t record_bytes) {
 
 void WriteHints::add_writes_in_flight(core::SiteBacklogs* sites) const {
   const core::Sites& all = core_.topology.sites();
-  for (core::SiteId site = core::kLocalSite + 1; site < all.count(); ++site) {
+  const auto site_count = static_cast<core::SiteId>(all.count());
+  for (core::SiteId site = core::kLocalSite + 1; site < site_count; ++site) {
     core::SiteBacklog& backlog = (*sites)[all.name(site)];
     const auto is_there = [&](NodeId node) { return all.of(node) == site; };
     for (const SettlingWrite& write : settling_) {

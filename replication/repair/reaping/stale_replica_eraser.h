@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "replication/core/shard_core.h"
+#include "replication/ports/key_cursor.h"
 
 namespace kindred::repair {
 

@@ -153,6 +153,7 @@ void read_fields(const StringSource& string, std::string_view program, Outcome* 
     return;
   }
   std::vector<BitfieldResult> results;
+  results.reserve(fields.size());
   for (const BitfieldOp& field : fields) {
     results.push_back(field_at(string, field));
   }

@@ -1,4 +1,5 @@
 #include "protocol/command/errors.h"
+#include "server/session/call.h"
 
 namespace kindred::commands {
 

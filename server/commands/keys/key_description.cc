@@ -35,6 +35,7 @@ std::string context_in_words(const ClientContext& context, const session::RingVi
     note(context.floor);
   }
   std::vector<std::string> writers;
+  writers.reserve(newest.size());
   for (const auto& [node, stamp] : newest) {
     writers.push_back("through " + node + " up to " + write_time_text(stamp));
   }

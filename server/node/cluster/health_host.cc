@@ -59,7 +59,8 @@ void HealthHost::receive(NodeId from, const health::HealthMessage& message) {
 void HealthHost::can_stop(worker::Requester requester, std::string node) {
   const auto reply =
       std::bind_front(&worker::WorkerPool::reply_status, &context_.workers, requester);
-  sample([=, this] { drain_.can_stop(node, io::Loop::mono_us(), reply); });
+  sample(
+      [this, reply, node = std::move(node)] { drain_.can_stop(node, io::Loop::mono_us(), reply); });
 }
 
 void HealthHost::drain(worker::Requester requester, bool is_forced) {
@@ -85,7 +86,7 @@ void HealthHost::announce_stop(std::function<void()> done) {
     return done();
   }
   health_.survey(io::Loop::mono_us() + kStopAnnouncementUs,
-                 [done](const health::Reports&, uint64_t) { done(); });
+                 [done = std::move(done)](const health::Reports&, uint64_t) { done(); });
   refresh();
 }
 
@@ -110,7 +111,7 @@ void HealthHost::sample(std::function<void()> then) {
   }
   context_.workers.gather<Sample>(
       [](worker::Worker& worker, const auto& answer) { answer(sample_of(worker)); },
-      [this, then](const std::vector<Sample>& parts) {
+      [this, then = std::move(then)](const std::vector<Sample>& parts) {
         Sample sum;
         for (const Sample& part : parts) {
           sum.refuses_writes |= part.refuses_writes;

@@ -5,6 +5,7 @@
 
 #include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/health_host.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/report/activity_sampler.h"
 
 namespace kindred::node {

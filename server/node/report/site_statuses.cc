@@ -30,7 +30,8 @@ std::vector<report::SiteStatus> site_statuses(const membership::Membership& memb
     site.bytes_sent += traffic.bytes_sent;
     site.bytes_received += traffic.bytes_received;
   }
-  for (core::SiteId id = 0; id < sites.count(); ++id) {
+  const auto site_count = static_cast<core::SiteId>(sites.count());
+  for (core::SiteId id = 0; id < site_count; ++id) {
     report::SiteStatus& site = statuses[id];
     site.name = sites.name(id);
     if (const auto found = backlogs.find(site.name); found != backlogs.end()) {

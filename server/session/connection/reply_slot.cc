@@ -4,6 +4,7 @@
 
 #include "replication/base/assert.h"
 #include "server/session/service/token.h"
+#include "server/session/task.h"
 
 namespace kindred::session {
 

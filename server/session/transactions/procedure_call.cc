@@ -280,15 +280,15 @@ bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
 void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
   const bool is_busy =
       outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
-  if (is_busy && input_->request.predecessor != 0) {
-    // The script that made the leader reply BUSY may be an earlier command in this client's own
-    // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
-    continue_as_first(call, &ProcedureCall::resend);
-  } else if ((outcome.code == OutcomeCode::kLocksLost ||
-              outcome.code == OutcomeCode::kNoQuorumWrite) &&
-             resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome)) {
-    // This read-only command may have failed because the leader changed. Retry it once atomically
-    // before falling back to reading key by key.
+  // The script that made the leader reply BUSY may be an earlier command in this client's own
+  // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
+  const bool may_be_behind_own_script = is_busy && input_->request.predecessor != 0;
+  // A read-only command may have failed because the leader changed. Retry it once atomically before
+  // falling back to reading key by key.
+  const bool may_have_lost_leader =
+      (outcome.code == OutcomeCode::kLocksLost || outcome.code == OutcomeCode::kNoQuorumWrite) &&
+      resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome);
+  if (may_be_behind_own_script || may_have_lost_leader) {
     continue_as_first(call, &ProcedureCall::resend);
   } else if (!is_busy && may_fall_back(outcome)) {
     hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;

@@ -280,6 +280,7 @@ SeenWrites Oracle::with_covered(uint32_t key, const SeenWrites& seen_writes,
   for (uint32_t word = 0; candidates != nullptr && word <= dots.size() / 64; ++word) {
     for (uint64_t left = candidates->word(word) & ~all->word(word); left != 0; left &= left - 1) {
       const uint32_t number = word * 64 + static_cast<uint32_t>(__builtin_ctzll(left));
+      // A step that touches several keys may have brought the numbers of another key's dots.
       if (number < dots.size() && covers(context, dots[number].dot)) {
         all->add(number);
       }
