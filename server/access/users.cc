@@ -185,12 +185,11 @@ bool commit_users(const Users& users, std::span<const std::string> names,
         std::ranges::lower_bound(changed, name, {}, &membership::CommittedUser::name);
     if (position != changed.end() && position->name == name) {
       *position = std::move(entry);
-    } else {
+    } else if (changed.size() < membership::kUsersMax) {
       changed.insert(position, std::move(entry));
+    } else {
+      return false;
     }
-  }
-  if (changed.size() > membership::kUsersMax) {
-    return false;
   }
   *committed = std::move(changed);
   return true;

@@ -6,12 +6,15 @@
 #include <unistd.h>
 
 #include <boost/locale/utf.hpp>
+#include <chrono>
 #include <cstdio>
 #include <ctime>
 #include <nlohmann/json.hpp>
 
 namespace kindred::logging {
 namespace {
+
+constexpr size_t kMessageBytesMax = 16'384;
 
 struct LevelStyle {
   std::string_view name;
@@ -124,11 +127,25 @@ void Log::append(std::string_view line) {
 }
 
 void Log::write(config::LogVerbosity level, std::string_view text) {
-  constexpr size_t kMessageBytesMax = 16'384;
   if (level >= level_.load()) {
     const std::string shown = std::string(text.substr(0, kMessageBytesMax)) +
                               (text.size() > kMessageBytesMax ? "..." : "");
     append(is_json_ ? json_line(style_of(level).name, shown) : text_line(level, shown));
+  }
+}
+
+void Log::write_limited(config::LogVerbosity level, std::string_view text) {
+  if (level < level_.load()) {
+    return;
+  }
+  constexpr auto kWithinLimits = access::RateMeter::Over::kNothing;
+  const auto now_us = static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch() /
+                                            std::chrono::microseconds(1));
+  if (limited_messages_.take({.requests = 1000, .bytes = 128 << 10},
+                             std::min(text.size(), kMessageBytesMax), now_us) == kWithinLimits) {
+    write(level, text);
+  } else if (limit_warnings_.take({.requests = 1}, 0, now_us) == kWithinLimits) {
+    warning("Omitting messages of scripts and about closed clients, because there are too many");
   }
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/access/rate_meter.h"
 #include "server/config/config.h"
 
 namespace spdlog {
@@ -34,6 +35,9 @@ class Log {
   void debug(std::string_view text) { write(config::LogVerbosity::kDebug, text); }
   void notice(std::string_view text) { write(config::LogVerbosity::kNotice, text); }
   void warning(std::string_view text) { write(config::LogVerbosity::kWarning, text); }
+  /// Writes a message that clients can cause at will. So that they cannot fill the disk, messages
+  /// beyond 1,000 or 128 KB a second are replaced by one warning.
+  void write_limited(config::LogVerbosity level, std::string_view text);
   /// Records a destructive command as a notice, whatever the log level is.
   void audit(std::string_view user, std::string_view address, uint8_t database,
              std::string_view command);
@@ -49,6 +53,8 @@ class Log {
   std::atomic<config::LogVerbosity> level_;
   const std::string file_;
   const bool is_json_;
+  access::RateMeter limited_messages_;
+  access::RateMeter limit_warnings_;
   std::mutex mutex_;  // Guards `logger_`.
   std::shared_ptr<spdlog::logger> logger_;
 };

@@ -184,7 +184,7 @@ void Node::make_workers() {
       membership_,   health_, *queries_,       *cluster_reporter_, keyspaces_, notifications_,
       *checkpoints_, users_,  runtime_config_, *status_,           *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
-    log_.write(static_cast<config::LogVerbosity>(level), text);
+    log_.write_limited(static_cast<config::LogVerbosity>(level), text);
   };
   for (uint8_t i = 0; i < workers_.size(); ++i) {
     worker::Worker& worker = workers_.add(

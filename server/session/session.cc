@@ -183,6 +183,7 @@ void Session::process() {
   }
   info_.last_active_ms = hub_.gateway().now_ms();
   const auto begin = std::chrono::steady_clock::now();
+  turn_end_us_ = 0;
   stalled_ = !run();
   if (!schedule_.waits_for_capacity[kSiteLane]) {
     hub_.flow().revoke(flow_share_);  // Other stalls can last as long as the client likes.
@@ -246,11 +247,16 @@ bool Session::reserve_command(std::span<const std::string_view> args, bool retur
          hub_.flow().admit(*this, bytes + transaction_.queued_bytes());
 }
 
-/// If the session has used up its budget of requests and has more to do, pauses it until the
-/// next event loop iteration so that other clients can run, and returns true.
+/// If the session has used up its budget of requests or time and has more to do, pauses it until
+/// the next event loop iteration so that other clients can run, and returns true.
 bool Session::yield_if_over_budget() {
-  const bool has_more = reader_.buffered_bytes() > 0 || transaction_.running();
-  if (reader_.has_budget() || !has_more) {
+  constexpr uint64_t kTurnUs = 10'000;
+  if (reader_.buffered_bytes() == 0 && !transaction_.running()) {
+    return false;
+  }
+  const uint64_t now_us = hub_.service().precise_us();
+  turn_end_us_ = turn_end_us_ == 0 ? now_us + kTurnUs : turn_end_us_;
+  if (reader_.has_budget() && now_us < turn_end_us_) {
     return false;
   }
   reader_.renew_budget();

@@ -269,6 +269,7 @@ class Session final : private resp::LargeBulkSender {
   uint32_t outstanding_ = 0;  // The number of outstanding service requests.
   /// The nesting depth of handler calls. Replies move to the output only at depth 0.
   uint16_t depth_ = 0;
+  uint64_t turn_end_us_ = 0;  // When the current process() must yield, or 0 if not yet decided.
   uint8_t database_ = 0;
   /// Whether to keep reading the socket until the current command replies, so that a disconnect is
   /// noticed.

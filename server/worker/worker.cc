@@ -192,7 +192,8 @@ void Worker::close_idle_clients() {
 void Worker::client_closed(std::string_view reason) {
   state_.shared.client_count.fetch_sub(1, std::memory_order_relaxed);
   if (!reason.empty()) {
-    state_.node.log.notice("Client closed: " + std::string(reason));
+    state_.node.log.write_limited(config::LogVerbosity::kNotice,
+                                  "Client closed: " + std::string(reason));
   }
 }
 

@@ -104,6 +104,12 @@ class HostileArgumentsTest(unittest.TestCase):
         self.client.eval("redis.log(redis.LOG_WARNING, ARGV[1])", 0, b"<\n\x1b\xff\xc2\x9b\xc3\xa9>")
         self.assertIn(r"<\n\x1b\xff\xc2\x9bé>", self.node.log())
 
+    def test_a_script_cannot_flood_the_log(self):
+        with Cluster(1) as cluster:
+            connect(cluster.nodes[0]).eval("for i = 1, 1e5 do redis.log(redis.LOG_WARNING, ('x'):rep(500)) end", 0)
+            self.assertIn("Omitting messages of scripts", cluster.nodes[0].log())
+            self.assertLess(len(cluster.nodes[0].log()), 5 * MB)
+
     def test_eval_and_script_load_work_when_the_cache_is_full(self):
         pipeline = self.client.pipeline(transaction=False)
         for number in range(10_000):

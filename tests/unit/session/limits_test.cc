@@ -187,6 +187,24 @@ TEST_F(LimitsTest, ALongPipelineYields) {
   EXPECT_EQ(hub().stats().commands_processed, before + kCommands);
 }
 
+TEST_F(LimitsTest, SlowCommandsYieldEarlier) {
+  worker_.service().set_step_ms(1);
+  const std::string commands = repeated(line("COMMAND COUNT"), 200);
+  for (const std::string& input : {commands, line("MULTI") + commands + line("EXEC")}) {
+    const uint64_t before = hub().stats().commands_processed;
+    std::ranges::copy(input, session_.writable(input.size()).data());
+    session_.commit(input.size());
+    session_.process();
+    int turns = 1;
+    for (; hub().any_yields(); ++turns) {
+      hub().begin_iteration();
+      hub().resume();
+    }
+    EXPECT_GE(hub().stats().commands_processed, before + 200);
+    EXPECT_GT(turns, 5);
+  }
+}
+
 TEST_F(LimitsTest, AHalfClosedClientGetsAllReplies) {
   const std::string value(700'000, 'v');
   talk(session_, request({"SET", "k", value}));

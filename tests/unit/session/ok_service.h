@@ -23,6 +23,8 @@ class OkService final : public session::NodeService {
   ~OkService() override;
 
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
+  /// Makes each reading of the precise clock advance the time, as if commands were slow.
+  void set_step_ms(uint64_t step_ms) { step_ms_ = step_ms; }
   void set_ready(bool ready) { ready_ = ready; }
   bool stopped() const { return stopped_; }
   /// Sets the client address that CLUSTER commands report for this node.
@@ -99,6 +101,7 @@ class OkService final : public session::NodeService {
   std::vector<NodeId> advertised_nodes() override;
   uint64_t cluster_now_ms() override { return now_ms_; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
+  uint64_t precise_us() override { return (now_ms_ += step_ms_) * 1000; }
   void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }
   uint64_t pause_ends_ms() const { return pause_ends_ms_; }
   bool ready() override { return ready_; }
@@ -125,6 +128,7 @@ class OkService final : public session::NodeService {
   std::list<std::unique_ptr<Queued>> queue_;
   types::Resolve resolve_ = [](auto&&...) { return false; };
   Stamp last_stamp_ = 0;
+  uint64_t step_ms_ = 0;
   uint64_t now_ms_ = 1'700'000'000'000;
   uint64_t pause_ends_ms_ = 0;
   uint64_t last_save_s_ = now_ms_ / 1000;
