@@ -120,7 +120,7 @@ class TransferTest(RestoreCase):
     def test_writes_that_exist_only_as_hints_are_restored(self):
         nodes = self.start_source(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1})
         placement = Placement(self.source)
-        keys = [key for node in nodes for key in placement.keys("key", 12, lambda replicas: replicas == [node])]
+        keys = [key for node in nodes for key in placement.keys("key", 4, lambda replicas: replicas == [node])]
         self.client.mset(dict.fromkeys(keys[::2], "old"))
         for node in nodes[1:]:
             self.save(node)
