@@ -4,6 +4,7 @@ docs/design/build.md describes the stages. The last line of output is 'N passed,
 non-zero if anything failed.
 """
 
+import concurrent.futures
 import json
 import os
 import shutil
@@ -149,8 +150,9 @@ def stage_simulator(log, factor=1):
     """Simulates a cluster with faults for 380 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
-    return sum((simulate(log, "release", ["--seeds", seeds * factor, "--seconds", 30, *clients])
-                for seeds, clients in SIMULATOR_RUNS), Tally())
+    runs = [["--seeds", seeds * factor, "--seconds", 30, *clients] for seeds, clients in SIMULATOR_RUNS]
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        return sum(pool.map(lambda arguments: simulate(log, "release", arguments), runs), Tally())
 
 
 def stage_simulator_long(log):
