@@ -1,4 +1,4 @@
-if(KINDRED_FUZZ)
+if(KINDRED_FUZZ OR KINDRED_TESTS)
   add_subdirectory(fuzz)
 endif()
 if(NOT KINDRED_TESTS)

@@ -247,7 +247,8 @@ RingFields read_ring(ByteReader& reader) {
   ring.replicas = reader.u32();
   ring.list_length = reader.u32();
   const uint64_t owner_count = uint64_t{ring.partition_count} * ring.list_length;
-  if (owner_count > reader.remaining() / sizeof(NodeId)) {
+  if (ring.partition_count > size_t{kSlotCount} * kLayersMax ||
+      owner_count > reader.remaining() / sizeof(NodeId)) {
     reader.fail();
     return {};
   }

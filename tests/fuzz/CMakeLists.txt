@@ -1,17 +1,19 @@
 # libFuzzer programs: one folder for each decoder and its corpus. Run them with `./kindred fuzz`.
-if(NOT KINDRED_FUZZ)
-  return()
-endif()
-
+# Other builds only compile them, so that a change to a decoder's interface is noticed at once.
 add_custom_target(fuzzers)
 
 # kindred_fuzzer(NAME SOURCES ... DEPENDS ...): tests/fuzz/<folder>/corpus is its seed corpus.
 function(kindred_fuzzer name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPENDS" ${ARGN})
-  add_executable(${name} ${ARG_SOURCES})
+  if(KINDRED_FUZZ)
+    add_executable(${name} ${ARG_SOURCES})
+    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+    target_compile_options(${name} PRIVATE -fsanitize=fuzzer)
+  else()
+    add_library(${name} OBJECT ${ARG_SOURCES})
+    target_compile_options(${name} PRIVATE -O0)
+  endif()
   target_link_libraries(${name} PRIVATE ${ARG_DEPENDS})
-  target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-  target_compile_options(${name} PRIVATE -fsanitize=fuzzer)
 endfunction()
 
 file(GLOB decoders ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)

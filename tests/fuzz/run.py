@@ -51,8 +51,8 @@ def fuzz(name, program, kept, seconds):
     for folder in (grown, findings):
         folder.mkdir(parents=True, exist_ok=True)
     words = [f"-dict={path}" for path in kept.parent.glob("*.dict")]
-    command = [program, *words, f"-max_total_time={seconds}", "-rss_limit_mb=2048", "-timeout=10",
-               "-print_final_stats=1", f"-artifact_prefix={findings}/", grown]
+    command = [program, *words, f"-max_total_time={seconds}", "-rss_limit_mb=2048", "-malloc_limit_mb=128",
+               "-timeout=10", "-print_final_stats=1", f"-artifact_prefix={findings}/", grown]
     if kept.is_dir():
         command.append(kept)
     print(f"== {name}: {seconds} s", flush=True)

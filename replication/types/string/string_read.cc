@@ -187,12 +187,12 @@ void evaluate_string_query(const StringQuery& query, const Sibling* found, Outco
     outcome->code = OutcomeCode::kWrongType;
     return;
   }
-  using What = StringQuery::What;
-  if (found == nullptr && query.what == What::kBitPosition) {
+  using Kind = StringQuery::What;
+  if (found == nullptr && query.what == Kind::kBitPosition) {
     outcome->integer = query.is_set_wanted ? -1 : 0;
     return;
   }
-  if (found == nullptr && query.what != What::kRange && query.what != What::kBitfield) {
+  if (found == nullptr && query.what != Kind::kRange && query.what != Kind::kBitfield) {
     outcome->integer = 0;
     return;
   }

@@ -51,7 +51,7 @@ void check(std::string_view text) {
   require(whole.is_refused || !parts.is_refused);
   require(whole.requests.size() == parts.requests.size());
   console::Batch batch;
-  require(!console::parse_batch(text, /*databases=*/16, {}, &batch).empty() ||
+  require(!console::parse_batch(text, {}, /*databases=*/16, &batch).empty() ||
           batch.count <= console::Batch::kCommandsMax);
   access::Users users;
   users.put(access::User("default"));  // This user is disabled, so a login is required.
