@@ -67,7 +67,7 @@ bool refused(bool ours) {
   return error != 0;
 }
 
-void tell(const char* format, ...) {
+[[gnu::format(printf, 1, 2)]] void tell(const char* format, ...) {
   static const char* const journal = std::getenv("KINDRED_SHIM_JOURNAL");
   if (journal == nullptr) {
     return;
