@@ -133,9 +133,17 @@ TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
     return (from == 1 && leader_body<AppendRequest>(message) != nullptr) ||
            (to == 1 && std::holds_alternative<Replicate>(message));
   };
-  delay([](const Message& message) { return leader_body<VoteReply>(message) != nullptr; });
+  bool has_voted = false;
+  delay([&](const Message& message) {
+    const VoteReply* vote = leader_body<VoteReply>(message);
+    has_voted |= vote != nullptr && vote->term != 0;
+    return vote != nullptr;
+  });
   shard(1).yield();
-  pass_ms(10);
+  for (int ticks = 0; !has_voted; ++ticks) {
+    ASSERT_LT(ticks, 100) << "the leader does not hand over";
+    pass_ms(10);
+  }
   expect_serial_with_set(token);
 }
 
