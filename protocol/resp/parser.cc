@@ -235,6 +235,9 @@ ParseStatus RequestParser::next(Request& request) {
     if (!args_.empty()) {
       return finish_request(request);
     }
+    if (exceeds_request_limit(pos_ - begin_)) {  // An empty request is skipped, but has a size too.
+      return close_too_long();
+    }
   }
 }
 
