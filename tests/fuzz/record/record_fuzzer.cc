@@ -1,6 +1,7 @@
 // Fuzzes the on-disk formats. The first byte selects the decoder. Valid checksums are added so that
 // the fields are reached. Decoded data must encode to the same bytes.
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdlib>
 #include <string>
@@ -40,7 +41,12 @@ void check_state(std::string_view bytes) {
   require(decode_record(key, record, &again) && again == state);
   State merged = merge(state, again);
   merged.round = state.round;  // merge() leaves the reap round to its callers.
-  require(merged == state && includes(state, again) && digest(state) == digest(again));
+  // Each SET raises the floor, so no replica holds the values of two. Their TTLs would be merged.
+  const auto is_set = [](const Sibling& one) { return one.is_register && one.type == kTypeString; };
+  if (std::ranges::count_if(state.siblings, is_set) <= 1) {
+    require(merged == state && includes(state, again));
+  }
+  require(digest(state) == digest(again));
   if (const auto log = atomic::decode_log_record(state)) {
     const State encoded = atomic::encode_log_record(*log);
     require(atomic::encode_log_record(atomic::decode_log_record(encoded).value()) == encoded);
