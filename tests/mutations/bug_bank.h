@@ -223,6 +223,7 @@
   X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")                 \
   X(unpack_count_wraps, "unpack() accepts a range of 2^32 values")                                 \
   X(script_stack_uncounted, "a script's stack does not count as memory")                           \
+  X(script_stack_unbounded, "nested library calls can overflow the stack of a script")             \
   X(script_takes_reserve, "a large script leaves no memory for small ones")                        \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 

@@ -20,8 +20,7 @@ namespace kindred::scripting {
 
 namespace {
 
-/// The stack size of a fiber. It is enough for the deepest recursion that Lua allows. Only pages
-/// that are touched use memory.
+/// The stack size of a fiber. Only pages that are touched use memory.
 constexpr size_t kStackBytes = size_t{8} << 20;
 
 }  // namespace

@@ -18,6 +18,9 @@ namespace {
 constexpr auto kScriptTimeSlice = std::chrono::milliseconds(1);
 /// The number of Lua instructions between checks of the time slice.
 constexpr int kInstructionsPerCheck = 250;
+/// Each library function limits its own recursion, but callbacks and error handlers can nest them.
+/// The rest of the fiber's 8 MB is a margin for the frames between two checks.
+constexpr size_t kUsableStackBytes = size_t{6} << 20;
 /// Larger buffers are freed after use.
 constexpr size_t kKeptBufferBytesMax = size_t{16} << 10;
 
@@ -314,9 +317,11 @@ void ScriptRunner::pause(lua_State* lua, Pause reason) {
 void ScriptRunner::check_time_slice(lua_State* lua) {
   spent_ = 0;
   for (; fiber_.depth_bytes() > stack_bytes_; stack_bytes_ += kStackStepBytes) {
-    if (!engine_.has_room(used_bytes_, kStackStepBytes)) {
+    const bool is_too_deep = stack_bytes_ >= kUsableStackBytes;
+    if (is_too_deep || !engine_.has_room(used_bytes_, kStackStepBytes)) {
       stack_bytes_ = SIZE_MAX;  // This makes close() release the stack.
-      fail(ScriptEngine::kOutOfMemory);
+      fail(is_too_deep ? "stack overflow: the script nests calls of library functions too deeply"
+                       : ScriptEngine::kOutOfMemory);
     }
     charge(kStackStepBytes);
   }

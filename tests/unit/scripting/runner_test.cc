@@ -338,6 +338,18 @@ TEST_F(RunnerTest, TheStackCountsAsMemory) {
   EXPECT_GT(engine_.memory_bytes(), 400'000U);
 }
 
+TEST_F(RunnerTest, NestedRecursionsDoNotOverflowTheStack) {
+  // An error handler that fails is called again, on top of the frames that raised the error.
+  for (const std::string call :
+       {"cjson.encode(t)", "cjson.decode(('['):rep(1001))", "cmsgpack.unpack(('\\145'):rep(2001))",
+        "('a'):rep(6000):find(('a?'):rep(6000))"}) {
+    EXPECT_THAT(run("local t = {} t.t = t xpcall(error, function() return " + call + " end)"),
+                HasSubstr("nests calls of library functions too deeply"))
+        << call;
+  }
+  EXPECT_EQ(run("return 1"), ":1\r\n");
+}
+
 TEST_F(RunnerTest, AWeakTableThatShrinksStillMakesAWholeReply) {
   const std::string reply =
       run("local weak, kept = setmetatable({}, {__mode = 'v'}), {} "
