@@ -60,7 +60,7 @@ class ScriptEngine {
   Log log_;
   Ticker ticker_;
   size_t memory_bytes_ = 0;
-  /// Limits the rate of syntax checks. Each check advances it by a multiple of its duration.
+  /// A token bucket that limits the time spent on syntax checks: the time at which it is full.
   std::chrono::steady_clock::time_point checks_paid_;
   std::vector<ScriptRunner*> idle_;  // The most recently used runner is last.
   std::vector<std::unique_ptr<ScriptRunner>> runners_;

@@ -18,8 +18,9 @@ namespace {
 constexpr auto kScriptTimeSlice = std::chrono::milliseconds(1);
 /// The number of Lua instructions between checks of the time slice.
 constexpr int kInstructionsPerCheck = 250;
-/// Each library function limits its own recursion, but callbacks and error handlers can nest them.
-/// The rest of the fiber's 8 MB is a margin for the frames between two checks.
+/// A script fails beyond this depth of its 8 MB stack. The recursion limits of single functions are
+/// not enough, because a callback or error handler can start one recursion inside another. The
+/// remaining 2 MB are a margin, because the depth is not checked at every call.
 constexpr size_t kUsableStackBytes = size_t{6} << 20;
 /// Larger buffers are freed after use.
 constexpr size_t kKeptBufferBytesMax = size_t{16} << 10;

@@ -41,7 +41,8 @@ void check_state(std::string_view bytes) {
   require(decode_record(key, record, &again) && again == state);
   State merged = merge(state, again);
   merged.round = state.round;  // merge() leaves the reap round to its callers.
-  // Each SET raises the floor, so no replica holds the values of two. Their TTLs would be merged.
+  // A SET replaces the value of any earlier SET, so no replica holds two such values. If the input
+  // has two, merge() may copy a TTL from one to the other, and so change the state.
   const auto is_set = [](const Sibling& one) { return one.is_register && one.type == kTypeString; };
   if (std::ranges::count_if(state.siblings, is_set) <= 1) {
     require(merged == state && includes(state, again));
