@@ -18,13 +18,6 @@
 
 namespace kindred::scripting {
 
-namespace {
-
-/// The stack size of a fiber. Only pages that are touched use memory.
-constexpr size_t kStackBytes = size_t{8} << 20;
-
-}  // namespace
-
 struct Fiber::Contexts {
   boost::context::fiber inside;
   boost::context::fiber outside;

@@ -10,6 +10,9 @@ namespace kindred::scripting {
 /// thread-safe.
 class Fiber {
  public:
+  /// The stack size of a fiber. Only pages that are touched use memory.
+  static constexpr size_t kStackBytes = size_t{8} << 20;
+
   /// `body` starts at the first resume(), and must not throw.
   explicit Fiber(std::function<void()> body);
   /// The fiber must either never have been resumed or have finished.

@@ -18,10 +18,10 @@ namespace {
 constexpr auto kScriptTimeSlice = std::chrono::milliseconds(1);
 /// The number of Lua instructions between checks of the time slice.
 constexpr int kInstructionsPerCheck = 250;
-/// A script fails beyond this depth of its 8 MB stack. The recursion limits of single functions are
-/// not enough, because a callback or error handler can start one recursion inside another. The
-/// remaining 2 MB are a margin, because the depth is not checked at every call.
-constexpr size_t kUsableStackBytes = size_t{6} << 20;
+/// A script fails beyond this depth of its stack. The recursion limits of single functions are not
+/// enough, because a callback or error handler can start one recursion inside another. The last
+/// quarter is a margin, because the depth is not checked at every call.
+constexpr size_t kUsableStackBytes = Fiber::kStackBytes / 4 * 3;
 /// Larger buffers are freed after use.
 constexpr size_t kKeptBufferBytesMax = size_t{16} << 10;
 
