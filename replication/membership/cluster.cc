@@ -46,7 +46,10 @@ bool are_valid(const std::vector<CommittedUser>& users) {
 bool are_valid(const std::vector<CommittedSetting>& settings) {
   return settings.size() <= kSettingsMax &&
          std::ranges::adjacent_find(settings, std::greater_equal(), &CommittedSetting::name) ==
-             settings.end();
+             settings.end() &&
+         std::ranges::all_of(settings, [](const CommittedSetting& setting) {
+           return setting.name.size() <= kNameBytesMax && setting.value.size() <= kNameBytesMax;
+         });
 }
 
 bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {

@@ -175,6 +175,9 @@ bool commit_users(const Users& users, std::span<const std::string> names,
                   std::vector<membership::CommittedUser>* committed) {
   std::vector<membership::CommittedUser> changed = *committed;
   for (const std::string& name : names) {
+    if (!is_user_name(name)) {
+      continue;  // ACL DELUSER accepts any name, but no node can have such a user.
+    }
     const auto user = users.find(name);
     membership::CommittedUser entry{name, user != nullptr ? user->rules_text() : std::string()};
     if (entry.name.size() > membership::kNameBytesMax ||

@@ -119,6 +119,12 @@ class ChangeOfRightsTest(unittest.TestCase):
     def change(self, rules):
         self.admin.execute_command("ACL", "SETUSER", *rules.split())
 
+    def test_deleting_a_user_without_a_name_leaves_the_configuration_changeable(self):
+        for node in self.cluster.nodes[1:]:
+            self.assertEqual(connect(node).execute_command("ACL", "DELUSER", ""), 0)
+        self.change("app on >pw")
+        self.assertEqual(connect(self.cluster.nodes[2]).acl_users(), ["app", "default"])
+
     def test_an_acknowledged_change_holds_at_every_node(self):
         self.change("app on >pw ~* +@all")
         apps = [connect(node, username="app", password="pw") for node in self.cluster.nodes[:0:-1]]

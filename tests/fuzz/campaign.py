@@ -4,6 +4,7 @@ import collections
 import concurrent.futures
 import os
 import random
+import re
 import socket
 import threading
 import time
@@ -16,7 +17,9 @@ SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "abort_on_error=1:quarantine_size_mb=64",
     "UBSAN_OPTIONS": "abort_on_error=1:print_stacktrace=1",
 }
-SANITIZER_REPORTS = ("runtime error:", "Sanitizer")
+# A node closes a link if its peer sends something that it cannot decode. No client should be able to cause that.
+BAD_LOG_LINE = re.compile(r"runtime error:|Sanitizer|# Closed the link from .*: malformed")
+LOG_TAIL_CHARACTERS = 8000
 # A stall is measured in the node's processor time, so that a busy machine does not cause one.
 STALL_CPU_S = 4
 REPLY_TIMEOUT_S = 120
@@ -38,6 +41,20 @@ def encode(command):
 
 def describe(command):
     return " ".join(repr(word) if len(str(word)) < 20_000 else f"{word[:20]!r}...({len(word)} bytes)" for word in command)
+
+
+def log_excerpt(node):
+    """Returns the end of the node's log, or the part around its first bad line."""
+    log = node.log()
+    found = BAD_LOG_LINE.search(log)
+    end = found.start() + LOG_TAIL_CHARACTERS if found else len(log)
+    return log[max(0, end - 2 * LOG_TAIL_CHARACTERS):end]
+
+
+def check_logs(nodes):
+    for node in nodes:
+        if found := BAD_LOG_LINE.search(node.log()):
+            raise Finding(f"{node.name} logged {found[0]!r}")
 
 
 class Client:
@@ -107,6 +124,9 @@ class Campaign:
         """Returns a (node, step) pair for each client. step(client) runs one case."""
         raise NotImplementedError
 
+    def check_service(self, nodes):
+        """Raises an exception if the run has left the nodes unable to serve a new client."""
+
     def summary(self):
         """Describes what the run has covered."""
         raise NotImplementedError
@@ -120,9 +140,11 @@ class Campaign:
             steps = self.prepare(cluster.nodes)
             clients = [Client(node, f"{self.seed}/{number}") for number, (node, _) in enumerate(steps)]
             self._drive(cluster, zip(clients, (step for _, step in steps)), clients, seconds)
+            self.check_service(cluster.nodes)
             codes = cluster.stop()  # LeakSanitizer reports when a node exits.
-            if any(codes) or any(report in node.log() for node in cluster.nodes for report in SANITIZER_REPORTS):
-                raise Finding(f"the nodes exited with {codes}, or a sanitizer reported something")
+            check_logs(cluster.nodes)
+            if any(codes):
+                raise Finding(f"the nodes exited with {codes}")
             print(f"{sum(client.cases for client in clients)} cases; {self.summary()}; "
                   f"the longest stall took {self.longest_stall_s:.2f} s of processor time")
             return True
@@ -131,7 +153,7 @@ class Campaign:
                 for commands in client.recent:
                     print(f"-- client {number} at {client.node.name}:", *map(describe, commands), sep="\n")
             for node in cluster.nodes:
-                print(f"-- the log of {node.name}, which {node.condition()}:\n{node.log()[-8000:]}")
+                print(f"-- the log of {node.name}, which {node.condition()}:\n{log_excerpt(node)}")
             print(f"FOUND with --seed {self.seed}: {error!r}", flush=True)
             return False
         finally:
@@ -156,6 +178,7 @@ class Campaign:
                         running, min(left_s, PROGRESS_INTERVAL_S) if left_s > 0 else None, "FIRST_EXCEPTION")
                     for future in done:
                         future.result()
+                    check_logs(cluster.nodes)
                     print(f"{time.monotonic() - began:.0f} s: {sum(client.cases for client in clients)} cases", flush=True)
             except BaseException:
                 self._is_over.set()

@@ -7,9 +7,10 @@ import collections
 import hashlib
 import re
 
-from fuzz.campaign import Campaign
+from fuzz.campaign import REPLY_TIMEOUT_S, Campaign, Client
 from harness.clients import connect
 from harness.cluster import SECRET
+from harness.wait import wait_until
 
 # These commands stop the service on purpose, and only an administrator may run them.
 EXCLUDED = {"shutdown", "client|pause", *(f"ring|{name}" for name in ("drain", "leave", "recover", "remove", "replace", "replicas"))}
@@ -200,6 +201,16 @@ class Commands(Campaign):
         self._samples = {"serialized-value": [client.dump(key) for key in keys] + [client.function_dump()],
                          "context": ["", client.execute_command("DPUT", "string:small", "", "1")]}
         return [(node, self._step) for node in (*nodes, nodes[0])]
+
+    def check_service(self, nodes):
+        # FLUSHALL needs a vote of the members, and a script without declared keys needs the locks of what it touches.
+        writes = "".join(f"redis.call('SET', '{kind}:{size}', 'v') " for kind in TYPES for size in SIZES)
+        for node in nodes:
+            client = Client(node, 0)
+            for command in (["FLUSHALL"], ["EVAL", writes + "return redis.status_reply('OK')", 0]):
+                wait_until(lambda: (client.run([command]) or b"").startswith(b"+OK"), REPLY_TIMEOUT_S,
+                           f"{node.name} to execute {command[0]} after the run")
+            client.close()
 
     def summary(self):
         return f"{len(self._used)} of {len(self._table)} commands"

@@ -18,13 +18,29 @@ std::vector<PendingConfigChange> extract_if(std::vector<PendingConfigChange>& ch
   return extracted;
 }
 
+/// Applies a change, unless the result is invalid. Members reject every message that carries an
+/// invalid configuration, so a node that had voted for one could not take part in the next vote.
+std::string apply_if_valid(const PendingConfigChange& change, ClusterConfig* next) {
+  ClusterConfig changed = *next;
+  if (std::string error = change.apply(&changed); !error.empty()) {
+    return error;
+  }
+  if (!is_valid(changed)) {
+    return "ERR the cluster configuration cannot store this change; check that no name is empty "
+           "and that no name or value is longer than " +
+           std::to_string(kNameBytesMax) + " bytes";
+  }
+  *next = std::move(changed);
+  return {};
+}
+
 }  // namespace
 
 void ChangeQueue::apply(uint64_t current_epoch, ClusterConfig* next) {
   const ClusterConfig unchanged = *next;
   std::vector<std::pair<PendingConfigChange, std::string>> finished;
   for (PendingConfigChange& change : std::exchange(pending_changes_, {})) {
-    std::string error = change.apply(next);
+    std::string error = apply_if_valid(change, next);
     change.is_proposed = error.empty() && *next != unchanged;
     if (change.is_proposed) {
       pending_changes_.push_back(std::move(change));

@@ -208,9 +208,6 @@ void ChangeRequests::request_edit(ChangeToken token, ConfigEdit edit, LocalTime 
     std::string error = edit(next);
     if (error.empty() && next->keyspaces != before) {
       error = add_layers(next);
-      if (!error.empty()) {
-        next->keyspaces = before;
-      }
     }
     if (error.empty() && quorums_differ(before, next->keyspaces)) {
       // Give every partition a new epoch (version number), so that replicas reject requests from

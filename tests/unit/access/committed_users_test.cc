@@ -78,6 +78,23 @@ TEST(CommittedUsers, RoundTrip) {
   EXPECT_EQ(*elsewhere.find("app"), *users.find("app"));
 }
 
+TEST(CommittedUsers, ImpossibleNamesAreNotRecorded) {
+  std::vector<membership::CommittedUser> committed;
+  ASSERT_TRUE(commit_users(Users(), std::vector<std::string>{"", "a b"}, &committed));
+  EXPECT_TRUE(committed.empty());
+}
+
+TEST(CommittedUsers, RefusesMoreNamesThanTheLimit) {
+  std::vector<std::string> names;
+  while (names.size() < membership::kUsersMax) {
+    names.push_back(std::to_string(names.size()));
+  }
+  std::vector<membership::CommittedUser> committed;
+  ASSERT_TRUE(commit_users(Users(), names, &committed));
+  EXPECT_FALSE(commit_users(Users(), std::vector<std::string>{"one-more"}, &committed));
+  EXPECT_EQ(committed.size(), membership::kUsersMax);
+}
+
 TEST(CommittedUsers, OversizedCommitChangesNothing) {
   Users users;
   const std::string long_name(300, 'n');

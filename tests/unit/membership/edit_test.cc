@@ -59,6 +59,27 @@ TEST_F(Edits, AreCommittedAndKnownToAll) {
       2'000));
 }
 
+TEST_F(Edits, AnInvalidResultIsRefusedAndLaterEditsCommit) {
+  found();
+  const membership::ChangeRequests::ConfigEdit invalid[] = {
+      [](membership::ClusterConfig* next) {
+        next->users.push_back({"", "on"});
+        return std::string();
+      },
+      [](membership::ClusterConfig* next) {
+        next->settings.push_back({"name", std::string(membership::kNameBytesMax + 1, 'v')});
+        return std::string();
+      },
+  };
+  for (std::size_t node = 0; node < std::size(invalid); ++node) {
+    EXPECT_THAT(world_.change_outcome(node, world_.request_edit(node, invalid[node])),
+                StartsWith("ERR the cluster configuration cannot store this change"));
+  }
+  EXPECT_EQ(world_.change_outcome(2, put(2, with_resolver("a*"))), "ok");
+  EXPECT_TRUE(cluster_config(2).users.empty());
+  EXPECT_TRUE(cluster_config(2).settings.empty());
+}
+
 TEST_F(Edits, ConcurrentEditsBothApply) {
   found();
   const membership::ChangeToken first = put(0, with_resolver("a*"));
