@@ -15,7 +15,7 @@ namespace kindred::membership {
 
 /// A change that this node wants to include in the next cluster configuration.
 struct PendingConfigChange {
-  /// Applies the change and returns an empty string, or changes nothing and returns an error.
+  /// Applies the change and returns an empty string. After an error, the result is discarded.
   std::function<std::string(ClusterConfig*)> apply;
   std::function<void(std::string_view error, uint64_t epoch)> done;
   uint64_t deadline_us = 0;

@@ -205,6 +205,26 @@ TEST_F(LimitsTest, SlowCommandsYieldEarlier) {
   }
 }
 
+TEST_F(LimitsTest, ACommandThatTriesManyKeysYields) {
+  constexpr int kRounds = 4;
+  std::vector<std::string> words = {"LMPOP", std::to_string(kRounds * kPartsMax)};
+  for (size_t key = 0; key < kRounds * kPartsMax; ++key) {
+    words.push_back("k" + std::to_string(key));
+  }
+  words.emplace_back("LEFT");
+  const std::string input = request(words);
+  std::ranges::copy(input, session_.writable(input.size()).data());
+  session_.commit(input.size());
+  session_.process();
+  int turns = 1;
+  for (; hub().any_yields(); ++turns) {
+    hub().begin_iteration();
+    hub().resume();
+  }
+  EXPECT_GE(turns, kRounds);
+  EXPECT_EQ(talk(session_, line("PING")), "*-1\r\n+PONG\r\n");
+}
+
 TEST_F(LimitsTest, AHalfClosedClientGetsAllReplies) {
   const std::string value(700'000, 'v');
   talk(session_, request({"SET", "k", value}));
