@@ -52,7 +52,7 @@ std::string write_backup(const std::string& target, const std::string& engine,
                                                             {kScriptsFile, scripts},
                                                             {kBackupFile, marker}};
   for (const auto& [name, content] : files) {
-    error = error.empty() ? replace_file((temporary + "/").append(name), content) : error;
+    error = error.empty() ? replace_file(fs::path(temporary) / name, content) : error;
   }
   if (error.empty()) {
     fs::rename(temporary, target, failure);
