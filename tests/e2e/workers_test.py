@@ -15,12 +15,13 @@ from redis_tools_test import benchmark
 
 WORKERS = 3
 LOADS = (  # options of one redis-benchmark each, all at the same time
-    ("-t", "set,get,incr,mset", "-P", "16"),
+    ("-t", "set,get,incr,mset", "-P", "4"),
     ("-t", "set,get,incr", "-P", "1"),
 )
 REQUESTS_PER_COMMAND = 4000
 TOO_SLOW = re.compile("NOQUORUM|NOREPLICAS|TRYAGAIN|NOMAJORITY")
-LONG_TIMEOUT_DIRECTIVES = {"workers": WORKERS, "storage-engine": "memory", "request-timeout-ms": 30000}
+# With more partitions or deeper pipelines, the MSETs that queue at a sanitized node delay the operator for a minute.
+DIRECTIVES = {"workers": WORKERS, "storage-engine": "memory", "ring-partitions": 64, "request-timeout-ms": 30000}
 
 
 class Operator(threading.Thread):
@@ -69,7 +70,7 @@ class Operator(threading.Thread):
 
 class WorkersTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, LONG_TIMEOUT_DIRECTIVES)
+        self.cluster = Cluster(3, DIRECTIVES)
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
 
