@@ -25,13 +25,22 @@ std::string repeated(std::string_view text, size_t count) {
 class LimitsTest : public OkTest {
  protected:
   SessionHub& hub() { return worker_.hub(); }
-  /// Runs event loop iterations until no session can make progress.
-  void let_run() {
+  /// Runs event loop iterations until no session can make progress, and returns their number.
+  int let_run() {
     hub().resume();
-    while (hub().any_yields()) {
+    int turns = 1;
+    for (; hub().any_yields(); ++turns) {
       hub().begin_iteration();
       hub().resume();
     }
+    return turns;
+  }
+  /// Returns how many event loop iterations `input` takes if it arrives all at once.
+  int turns_to_run(std::string_view input) {
+    std::ranges::copy(input, session_.writable(input.size()).data());
+    session_.commit(input.size());
+    session_.process();
+    return let_run();
   }
   /// Sends `bytes` without reading replies, as many pipelining clients do. Stops if the session
   /// closes.
@@ -192,16 +201,8 @@ TEST_F(LimitsTest, SlowCommandsYieldEarlier) {
   const std::string commands = repeated(line("COMMAND COUNT"), 200);
   for (const std::string& input : {commands, line("MULTI") + commands + line("EXEC")}) {
     const uint64_t before = hub().stats().commands_processed;
-    std::ranges::copy(input, session_.writable(input.size()).data());
-    session_.commit(input.size());
-    session_.process();
-    int turns = 1;
-    for (; hub().any_yields(); ++turns) {
-      hub().begin_iteration();
-      hub().resume();
-    }
+    EXPECT_GT(turns_to_run(input), 5);
     EXPECT_GE(hub().stats().commands_processed, before + 200);
-    EXPECT_GT(turns, 5);
   }
 }
 
@@ -212,16 +213,7 @@ TEST_F(LimitsTest, ACommandThatTriesManyKeysYields) {
     words.push_back("k" + std::to_string(key));
   }
   words.emplace_back("LEFT");
-  const std::string input = request(words);
-  std::ranges::copy(input, session_.writable(input.size()).data());
-  session_.commit(input.size());
-  session_.process();
-  int turns = 1;
-  for (; hub().any_yields(); ++turns) {
-    hub().begin_iteration();
-    hub().resume();
-  }
-  EXPECT_GE(turns, kRounds);
+  EXPECT_GE(turns_to_run(request(words)), kRounds);
   EXPECT_EQ(talk(session_, line("PING")), "*-1\r\n+PONG\r\n");
 }
 
