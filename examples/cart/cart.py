@@ -8,6 +8,7 @@ At the end the program checks the contents of every cart.
 
 import argparse
 import concurrent.futures
+import secrets
 import sys
 
 import redis
@@ -50,10 +51,10 @@ def is_retryable(error):
 
 def run(nodes, rounds, rounds_per_cart=20):
     shoppers = [Shopper(nodes, 0), Shopper(nodes, 1 % len(nodes))]
-    wanted = {}
+    wanted, run_id = {}, secrets.token_hex(4)
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         for number in range(1, rounds + 1):
-            cart = f"cart:{(number - 1) // rounds_per_cart}"
+            cart = f"cart:{run_id}:{(number - 1) // rounds_per_cart}"
             items = wanted.setdefault(cart, set())
             work = [pool.submit(shopper.add, cart, f"{name}-{number}")
                     for shopper, name in zip(shoppers, ("apples", "pears"))]
@@ -81,8 +82,15 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--nodes", default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")
     parser.add_argument("--rounds", type=int, default=1000)
+    parser.add_argument("--sloppy", action="store_true", help="keep carts writable without a majority")
     arguments = parser.parse_args()
-    run([address(text) for text in arguments.nodes.split(",")], arguments.rounds)
+    nodes = [address(text) for text in arguments.nodes.split(",")]
+    if arguments.sloppy:
+        redis.Redis(*nodes[0]).execute_command("KEYSPACE", "SET", "cart:*", "SLOPPY", "on")
+    try:
+        run(nodes, arguments.rounds)
+    except redis.ResponseError as error:
+        sys.exit(f"a cart is unavailable: {error}")
 
 
 if __name__ == "__main__":

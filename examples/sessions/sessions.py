@@ -9,6 +9,8 @@ import sys
 
 import redis
 
+LOGINS = 100
+
 
 class Sessions:
     """Sessions that expire `ttl_s` seconds after they were last used."""
@@ -46,6 +48,18 @@ class Sessions:
         return self._client.delete(self._key(token)) == 1
 
 
+def log_in(sessions, user, count):
+    """Returns the tokens of the logins that found enough replicas."""
+    tokens = []
+    for _ in range(count):
+        try:
+            tokens.append(sessions.create(user))
+        except redis.ResponseError as error:
+            if not str(error).startswith("NOREPLICAS"):
+                raise
+    return tokens
+
+
 def address(text):
     host, _, port = text.rpartition(":")
     return host, int(port)
@@ -54,10 +68,16 @@ def address(text):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--nodes", default="127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003")
-    nodes = [address(text) for text in parser.parse_args().nodes.split(",")]
+    parser.add_argument("--sloppy", action="store_true", help="keep sessions available without a majority")
+    arguments = parser.parse_args()
+    nodes = [address(text) for text in arguments.nodes.split(",")]
+    if arguments.sloppy:
+        redis.Redis(*nodes[0]).execute_command("KEYSPACE", "SET", "session:*", "SLOPPY", "on")
     # Each simulated web server uses a different node. A user's requests may reach any of them.
     servers = [Sessions(redis.Redis(host, port, decode_responses=True)) for host, port in nodes]
-    token = servers[0].create("ada")
+    tokens = log_in(servers[0], "ada", LOGINS)
+    print(f"{len(tokens)} of {LOGINS} logins succeeded")
+    token = tokens[0]
     servers[0].save(token, theme="dark")
     servers[-1].save(token, basket="apples")
     print(f"as every server sees it: {[server.load(token) for server in servers]}")

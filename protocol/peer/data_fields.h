@@ -111,7 +111,7 @@ void data_fields(auto& io, MaybeConst<FetchReply> auto& message) {
   io.field(message.rounds);
   io.choice(message.status, FetchStatus::kNoHint);
   io.flags(message.has_record);
-  io.flags(message.is_undecided);
+  io.flags(message.is_undecided, message.has_hints);
   io.fixed(message.digest);
   if (message.has_record) {
     io.payload(message.record);

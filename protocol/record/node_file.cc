@@ -18,6 +18,8 @@ constexpr uint16_t kNodeFileVersion = 7;
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
+constexpr uint8_t kIsSloppy = 4;
+constexpr uint8_t kIsNotSloppy = 8;
 
 void write_address(ByteWriter& writer, const membership::Address& address) {
   writer.sized(address.host);
@@ -93,7 +95,9 @@ void write_keyspaces(ByteWriter& writer, const Keyspaces& keyspaces) {
     writer.u8(keyspace.replicas);
     writer.u8(keyspace.read);
     writer.u8(keyspace.write);
-    writer.u8((keyspace.has_registers ? kHasRegisters : 0) | (keyspace.together ? kIsTogether : 0));
+    writer.u8((keyspace.has_registers ? kHasRegisters : 0) | (keyspace.together ? kIsTogether : 0) |
+              (keyspace.sloppy == true ? kIsSloppy : 0) |
+              (keyspace.sloppy == false ? kIsNotSloppy : 0));
     if (keyspace.together) {
       writer.u8(*keyspace.together);
     }
@@ -339,7 +343,10 @@ Keyspaces read_keyspaces(ByteReader& reader) {
     if ((flags & kIsTogether) != 0) {
       keyspace.together = reader.u8();
     }
-    if (flags > (kHasRegisters | kIsTogether)) {
+    if ((flags & (kIsSloppy | kIsNotSloppy)) != 0) {
+      keyspace.sloppy = (flags & kIsSloppy) != 0;
+    }
+    if (flags > (kHasRegisters | kIsTogether | kIsNotSloppy)) {
       reader.fail();
     }
     keyspace.resolver = read_text(reader);

@@ -28,9 +28,10 @@ void StringSplitter::note_read(const KeyRef& key, uint16_t flags, std::string_vi
   if (state.siblings.empty() || state.siblings.front().value.size() < limits.chunk_bytes) {
     return;
   }
-  const Sibling* version =
-      types::splittable_string(state, core_.topology.keyspace_of(key.key), limits, core_.now_ms);
-  if (version == nullptr) {
+  const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
+  const Sibling* version = types::splittable_string(state, limits, core_.now_ms);
+  if (version == nullptr ||
+      !types::allows_chunks(keyspace, core_.topology.merges_writes(keyspace))) {
     return;
   }
   uint8_t& reads = reads_[digest_of(version->dot) % reads_.size()];

@@ -1,8 +1,11 @@
 #include "replication/causal/state.h"
 
+#include <cmath>
+#include <cstdlib>
 #include <cstring>
 #include <utility>
 
+#include "replication/causal/element_bytes.h"
 #include "replication/causal/field_ttl.h"
 
 namespace kindred {
@@ -25,10 +28,12 @@ bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
   return sibling.is_register && sibling.dot < floor;
 }
 
-/// Returns true if `changed` carries a TTL that must replace the TTL of `target`.
+/// Returns true if `changed` carries a TTL that must replace the TTL of `target`. A TTL does not
+/// apply to a value that was written after it had run out.
 bool overrides_ttl(const Sibling& changed, const Sibling& target) {
   return changed.type == kTypeString && target.type == kTypeString &&
-         (changed.dot == target.dot || (changed.is_register && target.is_register)) &&
+         (changed.dot == target.dot || (changed.is_register && target.is_register &&
+                                        !changed.expired(stamp_unix_ms(target.dot.stamp)))) &&
          std::pair(changed.ttl_stamp, changed.expire_at_ms) >
              std::pair(target.ttl_set_at(), target.expire_at_ms);
 }
@@ -45,6 +50,32 @@ void merge_ttl_changes(const State& from, State* into) {
       }
     }
   }
+}
+
+bool is_untyped_field(const Sibling& sibling) {
+  return sibling.type == kTypeHash && !sibling.is_register;
+}
+
+/// Turns an untyped field into an element of `type`, or into an ordinary field if that type has no
+/// such elements.
+void give_type(Sibling& field, uint8_t type) {
+  field.is_register = true;
+  std::string_view bytes = field.value.bytes();
+  take_element_position(&bytes);
+  const auto [name, value] = split_name_and_value(bytes);
+  std::string element;
+  if (type == kTypeSortedSet) {
+    // A value that is not a number counts as 0, because the write can no longer be refused.
+    const double parsed = std::strtod(std::string(value).c_str(), nullptr);
+    const double score = std::isnan(parsed) || parsed == 0 ? 0.0 : parsed;
+    element.assign(reinterpret_cast<const char*>(&score), sizeof score);
+  } else if (type != kTypeSet) {
+    return;
+  } else if (name.starts_with(kPositionPrefix)) {
+    element.assign(kPositionPrefix).append(sizeof(Stamp), '\0');
+  }
+  field.type = type;
+  field.value = Value::taken(std::move(element.append(name)));
 }
 
 bool includes_ttl_changes(const State& held, const State& incoming) {
@@ -85,14 +116,14 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
           sibling.type == kTypeHash && (sibling.expire_at_ms != 0 || is_ttl_record(sibling));
       continue;
     }
-    // Each EXPIRE on a collection is stored as a marker. A marker replaces the earlier ones whose
-    // TTL was still running when it was set (`set_ms`). A TTL that had already run out must stay,
-    // or the elements that it expired would reappear.
+    // Each EXPIRE on a collection is stored as a marker. It replaces the earlier ones, except those
+    // whose TTL its writer knew to have run out (by `set_ms`). Those must stay, or the elements
+    // that they expired would reappear.
     //
     // A marker that the current command is adding has no write timestamp yet, so its expiry time
     // stands in for the time at which it was set.
     const uint64_t set_ms =
-        sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.ttl_set_at());
+        sibling.ttl_set_at() == 0 ? sibling.expire_at_ms : stamp_unix_ms(sibling.ttl_set_at());
     markers_.erase(std::remove_if(markers_.begin(), markers_.end(),
                                   [&](const Marker& older) { return set_ms < older.at_ms; }),
                    markers_.end());
@@ -215,6 +246,41 @@ void State::own() {
   }
 }
 
+void resolve_key_conflicts(State& state) {
+  if (state.siblings.size() < 2) [[likely]] {
+    return;
+  }
+  const bool has_header = chunk_header(state) != nullptr;
+  const auto competes = [has_header](const Sibling& sibling) {
+    return sibling.is_register && sibling.type != kTypeExpiryMarker &&
+           (sibling.type != kTypeChunk || has_header);
+  };
+  const auto newest_type = [&] {
+    const auto newest = std::find_if(
+        state.siblings.rbegin(), state.siblings.rend(),
+        [&](const Sibling& sibling) { return competes(sibling) && !is_ttl_record(sibling); });
+    return newest != state.siblings.rend() ? newest->type : kTypeExpiryMarker;
+  };
+  const uint8_t known_type = newest_type();
+  if (known_type == kTypeExpiryMarker) {
+    return;
+  }
+  for (Sibling& sibling : state.siblings) {
+    if (is_untyped_field(sibling)) [[unlikely]] {
+      give_type(sibling, known_type);
+    }
+  }
+  const uint8_t type = newest_type();
+  bool has_older_element = false;
+  erase_siblings(state, [&](const Sibling& sibling) {
+    const bool is_dropped = dropped_by_floor(sibling, state.floor) ||
+                            (competes(sibling) && sibling.type != type) ||
+                            (has_older_element && is_end_marker(sibling));
+    has_older_element |= !is_dropped && sibling.type == type && type != kTypeChunk;
+    return is_dropped;
+  });
+}
+
 State merge(const State& a, const State& b) {
   State result;
   result.context = a.context;
@@ -244,6 +310,7 @@ State merge(const State& a, const State& b) {
       ++right;
     }
   }
+  resolve_key_conflicts(result);
   merge_ttl_changes(a, &result);
   merge_ttl_changes(b, &result);
   return result;

@@ -30,9 +30,9 @@ inline constexpr uint8_t kTypeChunk = 7;
 /// node.
 inline constexpr uint8_t kTypeHead = 0xfe;
 /// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
-/// collection. If a key has several markers, the newest one applies. With local quorums, PERSIST
-/// writes a marker without an expiry time, and a marker that replaces a running TTL inherits its
-/// Sibling::ttl_set_at().
+/// collection. A marker cancels the older ones that were to expire after its Sibling::ttl_set_at().
+/// Where writes merge, a TTL change sets that to the last expiry that it has seen pass, and PERSIST
+/// and DEL write a marker without an expiry time.
 inline constexpr uint8_t kTypeExpiryMarker = 0xff;
 
 /// One version of a key, or one element of a collection. The content for a given dot never changes,
@@ -199,6 +199,19 @@ class ExpiryTimes {
 /// from the values, so they move to Sibling::expire_at_ms. Never store the result.
 void strip_values(State& state);
 
+/// Returns true for the marker that the deletion of a sloppy collection leaves.
+inline bool is_end_marker(const Sibling& sibling) {
+  return sibling.type == kTypeExpiryMarker && sibling.expire_at_ms == 0 && sibling.ttl_stamp == 0;
+}
+
+/// Resolves the conflicts between concurrent writes that concern the key as a whole:
+///
+/// - A hash field that is not a register comes from a DPUT that could not see the key's type. It
+///   becomes an element of the hash, set or sorted set that the key turns out to be.
+/// - The type of the newest register wins, and registers of other types are dropped.
+/// - An end marker is dropped if an older element has survived, because the key has not ended.
+void resolve_key_conflicts(State& state);
+
 /// Merges two states of one key. The operation is commutative, associative and idempotent.
 ///
 /// A version survives if both states have it, or if the state that lacks it has never seen that
@@ -206,8 +219,9 @@ void strip_values(State& state);
 /// also dropped if either state knows a newer last-write-wins write. See docs/design/versions.md.
 ///
 /// A string gets the newest TTL that either state has for it, or for the value that it overwrites.
-/// The second case is the one exception to associativity: a DEL that is merged first discards that
-/// TTL. Replicas that differ in this way converge on the newer TTL when they merge.
+/// That second case and resolve_key_conflicts() are the exceptions to associativity: a DEL that is
+/// merged first removes the version that would have had the effect. Replicas that differ in this
+/// way converge when they merge.
 [[nodiscard]] State merge(const State& a, const State& b);
 
 /// Returns true if merge(held, incoming) == held, without computing the merge.

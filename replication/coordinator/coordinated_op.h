@@ -18,6 +18,7 @@
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
+#include "replication/types/data_type.h"
 
 namespace kindred::coordinator {
 
@@ -184,6 +185,7 @@ struct WriteOrder {
     kRepeating,  // The leader has been asked to repeat the write.
     kOrdered,
     kLeaderless,
+    kKeyInDoubt,  // The leader cannot order the write before a transaction is decided.
     kUnknown,
   };
   Phase phase = Phase::kCollecting;
@@ -231,6 +233,8 @@ struct WriteState {
   core::AckSet remote_acks;
   bool uses_other_sites = false;
   bool is_exchanging = false;  // True during a round of PartitionWaits.
+  /// For PartitionWaits, the nodes that may still hold hints for this replica.
+  std::vector<NodeId> hint_holders;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
   /// The nodes that refused the write for a temporary reason, such as having a different version of
@@ -253,6 +257,8 @@ struct WriteState {
   /// True for a SET in a keyspace without last-write-wins, which reads first and replaces the
   /// versions it read.
   bool covers_read = false;
+  /// True for a DPUT that reads first, because it depends on the key's type or TTL.
+  bool checks_key = false;
   /// The writes that were known just after the first attempt of a SET or DEL. If it is repeated
   /// with a higher timestamp, it replaces these same versions.
   CausalContext first_cover;
@@ -368,6 +374,10 @@ struct CoordinatedOp {
   bool is_leaderless = false;
   /// True for an atomic command that may run without a leader, because its effect can be merged.
   bool may_run_leaderless = false;
+  bool is_procedure = false;
+  bool is_versioned = false;  // A copy of Operation::is_versioned().
+  /// What the request would need if its quorum were sloppy.
+  types::LeaderlessMode mode = types::LeaderlessMode::kRefused;
 
   /// The other requests that were combined with this one into a single leaderless write. Releasing
   /// the pointer lets the key's next queued write start (see LeaderlessQueues).
@@ -378,6 +388,11 @@ struct CoordinatedOp {
   Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
 
   bool is_local() const { return scope == QuorumScope::kLocal; }
+  bool is_sloppy() const { return !quorum.read.is_strict; }
+  /// Returns true for a write that begins with a quorum read.
+  bool reads_first() const {
+    return kind == OpKind::kModify || write.covers_read || write.checks_key;
+  }
 
   /// Discards the replica responses collected so far.
   void forget_answers() {
@@ -404,7 +419,7 @@ struct CoordinatedOp {
     write.has_version = false;
     write.is_register = write.is_replaced = false;
     write.effects = 0;
-    write.covers_read = false;
+    write.covers_read = write.checks_key = false;
     write.keeps_hints_itself = false;
     if (write.kept_value.capacity() > kKeptBytesMax) {
       std::string().swap(write.kept_value);

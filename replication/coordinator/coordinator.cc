@@ -35,7 +35,7 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
                     leadership.splitter(), leadership.version_queries()}),
       partition_waits_(core, requests_, quorums_, std::move(exchange)),
       writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
-                     catch_ups, partition_waits_}),
+                     catch_ups, partition_waits_, reads_}),
       leaderless_writes_(core, {requests_, request_router_, quorums_, own_, reads_, writes_,
                                 repairs_, catch_ups}) {}
 
@@ -49,7 +49,8 @@ void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
 QuorumScope Coordinator::scope_of(const Origin& origin, const Operation& operation) const {
   if (!core_.topology.may_be_local(operation.key.partition) || operation.quorum.is_global ||
       operation.kind == OpKind::kExplain || operation.kind == OpKind::kWaitForReplicas ||
-      (operation.kind == OpKind::kModify && !LeaderlessWrites::may_run_leaderless(operation))) {
+      (operation.kind == OpKind::kModify &&
+       types::leaderless_mode(operation) == types::LeaderlessMode::kRefused)) {
     return QuorumScope::kGlobal;
   }
   if (origin.forwarded()) {
@@ -95,13 +96,17 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.spec = operation.quorum;
   op.scope = scope;
   op.epoch = core_.topology.epoch(partition);
-  op.quorum = quorum;
+  op.is_procedure = operation.modification == Modification::kProcedure;
+  op.is_versioned = operation.is_versioned();
+  quorums_.assign(op, quorum);
   op.started_us = now.mono_us;
   const uint32_t timeout_ms = operation.quorum.timeout_ms;
   op.deadline_us = now.mono_us + (timeout_ms == 0 ? core_.topology.request_timeout_us()
                                                   : timeout_ms * core::kUsPerMs);
-  op.may_run_leaderless = LeaderlessWrites::may_run_leaderless(operation) &&
-                          (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
+  op.mode = types::leaderless_mode(operation);
+  op.may_run_leaderless = op.kind == OpKind::kModify &&
+                          op.mode != types::LeaderlessMode::kRefused &&
+                          (op.is_sloppy() || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
   requests_.pipelines().enter(
       op, static_cast<uint16_t>(core_.topology.partitions().first_layer(partition)));
@@ -272,7 +277,7 @@ void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
     // A request that has started without the leader must also finish without it.
     op.is_leaderless = op.stage != Stage::kHeld && op.stage != Stage::kDelayed;
   }
-  op.quorum = quorums_.of(op.spec, op.key.ref(), op.scope);
+  quorums_.assign(op, quorums_.of(op.spec, op.key.ref(), op.scope));
   if (op.stage == Stage::kForwarded) {
     return;  // The node to which the request was forwarded handles the configuration change.
   }
@@ -292,9 +297,8 @@ void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
   if (op.stage == Stage::kDelayed) {
     return request_router_.route(op, op.operation, now);
   }
-  const bool reads_first = op.kind == OpKind::kModify || op.write.covers_read;
   const bool is_untouched = op.write.phase == WriteState::Phase::kLoading;
-  if (op.stage == Stage::kReading || (is_untouched && reads_first)) {
+  if (op.stage == Stage::kReading || (is_untouched && op.reads_first())) {
     return reads_.begin_again(op, now);
   }
   if (!is_untouched) {

@@ -33,7 +33,9 @@ class Coordinator : private RequestRunner {
   }
   void on_ack(NodeId from, const ReplicateAck& ack, Now now) { writes_.on_ack(from, ack, now); }
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
-    reads_.on_reply(from, reply, now);
+    if (!partition_waits_.on_reply(from, reply)) {
+      reads_.on_reply(from, reply, now);
+    }
   }
   void on_forward_reply(NodeId from, const ForwardReply& reply, Now now) {
     request_router_.on_reply(from, reply, now);

@@ -29,7 +29,7 @@ bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
   if (op.is_local()) {
     return true;
   }
-  if (!core.config.quorum.is_sloppy && asks_for_majority(core, op)) {
+  if (!op.is_sloppy() && asks_for_majority(core, op)) {
     return false;
   }
   core.metrics.leaderless_requests += std::exchange(op.is_leaderless, true) ? 0 : 1;

@@ -82,7 +82,7 @@ bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
                        const core::LocalKeyState& held, Now now);
 
 /// Marks the request as running without a leader, and counts it in the metrics. Returns false if
-/// `sloppy-quorum no` forbids that. A local request needs no leader, so it is left as it is.
+/// its quorum is not sloppy. A local request needs no leader, so it is left as it is.
 [[nodiscard]] bool fall_back(core::ShardCore& core, CoordinatedOp& op);
 
 /// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.

@@ -37,6 +37,15 @@ const core::ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& ke
   return is_known ? default_ : compute(spec, key, scope);
 }
 
+void Quorums::assign(CoordinatedOp& op, const core::ResolvedQuorum& quorum) const {
+  op.quorum = quorum;
+  if (op.is_versioned && (op.is_sloppy() || core_.config.quorum.is_sloppy(/*is_versioned=*/true))) {
+    op.quorum.read.is_strict = op.quorum.write.is_strict = op.quorum.write_new.is_strict = false;
+    // DDEL ... FIELD removes only versions that it reads, so it would silently do nothing.
+    op.quorum.read.accepts_absence = op.kind != OpKind::kModify || op.is_procedure;
+  }
+}
+
 bool Quorums::is_default(const QuorumSpec& spec, const KeyRef& key, QuorumScope scope) const {
   return scope == QuorumScope::kGlobal && spec.as_configured() &&
          !core_.topology.is_moving(key.partition) &&
@@ -121,7 +130,7 @@ bool Quorums::writers_are_up(CoordinatedOp& op, Now now) {
 uint64_t Quorums::other_sites_at_us(const CoordinatedOp& op) const {
   const bool needs_all = std::min(op.quorum.read.needed, op.quorum.write.needed) >=
                          core_.topology.group(op.key.partition(), op.scope).serving.size;
-  return may_use_other_sites(core_, op) && needs_all ? halfway_us(op) : UINT64_MAX;
+  return may_use_other_sites(op) && needs_all ? halfway_us(op) : UINT64_MAX;
 }
 
 }  // namespace kindred::coordinator

@@ -12,8 +12,8 @@ namespace kindred::coordinator {
 
 /// Returns true for a local request in which replicas of other sites may stand in for unusable ones
 /// of its own site. As with fallback nodes, the quorums then need not overlap.
-inline bool may_use_other_sites(const core::ShardCore& core, const CoordinatedOp& op) {
-  return op.is_local() && core.config.quorum.is_sloppy;
+inline bool may_use_other_sites(const CoordinatedOp& op) {
+  return op.is_local() && op.is_sloppy();
 }
 
 /// Returns the time at which half of the request's timeout has passed.
@@ -29,6 +29,9 @@ class Quorums {
 
   /// Returns the quorum for a request on `key`. The reference is valid until the next call.
   const core::ResolvedQuorum& of(const QuorumSpec& spec, const KeyRef& key, QuorumScope scope);
+
+  /// Sets `op.quorum` to `quorum`, a result of of(), and relaxes it for a versioned request.
+  void assign(CoordinatedOp& op, const core::ResolvedQuorum& quorum) const;
 
   /// These functions check that enough nodes are up for the read or write quorum. If not, they end
   /// the request and return false.

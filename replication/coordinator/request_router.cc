@@ -91,8 +91,7 @@ NodeId RequestRouter::next_candidate(const CoordinatedOp& op, QuorumScope scope)
 /// Returns true if a fallback node may run the request when no fully bootstrapped replica is
 /// reachable.
 bool RequestRouter::may_use_fallback(const CoordinatedOp& op) const {
-  return core_.config.quorum.is_sloppy && !needs_replica(op) &&
-         !core_.topology.owners(op.key.partition()).empty();
+  return op.is_sloppy() && !needs_replica(op) && !core_.topology.owners(op.key.partition()).empty();
 }
 
 /// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
@@ -184,7 +183,7 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
   if (to == 0 && op.was_refused_by_epoch) {
     return delay(op, now);
   }
-  if (to == 0 && may_use_other_sites(core_, op)) {
+  if (to == 0 && may_use_other_sites(op)) {
     to = next_candidate(op, QuorumScope::kGlobal);  // That replica uses the quorum of its own site.
   }
   const bool as_fallback = to == 0 && may_use_fallback(op);
@@ -320,7 +319,7 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
 
 void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
   NodeId next = next_candidate(op, op.scope);
-  if (next == 0 && may_use_other_sites(core_, op) &&
+  if (next == 0 && may_use_other_sites(op) &&
       core_.topology.group(op.key.partition(), op.scope).serving.up <= 1) {
     // Another site may lack recent writes, so the site's only replica gets much longer to reply.
     if (now.mono_us < halfway_us(op)) {

@@ -79,9 +79,22 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
+  outcome.has_sloppy_quorum = outcome.code == OutcomeCode::kNoReplicas && has_sloppy_quorum(op);
   const auto batch = std::move(op.batch);
   free(op);
   answer(origin, batch.get(), std::move(outcome));
+}
+
+/// Returns true if a strict request could run with a sloppy quorum. Only the client's session knows
+/// whether the commands of a procedure could.
+bool Requests::has_sloppy_quorum(const CoordinatedOp& op) {
+  const size_t replicas = core_.topology.replicas_up(op.key.partition());
+  const size_t nodes = replicas + core_.topology.fallbacks_up(op.key.partition());
+  const bool is_mergeable = op.mode != types::LeaderlessMode::kRefused || op.is_procedure;
+  return !op.is_sloppy() && is_mergeable && op.spec.as_configured() &&
+         (replicas > 0 || op.is_versioned || op.mode == types::LeaderlessMode::kAdds) &&
+         replicas < core_.topology.replica_count_of(op.key.partition()) &&
+         nodes >= (op.kind == OpKind::kRead ? op.quorum.read : op.quorum.write).needed;
 }
 
 Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen) {

@@ -71,6 +71,7 @@ class Requests {
   Outcome failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen);
 
  private:
+  bool has_sloppy_quorum(const CoordinatedOp& op);
   void report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) const;
 
   core::ShardCore& core_;

@@ -30,7 +30,7 @@ Counted count(const AckSet& acks, const QuorumRule& rule) {
   }
   // A fallback node without a hint knows nothing about earlier writes, so it counts only alongside
   // a real replica.
-  if (counted.primary > 0) {
+  if (counted.primary > 0 || rule.accepts_absence) {
     counted.nodes += counted.empty;
     counted.empty = 0;
   }
@@ -132,8 +132,8 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   const uint8_t write = quorum_size(defaults.write, std::max(replicas, list_length));
   result.read.needed = std::max<uint8_t>(1, choose(spec.r, read, list_length));
   result.read.primary = spec.pr;
-  result.read.is_strict = !defaults.is_sloppy;
-  result.write.is_strict = !defaults.is_sloppy;
+  result.read.is_strict = !defaults.is_sloppy();
+  result.write.is_strict = !defaults.is_sloppy();
   result.write.needed = std::max<uint8_t>(1, choose(spec.w, write, list_length));
   result.write.primary = spec.pw;
   result.write.durable = choose(spec.dw, defaults.durable, list_length);
@@ -180,6 +180,12 @@ QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace) {
     quorum.read = keyspace->read != 0 ? keyspace->read : quorum.read;
     quorum.write = keyspace->write != 0 ? keyspace->write : quorum.write;
     quorum.scope = keyspace->scope.value_or(quorum.scope);
+  }
+  if (keyspace != nullptr && keyspace->sloppy.has_value()) {
+    quorum.sloppy =
+        *keyspace->sloppy ? SloppyQuorum::kYes : std::min(quorum.sloppy, SloppyQuorum::kVersioned);
+  } else if (quorum.scope == QuorumScope::kLocal && quorum.sloppy != SloppyQuorum::kNo) {
+    quorum.sloppy = SloppyQuorum::kYes;
   }
   return quorum;
 }

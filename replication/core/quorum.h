@@ -56,6 +56,8 @@ struct QuorumRule {
   uint8_t durable = 0;     // The required number of nodes that synced the write to disk (DW).
   uint8_t primary = 0;     // The required number of replicas, excluding fallback nodes (PR or PW).
   bool is_strict = false;  // If true, fallback nodes do not count at all.
+  /// If true, fallback nodes count even if neither they nor a replica can say that the key exists.
+  bool accepts_absence = false;
 };
 
 /// The numbers of nodes that may still respond.
@@ -113,13 +115,19 @@ struct QuorumDefaults {
   uint8_t read = 2;
   uint8_t write = 2;
   uint8_t durable = 0;
-  bool is_sloppy = false;
+  SloppyQuorum sloppy = SloppyQuorum::kNo;
   QuorumScope scope = QuorumScope::kGlobal;
+
+  /// Returns whether Redis commands, or with `is_versioned` DGET and DPUT, use sloppy quorums.
+  bool is_sloppy(bool is_versioned = false) const {
+    return sloppy >= (is_versioned ? SloppyQuorum::kVersioned : SloppyQuorum::kYes);
+  }
 
   friend bool operator==(const QuorumDefaults&, const QuorumDefaults&) = default;
 };
 
-/// Returns `quorum` with the overrides of `keyspace`, which may be null.
+/// Returns `quorum` with the overrides of `keyspace`, which may be null. The local scope makes
+/// Redis commands sloppy, unless `SLOPPY off` or `sloppy-quorum no` forbids it.
 [[nodiscard]] QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace);
 
 /// Returns how many of `list_length` replicas form a majority for a partition's log. If the list is

@@ -61,13 +61,23 @@ void Topology::refresh_quorum() {
   quorum_of_any_ = config_.quorum;
   quorum_of_any_.write = write_range(cluster_->keyspaces, config_.quorum.write).least;
   quorum_of_any_.write = write_range(cluster_->key_migration.other, quorum_of_any_.write).least;
+  for (const Keyspace& keyspace : cluster_->keyspaces) {
+    quorum_of_any_.sloppy = std::max(quorum_of_any_.sloppy, quorum_of(&keyspace).sloppy);
+  }
 }
 
 QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {
   return with_keyspace(config_.quorum, keyspace);
 }
 
+bool Topology::merges_writes(const Keyspace* keyspace) const {
+  const QuorumDefaults quorum = quorum_of(keyspace);
+  return quorum.is_sloppy() || (quorum.scope == QuorumScope::kLocal && sites_.has_remote());
+}
+
 void Topology::refresh_reachability() {
+  members_down_ = static_cast<size_t>(std::ranges::count_if(
+      cluster_->members, [this](const auto& member) { return !is_up(member.id); }));
   farthest_us_ = 0;
   for (const membership::Member& member : cluster_->members) {
     farthest_us_ = std::max(farthest_us_, distance_us(member.id));
@@ -165,6 +175,7 @@ bool Topology::is_up(NodeId node) const {
 }
 
 void Topology::set_up(NodeId node, bool up) {
+  returns_ += up && !is_up(node) ? 1 : 0;
   peers_[node] = up || node == self_;
   if (cluster_ != nullptr) {
     refresh_reachability();

@@ -45,8 +45,11 @@ class Topology {
   }
   /// Returns the configured quorum settings with the overrides of `keyspace`, which may be null.
   QuorumDefaults quorum_of(const Keyspace* keyspace) const;
-  /// Returns the quorum settings to assume for an arbitrary key, which use the lowest W of any
-  /// keyspace.
+  /// Returns whether Redis commands may write the keys of `keyspace`, which may be null, without
+  /// the leader's knowledge, because their quorums are sloppy or local.
+  bool merges_writes(const Keyspace* keyspace) const;
+  /// Returns the quorum settings to assume for an arbitrary key, which use the lowest W and the
+  /// sloppiest quorum of any keyspace.
   const QuorumDefaults& quorum_of_any() const { return quorum_of_any_; }
   /// Returns the preference list: the replicas that serve reads and coordinate requests.
   std::span<const NodeId> owners(uint16_t partition) const {
@@ -111,6 +114,9 @@ class Topology {
 
   bool is_up(NodeId node) const;
   void set_up(NodeId node, bool up);
+  size_t members_down() const { return members_down_; }
+  /// Returns a counter that increases whenever a node comes up.
+  uint64_t returns() const { return returns_; }
   /// Returns true if the member is about to stop, so that requests should not be forwarded to it.
   bool is_departing(NodeId node) const { return std::ranges::count(departing_, node) != 0; }
   void set_departing(std::vector<NodeId> members) { departing_ = std::move(members); }
@@ -186,6 +192,8 @@ class Topology {
   uint64_t farthest_us_ = 0;
   uint8_t default_replica_count_ = 0;
   uint64_t quorum_version_ = 1;
+  uint64_t returns_ = 1;
+  size_t members_down_ = 0;
   QuorumDefaults quorum_of_any_;
   boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
   std::vector<Reachability> reach_;

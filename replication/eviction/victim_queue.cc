@@ -28,7 +28,7 @@ bool reaches_all_sites(const core::Topology& topology, uint16_t partition) {
 bool has_write_quorum(const core::Topology& topology, const KeyRef& key) {
   const core::QuorumDefaults quorum = topology.quorum_of(topology.keyspace_of(key.key));
   const auto& replicas = topology.group(key.partition, topology.scope_of(key)).serving;
-  return replicas.up == replicas.size || quorum.is_sloppy ||
+  return replicas.up == replicas.size || quorum.is_sloppy() ||
          replicas.up >= quorum_size(quorum.write, replicas.size);
 }
 

@@ -10,7 +10,8 @@ namespace {
 /// Returns, for each layer, the distinct quorum settings that apply to its keys.
 std::vector<std::vector<core::QuorumDefaults>> quorums_by_layer(
     const membership::ClusterConfig& cluster, const core::QuorumDefaults& defaults) {
-  std::vector<std::vector<core::QuorumDefaults>> layers = {{defaults}};
+  std::vector<std::vector<core::QuorumDefaults>> layers = {
+      {core::with_keyspace(defaults, nullptr)}};
   std::vector<std::string> patterns;
   for (const membership::Layer& layer : cluster.layers) {
     patterns.push_back(layer.pattern);
@@ -32,7 +33,7 @@ std::vector<std::vector<core::QuorumDefaults>> quorums_by_layer(
 Availability::Availability(const membership::ClusterConfig& cluster,
                            const core::QuorumDefaults& defaults, const Reports& reports)
     : cluster_(cluster),
-      defaults_(defaults),
+      defaults_(core::with_keyspace(defaults, nullptr)),
       reports_(reports),
       quorums_(quorums_by_layer(cluster, defaults)) {}
 
@@ -75,7 +76,8 @@ bool Availability::serves_any_key(NodeId node) const {
   for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
     for (const core::QuorumDefaults& quorum : quorums_of(partition)) {
       const bool is_default = partition < cluster_.ring.slot_partitions() && quorum == defaults_;
-      if ((is_default || is_local(partition, quorum)) && serves(partition, quorum, site)) {
+      if ((is_default || quorum.is_sloppy() || is_local(partition, quorum)) &&
+          serves(partition, quorum, site)) {
         return true;
       }
     }
@@ -90,10 +92,10 @@ bool Availability::serves(PartitionIndex partition, const core::QuorumDefaults& 
       is_local(partition, quorum) ? nodes_in(cluster_, site, all) : std::vector<NodeId>();
   const std::span<const NodeId> in_scope = local.empty() ? all : local;
   const auto is_fallback = [&](const auto& member) {
-    return quorum.is_sloppy && !cluster_.holds(partition, member.first);
+    return quorum.is_sloppy() && !cluster_.holds(partition, member.first);
   };
   const auto fallbacks = static_cast<size_t>(std::ranges::count_if(reports_, is_fallback));
-  const size_t primaries = count_usable(partition, quorum.is_sloppy ? all : in_scope).readers;
+  const size_t primaries = count_usable(partition, quorum.is_sloppy() ? all : in_scope).readers;
   const size_t needed = std::min(quorum_size(quorum.read, in_scope.size()),
                                  quorum_size(quorum.write, in_scope.size()));
   return primaries > 0 && primaries + fallbacks >= needed;
@@ -130,7 +132,7 @@ bool Availability::has_local_quorums(PartitionIndex partition, const core::Quoru
 bool Availability::may_use_other_sites(PartitionIndex partition, const core::QuorumDefaults& quorum,
                                        std::string_view site) const {
   return std::ranges::count(cluster_.members, site, &membership::Member::datacenter) == 1 ||
-         (quorum.is_sloppy &&
+         (quorum.is_sloppy() &&
           nodes_in(cluster_, site, cluster_.serving_replicas(partition)).size() <= 2);
 }
 

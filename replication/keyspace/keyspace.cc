@@ -169,7 +169,7 @@ QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured) {
 
 bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   const auto is_usual = [](const Keyspace& one) {
-    return one.read == 0 && one.write == 0 && one.has_registers && !one.scope;
+    return one.read == 0 && one.write == 0 && one.has_registers && !one.scope && !one.sloppy;
   };
   if (std::ranges::all_of(a, is_usual) && std::ranges::all_of(b, is_usual)) {
     return false;
@@ -178,7 +178,8 @@ bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   // of its keys if a more general pattern sets custom quorums.
   return !std::ranges::equal(a, b, [](const Keyspace& one, const Keyspace& other) {
     return one.pattern == other.pattern && one.read == other.read && one.write == other.write &&
-           one.has_registers == other.has_registers && one.scope == other.scope;
+           one.has_registers == other.has_registers && one.scope == other.scope &&
+           one.sloppy == other.sloppy;
   });
 }
 

@@ -21,6 +21,19 @@ constexpr std::string_view scope_name(QuorumScope scope) {
   return scope == QuorumScope::kLocal ? "local" : "global";
 }
 
+/// The requests that may count fallback nodes towards their quorums, and proceed without a leader.
+enum class SloppyQuorum : uint8_t {
+  kNo,
+  kVersioned,  // Only DGET, DMGET, DPUT and DDEL, which show conflicts to the client.
+  kYes,        // Also the Redis commands whose effects can be merged.
+};
+
+constexpr std::string_view sloppy_quorum_name(SloppyQuorum sloppy) {
+  return sloppy == SloppyQuorum::kVersioned ? "versioned"
+         : sloppy == SloppyQuorum::kYes     ? "yes"
+                                            : "no";
+}
+
 /// The value of a configured R or W that stands for a majority of the replicas in its scope.
 inline constexpr uint8_t kMajorityQuorum = 0xfe;
 
@@ -54,6 +67,8 @@ struct Keyspace {
   std::string leader_datacenter = {};
   /// Whether `maxmemory` may evict these keys. If unset, the rule of the enclosing pattern applies.
   std::optional<bool> evict = std::nullopt;
+  /// Whether Redis commands use sloppy quorums. If unset, the scope and `sloppy-quorum` decide.
+  std::optional<bool> sloppy = std::nullopt;
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
@@ -121,8 +136,8 @@ struct QuorumRange {
 [[nodiscard]] QuorumRange read_range(const Keyspaces& keyspaces, uint8_t configured);
 [[nodiscard]] QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured);
 
-/// Returns whether some key may have a different R, W, scope or `registers` setting in the two
-/// tables.
+/// Returns whether some key may have a different R, W, scope, `sloppy` or `registers` setting in
+/// the two tables.
 [[nodiscard]] bool quorums_differ(const Keyspaces& a, const Keyspaces& b);
 
 }  // namespace kindred

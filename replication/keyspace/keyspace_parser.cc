@@ -70,9 +70,10 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
     keyspace->has_registers = word == "on";
     return word == "on" || word == "off" ? "" : must_be(option, "on or off", value);
   }
-  if (option == "evict") {
-    keyspace->evict = lower(value) == "on";
-    return *keyspace->evict || lower(value) == "off" ? "" : must_be(option, "on or off", value);
+  if (option == "evict" || option == "sloppy") {
+    const bool is_on = lower(value) == "on";
+    (option == "evict" ? keyspace->evict : keyspace->sloppy) = is_on;
+    return is_on || lower(value) == "off" ? "" : must_be(option, "on or off", value);
   }
   if (option == "resolver") {
     keyspace->resolver = lower(value);
@@ -101,7 +102,7 @@ std::string set_option(const std::string& option, std::string_view value, Keyspa
   }
   return "'" + option +
          "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-         "quorum-scope, leader-datacenter, evict";
+         "quorum-scope, leader-datacenter, evict, sloppy";
 }
 
 }  // namespace
@@ -165,6 +166,9 @@ std::string keyspace_text(const Keyspace& keyspace) {
   }
   if (keyspace.evict.has_value()) {
     text += *keyspace.evict ? " evict on" : " evict off";
+  }
+  if (keyspace.sloppy.has_value()) {
+    text += *keyspace.sloppy ? " sloppy on" : " sloppy off";
   }
   if (keyspace.together) {
     text += " together " + std::to_string(*keyspace.together);

@@ -154,9 +154,16 @@ struct FetchReply {
   bool has_record = false;
   /// True if the key has a pending log entry that no leader could commit or discard.
   bool is_undecided = false;
+  /// In the reply to a fetch from hints, true if the node still holds any hint of the partition for
+  /// the requester, or may create more because it has not seen the requester come up.
+  bool has_hints = false;
   Digest digest = 0;
   /// The encoded state if `has_record` is set. It is empty for a key that was never written.
   std::string_view record = {};
+
+  bool has_no_hints() const {
+    return !has_hints && (status == FetchStatus::kOk || status == FetchStatus::kNoHint);
+  }
 };
 
 /// A key with its stored state.

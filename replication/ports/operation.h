@@ -120,7 +120,7 @@ namespace op_flag {
 inline constexpr uint16_t kIfAbsent = 1;    // The NX option of SET.
 inline constexpr uint16_t kIfPresent = 2;   // The XX option of SET.
 inline constexpr uint16_t kReturnOld = 4;   // The GET option of SET, which returns the old value.
-inline constexpr uint16_t kKeepExpiry = 8;  // The KEEPTTL option of SET.
+inline constexpr uint16_t kKeepExpiry = 8;  // The KEEPTTL option of SET and DPUT.
 inline constexpr uint16_t kExpireIfNone = 16;      // EXPIRE NX
 inline constexpr uint16_t kExpireIfAny = 32;       // EXPIRE XX
 inline constexpr uint16_t kExpireIfLater = 64;     // EXPIRE GT
@@ -146,10 +146,19 @@ inline constexpr uint16_t kBehindOthers = 4096;
 // Marks a procedure that consists of reads and mergeable writes of the operation's key, so that it
 // needs no leader. It shares a bit with kIfAbsent, which does not apply to procedures.
 inline constexpr uint16_t kMergeable = 1;
+// Marks such a procedure whose first command adds data, so that it needs none of the key's existing
+// data. It shares a bit with kIfPresent.
+inline constexpr uint16_t kAddsFirst = 2;
 // Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
 inline constexpr uint16_t kWholePartition = 2;
+// With kWholePartition, says that fewer than W replicas may hold those writes. It shares a bit with
+// kIfAbsent.
+inline constexpr uint16_t kAwaitsHints = 1;
 // Makes a read return a packed KeyUsage in Outcome::integer, or 0 if accesses are not tracked.
 inline constexpr uint16_t kWantUsage = 8192;
+// Marks a read, collection write or procedure that stands for DGET, DPUT or DDEL. See
+// Operation::is_versioned().
+inline constexpr uint16_t kVersioned = 16384;
 // Makes a write fill in Outcome::effects.
 inline constexpr uint16_t kWantEffects = 32768;
 }  // namespace op_flag
@@ -204,6 +213,13 @@ struct Operation {
   ClientContext context;
 
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
+
+  /// Returns true if the client deals with conflicts itself. Such a request is sloppy by default,
+  /// and treats a key as missing if no reachable node has data for it.
+  bool is_versioned() const {
+    return has_flag(op_flag::kVersioned) || kind == OpKind::kRemove ||
+           (kind == OpKind::kPut && modification != Modification::kMigrate);
+  }
 
   /// Returns how many other replicas a WAIT operation waits for.
   int64_t replicas_wanted() const { return integer; }
@@ -294,6 +310,8 @@ struct Outcome {
   /// True if the request did not have to count fallback nodes in place of replicas, or to proceed
   /// without the partition's leader.
   bool strict = true;
+  /// With kNoReplicas, true if enough nodes are up for a sloppy quorum. It is never transmitted.
+  bool has_sloppy_quorum = false;
   bool has_value = false;  // False if the reply is nil and `value` is unused.
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `integer` or `value` holds the result of a kWantAnswer query.

@@ -301,7 +301,7 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
   }
   // With sloppy quorums, an acknowledged write may be on fewer than W replicas, so copy from every
   // reachable replica.
-  const bool wants_all = core_.config.quorum.is_sloppy &&
+  const bool wants_all = core_.topology.quorum_of_any().is_sloppy(/*is_versioned=*/true) &&
                          core_.replicas.at(partition).state == core::ReplicaState::kBootstrapping &&
                          next_source(partition, bootstrap, 0) != 0;
   if (is_complete(partition, bootstrap) && !wants_all) {

@@ -622,10 +622,14 @@ Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
 
 void Replica::answer_from_hints(NodeId from, const Fetch& message, State state) {
   core_.topology.drop_flushed(message.key, state);
+  FetchReply reply{.id = message.id, .rounds = {.clean = state.round}};
+  reply.has_hints = !core_.topology.is_up(from) ||
+                    std::ranges::count(core_.hints.targets_in(message.key.partition), from) != 0;
   if (state.never_written()) {
-    return fail_fetch(from, message.id, FetchStatus::kNoHint);
+    reply.status = FetchStatus::kNoHint;
+    return core_.ports.send(from, reply);
   }
-  send_state(from, message, state, {.id = message.id, .rounds = {.clean = state.round}});
+  send_state(from, message, state, reply);
 }
 
 void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) {

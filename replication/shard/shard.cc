@@ -608,7 +608,11 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
     // This node's clock is not synchronised yet, so it cannot coordinate. The same may be true of
     // all replicas after a restart. If the sender cannot use fallback nodes (sloppy quorums), reply
     // kBehind so that it retries.
-    return refuse(core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
+    const bool is_sloppy =
+        core_.topology.has_cluster() &&
+        core_.topology.quorum_of(core_.topology.keyspace_of(message.operation->key.key))
+            .is_sloppy(message.operation->is_versioned());
+    return refuse(is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
   }
   const coordinator::Origin origin{.forwarding_node = from,
                                    .forwarded_id = message.id,

@@ -39,6 +39,29 @@ const DataType& data_type(uint8_t tag) {
   return *types[tag];
 }
 
+LeaderlessMode leaderless_mode(const Operation& operation) {
+  if (operation.kind != OpKind::kModify) {
+    return is_write(operation.kind)          ? LeaderlessMode::kAdds
+           : operation.kind == OpKind::kRead ? LeaderlessMode::kUses
+                                             : LeaderlessMode::kRefused;
+  }
+  switch (operation.modification) {
+    case Modification::kDelete:
+    case Modification::kExpire:
+    case Modification::kPersist:
+      return LeaderlessMode::kUses;
+    case Modification::kEvict:
+    case Modification::kProcedure:
+      return !operation.has_flag(op_flag::kMergeable)  ? LeaderlessMode::kRefused
+             : operation.has_flag(op_flag::kAddsFirst) ? LeaderlessMode::kAdds
+                                                       : LeaderlessMode::kUses;
+    default: {
+      const auto write = element_write_of(operation);
+      return write ? data_type(write->type).leaderless_mode(*write) : LeaderlessMode::kRefused;
+    }
+  }
+}
+
 Outcome DataType::read(const ElementRequest&, const State&, uint64_t, const MutationLimits&) const {
   return malformed_request();
 }
@@ -54,7 +77,7 @@ LeaderlessMode DataType::leaderless_mode(const ElementWriteHead& request) const 
       return LeaderlessMode::kAdds;
     case ElementRequest::What::kRemove:
     case ElementRequest::What::kRemoveVersion:
-      return LeaderlessMode::kRemoves;
+      return LeaderlessMode::kUses;
     default:
       return LeaderlessMode::kRefused;
   }

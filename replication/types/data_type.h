@@ -53,12 +53,12 @@ struct TypeTraits {
   size_t items_per_element() const { return has_values ? 2 : 1; }
 };
 
-/// Whether a write may run while the key's partition has no leader, for example on the minority
+/// Whether a request may run while the key's partition has no leader, for example on the minority
 /// side of a network partition.
 enum class LeaderlessMode : uint8_t {
   kRefused,  // The result is correct only if the write sees all earlier writes.
-  kAdds,     // The write adds elements regardless of the current contents.
-  kRemoves,  // The write removes the elements that it sees, and concurrent additions survive.
+  kAdds,     // The write adds data regardless of the current contents.
+  kUses,     // It reads or removes what it sees, and concurrent additions survive.
 };
 
 /// The interface through which generic code handles a key of any type. Each type has one stateless
@@ -155,5 +155,8 @@ class DataType {
 /// Returns the type with this tag. A tag that this release does not know yields a type named
 /// "unknown", which accepts no requests.
 [[nodiscard]] const DataType& data_type(uint8_t tag);
+
+/// Returns whether and how an operation of any kind can do without the partition's leader.
+[[nodiscard]] LeaderlessMode leaderless_mode(const Operation& operation);
 
 }  // namespace kindred::types

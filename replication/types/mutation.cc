@@ -227,6 +227,19 @@ const Sibling* winner(const State& state, uint64_t now_ms) {
   return last.type == kTypeString && !last.expired(now_ms) ? &last : last_alive(state, now_ms);
 }
 
+uint64_t kept_expiry_ms(const State& state, const Keyspace* keyspace, uint64_t now_ms) {
+  // A sibling may lack the TTL only because its side of a network partition did not know it.
+  const ExpiryTimes expiry(state);
+  for (auto one = state.siblings.rbegin(); one != state.siblings.rend(); ++one) {
+    if (expiry.is_alive(*one, now_ms) && expiry.key_expiry_ms(*one) != 0) {
+      return expiry.key_expiry_ms(*one);
+    }
+  }
+  return !state.has_live_sibling(now_ms) && keyspace != nullptr && keyspace->ttl_ms != 0
+             ? now_ms + keyspace->ttl_ms
+             : 0;
+}
+
 bool needs_old_value(const Operation& operation) {
   const Modification kind = operation.modification;
   return kind == Modification::kSet || kind == Modification::kExpire ||

@@ -15,6 +15,12 @@ namespace kindred::types {
 /// collection_of() instead.
 [[nodiscard]] const Sibling* winner(const State& state, uint64_t now_ms);
 
+/// Returns the expiry time for DPUT ... KEEPTTL: that of the key's newest version that has one, or
+/// the default of `keyspace` if the key does not exist, or 0 for none. `state` may be a summary,
+/// and `keyspace` may be null.
+[[nodiscard]] uint64_t kept_expiry_ms(const State& state, const Keyspace* keyspace,
+                                      uint64_t now_ms);
+
 /// The computed result of a read-modify-write. The caller assigns its timestamp and stores it.
 struct Mutation {
   enum class Effect : uint8_t {
@@ -53,6 +59,7 @@ struct MutationLimits {
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   OmittedElements omitted = {};
   OtherSites other_sites = OtherSites::kNone;
+  bool is_hint = false;  // True if the state consists only of a fallback node's hints.
 };
 
 /// Returns whether the operation replies with the current value or computes the new one from it.

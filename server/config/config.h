@@ -112,7 +112,7 @@ struct Config {
   uint32_t durable_quorum = 0;
   DurabilityDirective durability = DurabilityDirective::kGroup;
   bool strict_pipeline_order = false;
-  bool sloppy_quorum = true;
+  SloppyQuorum sloppy_quorum = SloppyQuorum::kVersioned;
   uint64_t hint_ttl_ms = 10'800'000;
   uint64_t hint_store_bytes_max = 1ULL << 30;
   uint64_t hint_bytes_per_s = 16ULL << 20;

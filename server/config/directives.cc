@@ -34,6 +34,9 @@ constexpr Choice<DurabilityDirective> kDurabilities[] = {{"none", DurabilityDire
                                                          {"group", DurabilityDirective::kGroup}};
 constexpr Choice<QuorumScope> kQuorumScopes[] = {{"global", QuorumScope::kGlobal},
                                                  {"local", QuorumScope::kLocal}};
+constexpr Choice<SloppyQuorum> kSloppyQuorums[] = {{"versioned", SloppyQuorum::kVersioned},
+                                                   {"yes", SloppyQuorum::kYes},
+                                                   {"no", SloppyQuorum::kNo}};
 constexpr Choice<bool> kYesOrNo[] = {{"yes", true}, {"no", false}};
 constexpr Choice<bool> kPipelineOrders[] = {{"partition", false}, {"strict", true}};
 constexpr Choice<bool> kClusterOrNode[] = {{"cluster", true}, {"node", false}};
@@ -472,9 +475,11 @@ constexpr Directive kDirectives[] = {
      "With `strict` each command waits for the previous one, so a pipeline costs one quorum round "
      "trip for each command, and one disk sync for each write. Connections still run in parallel.",
      kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
-    {"sloppy-quorum", "yes|no", "yes", kRuntime, kOnce,
-     "Whether fallback nodes count towards R and W while replicas are down. With `no`, writes are still kept as "
-     "hints for those replicas, but do not count towards the quorum.", kChoice<&Config::sloppy_quorum, kYesOrNo>},
+    {"sloppy-quorum", "versioned|yes|no", "versioned", kRuntime, kOnce,
+     "Which requests may use other nodes in place of unreachable replicas: DGET, DMGET, DPUT and DDEL "
+     "(`versioned`), also Redis commands whose effects can be merged (`yes`), or none (`no`). A keyspace's SLOPPY "
+     "option overrides it for Redis commands. Use the same value on all nodes.",
+     kChoice<&Config::sloppy_quorum, kSloppyQuorums>},
     {"hint-ttl-ms", "MILLISECONDS", "10800000", kRuntime, kOnce,
      "Age after which a hint (a write kept for an unreachable replica) is dropped, provided that a write quorum of "
      "the other replicas has its data.", kNumber<&Config::hint_ttl_ms, 1, UINT32_MAX>},

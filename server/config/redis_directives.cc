@@ -65,8 +65,7 @@ constexpr RedisDirective kRedisDirectiveGroups[] = {
      " or 'kindred-ctl import --follow' to copy from Redis",
      "", names_primary},
     {"min-replicas-to-write min-slaves-to-write",
-     "replace it with 'write-quorum', which counts every replica that must acknowledge a write, "
-     "and 'sloppy-quorum no'",
+     "replace it with 'write-quorum', which counts every replica that must acknowledge a write",
      "0", is_enabled},
     {"loadmodule", kNoModules, std::nullopt, is_always_unsafe, true},
     {"sentinel",

@@ -282,12 +282,12 @@ Finding check_partitions(const ClusterReport& report) {
       .title =
           fmt::format("{} of {} partitions {} no quorum.", lost.size(),
                       report.cluster().ring.partition_count(), lost.size() == 1 ? "has" : "have"),
-      .effect = report.observed().quorum.scope == QuorumScope::kLocal && has_several_sites(report)
-                    ? "Atomic commands on their keys fail with NOREPLICAS or NOQUORUM. Reads and "
-                      "mergeable writes continue in each data centre that has a local quorum."
-                    : "Requests for their keys can fail with NOREPLICAS or NOQUORUM. Where "
-                      "fallback nodes "
-                      "stand in, GET and SET work, but may return old values.",
+      .effect =
+          report.observed().quorum.scope == QuorumScope::kLocal && has_several_sites(report)
+              ? "Atomic commands on their keys fail with NOREPLICAS or NOQUORUM. Reads and "
+                "mergeable writes continue in each data centre that has a local quorum."
+              : "Redis commands on their keys fail with NOREPLICAS or NOQUORUM. DGET, DPUT and "
+                "sloppy keys work where fallback nodes stand in, but may return old values.",
       .remedy = causes.empty()
                     ? "Add nodes, or review N, R and W in `RING STATUS` and `KEYSPACE LIST`."
                     : fmt::format("Return {} to service, and do not stop any other node.",

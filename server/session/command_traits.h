@@ -26,7 +26,7 @@ bool is_pure_read(const commands::CommandSpec& spec, std::span<const std::string
 bool may_block(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 /// Returns whether the command is a write that replicas can merge later, such as SET or SADD. Such
 /// a write may run while a majority of the replicas is unreachable. Keep this consistent with
-/// LeaderlessWrites::may_run_leaderless().
+/// types::leaderless_mode().
 bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 
 /// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.

@@ -177,7 +177,6 @@ void Session::process() {
   if (config_changes_ != hub_.gateway().config_changes()) [[unlikely]] {
     // The keys of requests that are already parsed may now belong to other partitions.
     config_changes_ = hub_.gateway().config_changes();
-    write_history_.set_keeps_earlier(hub_.gateway().has_several_sites(), hub_.gateway().layout());
     select(database_);
     order_.set_stale_routes(!slots().empty());
   }
@@ -584,7 +583,7 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
     watches_.add(hub_.gateway().layout().client_key(first.database, first.name),
                  first.version_fingerprint + 1);
   }
-  write_history_.note_outcome(token, outcome.dot);
+  write_history_.note_outcome(token, outcome);
   continue_command(token, [&](Call& call, ReplySlot& slot) {
     if (slot.procedure.bytes == 0 || slot.replaced_task != nullptr) {
       call.note_lookup(outcome);

@@ -65,7 +65,7 @@ struct SessionSettings {
   uint8_t durable_quorum = 0;
   bool syncs_writes = false;  // Whether a replica syncs every write before it acknowledges it.
   QuorumScope quorum_scope = QuorumScope::kGlobal;
-  bool sloppy_quorum = true;
+  SloppyQuorum sloppy_quorum = SloppyQuorum::kVersioned;
   bool strict_pipeline_order = false;
   int64_t slow_log_us = 10'000;  // The SLOWLOG threshold. A negative value disables the log.
   size_t slow_log_length_max = 128;

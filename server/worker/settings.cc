@@ -75,7 +75,7 @@ core::QuorumDefaults quorum_defaults(const config::Config& config) {
   return {.read = static_cast<uint8_t>(config.read_quorum),
           .write = static_cast<uint8_t>(config.write_quorum),
           .durable = static_cast<uint8_t>(config.durable_quorum),
-          .is_sloppy = config.sloppy_quorum,
+          .sloppy = config.sloppy_quorum,
           .scope = config.quorum_scope};
 }
 

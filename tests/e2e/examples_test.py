@@ -12,18 +12,41 @@ ROUNDS = 1000
 ROUND_OF_THE_KILL = 500
 
 
-class ExamplesTest(unittest.TestCase):
+class ExamplesCase(unittest.TestCase):
+    NODES = 3
+
     def setUp(self):
-        self.cluster = Cluster(3)
+        self.cluster = Cluster(self.NODES)
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
-        self.nodes = ",".join(f"127.0.0.1:{port}" for port in self.cluster.ports)
+        self.nodes = ",".join(f"127.0.0.1:{port}" for port in self.cluster.ports[:3])
 
     def start(self, path, *arguments):
         return subprocess.Popen([sys.executable, ROOT / "examples" / path, "--nodes", self.nodes,
                                  *arguments], text=True, stdin=subprocess.DEVNULL,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
+
+class TwoNodesDownTest(ExamplesCase):
+    NODES = 5
+
+    def output(self, *arguments):
+        with self.start(*arguments) as example:
+            return example.stdout.read()
+
+    def test_carts_and_sessions_are_refused_unless_they_are_sloppy(self):
+        for node in self.cluster.nodes[3:]:
+            node.kill()
+        for node in self.cluster.nodes[:3]:
+            self.cluster.wait_for_members(node, 3)
+        self.assertRegex(self.output("cart/cart.py"), "a cart is unavailable: NOREPLICAS .*SLOPPY on")
+        self.assertIn("every cart is as its shoppers left it", self.output("cart/cart.py", "--sloppy"))
+        self.assertIn("no item lost", self.output("versions/merged_cart.py", "--rounds", "100"))
+        self.assertRegex(self.output("sessions/sessions.py"), r"^[1-9]\d of 100 logins")
+        self.assertRegex(self.output("sessions/sessions.py", "--sloppy"), "^100 of 100 logins")
+
+
+class ExamplesTest(ExamplesCase):
     def last_line_with_a_kill(self, path):
         """Runs an example, kills a node midway and returns the last line of output."""
         with self.start(path, "--rounds", str(ROUNDS)) as example:

@@ -32,6 +32,7 @@ SIMULATOR_RUNS = (
     (40, ["--clients", "transactions,scripts,moves"]),
     (20, ["--clients", "locks,resets"]),
     (20, ["--clients", "tokens"]),
+    (40, ["--clients", "merges"]),
 )
 E2E_JOBS = 3  # The tests wait for about half of their time, and each has its own ports and directories.
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]
@@ -147,7 +148,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """Simulates a cluster with faults for 380 seeds."""
+    """Simulates a cluster with faults for 420 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     runs = [["--seeds", seeds * factor, "--seconds", 30, *clients] for seeds, clients in SIMULATOR_RUNS]
@@ -156,7 +157,7 @@ def stage_simulator(log, factor=1):
 
 
 def stage_simulator_long(log):
-    """1,900 seeds of the simulator."""
+    """2,100 seeds of the simulator."""
     return stage_simulator(log, factor=5)
 
 

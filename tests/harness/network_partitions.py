@@ -19,10 +19,11 @@ class PartitionableCluster(Cluster):
         self._relay = Relay()
         super().__init__(size, directives)
 
-    def isolate(self, nodes):
+    def isolate(self, nodes, spared=()):
         """Silently drops traffic between these nodes and the others, without closing connections.
+        The nodes in `spared` still reach both groups.
         """
-        self._relay.isolate(self._hosts[node] for node in nodes)
+        self._relay.isolate([self._hosts[node] for node in nodes], [self._hosts[node] for node in spared])
 
     def heal(self):
         self._relay.heal()

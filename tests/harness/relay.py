@@ -29,9 +29,9 @@ class Relay:
         """Sets the round-trip time and the bandwidth between any two sites."""
         self._call("shape", round_trip_ms, megabits)
 
-    def isolate(self, hosts):
+    def isolate(self, hosts, spared=()):
         """Silently drops the traffic between these hosts and the others."""
-        self._call("isolate", list(hosts))
+        self._call("isolate", list(hosts), list(spared))
 
     def heal(self):
         """Ends the partition, and resets the connections that lost data."""
@@ -59,7 +59,7 @@ class _Network:
         self.broken = set()
         self._servers = []
         self._sites = {}
-        self._isolated = set()
+        self._isolated, self._spared = set(), set()
         self._delay_s = self._seconds_per_byte = self._wan_bytes = 0
         self._busy_until = collections.defaultdict(float)
 
@@ -71,11 +71,11 @@ class _Network:
         self._delay_s = round_trip_ms / 2000
         self._seconds_per_byte = 8e-6 / megabits if megabits else 0
 
-    async def isolate(self, hosts):
-        self._isolated = set(hosts)
+    async def isolate(self, hosts, spared):
+        self._isolated, self._spared = set(hosts), set(spared)
 
     async def heal(self):
-        self._isolated = set()
+        self._isolated, self._spared = set(), set()
         while self.broken:
             end = self.broken.pop()
             end.transport.abort()
@@ -85,7 +85,7 @@ class _Network:
         return self._wan_bytes
 
     def is_partitioned(self, sender, receiver):
-        return (sender in self._isolated) != (receiver in self._isolated)
+        return (sender in self._isolated) != (receiver in self._isolated) and not self._spared & {sender, receiver}
 
     def arrival_time(self, sender, receiver, size):
         """Accounts for data that is sent now. Returns when it arrives, or 0 within a site."""

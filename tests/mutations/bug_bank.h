@@ -144,7 +144,11 @@
   X(increment_resets_field_ttl, "HINCRBY undoes a concurrent change of the TTL")                   \
   X(retired_field_restamped, "retiring an expired field overrides unseen writes")                  \
   X(field_removed_unconfirmed, "expired fields are removed while a replica is down")               \
-  X(higher_type_shows, "a key written concurrently with two types shows the wrong one")            \
+  X(losing_type_stays, "a merge keeps the losing type of a conflict")                              \
+  X(older_ttl_wins, "a TTL that ran out on one side beats a later renewal")                        \
+  X(redis_commands_sloppy, "Redis commands use sloppy quorums by default")                         \
+  X(stored_set_skips_leader, "a sloppy SET that a majority stored misses the leader")              \
+  X(sloppy_writes_not_gathered, "a leader ignores the sloppy writes of an outage")                 \
   X(leaderless_elements_refused, "HSET, SADD, HDEL and SREM are refused without a leader")         \
   X(early_delta_merged, "a replica merges a delta before the writes on which it depends")          \
   X(batch_ignores_own_write, "a leaderless batch commits over a newer write of the same actor")    \

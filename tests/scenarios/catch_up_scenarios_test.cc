@@ -222,7 +222,7 @@ TEST_F(CatchUp, MissingKeyIsTransferredInPages) {
 
 TEST_F(CatchUp, IsolatedReplicaHintsOnlyTheChanges) {
   core::ShardConfig sloppy;
-  sloppy.quorum.is_sloppy = true;
+  sloppy.quorum.sloppy = SloppyQuorum::kYes;
   for (NodeId node = 1; node <= 4; ++node) {
     shard(node).set_config(sloppy);
   }

@@ -36,7 +36,7 @@ class Eviction : public LeaderCluster {
   /// Lets each node accept writes by itself.
   void use_smallest_quorums() {
     config_.quorum.read = config_.quorum.write = 1;
-    config_.quorum.is_sloppy = true;
+    config_.quorum.sloppy = SloppyQuorum::kYes;
     configure(config_);
   }
   uint64_t bytes(NodeId node) { return shard(node).live_bytes(world_.now); }

@@ -91,7 +91,7 @@ TEST_F(Failover, RetryBeyondTheHorizonIsNotExecutedAgain) {
 }
 
 TEST_F(Failover, RequestInDoubtDoesNotFallBack) {
-  configure_quorum({.is_sloppy = true});
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   const ClientToken token = replicate_without_commit(set_field("a", "1"));
   take_down(1);
   take_down(2);

@@ -133,7 +133,7 @@ TEST_F(Leader, EntryIsInvisibleUntilAMajorityHasStoredIt) {
 }
 
 TEST_F(Leader, MinorityAcceptsOnlyWritesThatMerge) {
-  configure_quorum({.is_sloppy = true});
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   take_down(2);
   take_down(3);
   EXPECT_EQ(await(submit(4, increment(kOther))).code, OutcomeCode::kNoReplicas);
@@ -153,6 +153,59 @@ TEST_F(Leader, MinorityRefusesWritesWithoutSloppyQuorums) {
   EXPECT_EQ(await(submit(1, set("5"))).code, OutcomeCode::kNoReplicas);
   heal();
   EXPECT_EQ(run(4, increment()).integer, 1);
+}
+
+TEST_F(Leader, MinorityAcceptsOnlyVersionedRequestsByDefault) {
+  configure_quorum({.sloppy = SloppyQuorum::kVersioned});
+  for (const NodeId replica : {2, 3, 1}) {
+    take_down(replica);
+  }
+  for (const Operation& command : {get(), set("5"), set_field("a", "1"), increment()}) {
+    const Outcome refusal = await(submit(4, command));
+    EXPECT_EQ(refusal.code, OutcomeCode::kNoReplicas);
+    EXPECT_EQ(refusal.has_sloppy_quorum,
+              types::leaderless_mode(command) == types::LeaderlessMode::kAdds);
+  }
+  Operation read = get();
+  read.flags = op_flag::kWantState | op_flag::kVersioned;
+  const Outcome nothing = run(4, read);
+  EXPECT_TRUE(!nothing.strict && nothing.state.never_written());
+  Operation put = set("5");
+  put.kind = OpKind::kPut;
+  EXPECT_FALSE(run(4, put).strict);
+  EXPECT_EQ(shown(run(5, read).state), "5");
+}
+
+TEST_F(Leader, SloppySetThatAMajorityStoredReachesTheLeader) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  run(1, increment());
+  // Node 2 finds no leader, because only its writes reach node 3.
+  break_link(1, 2);
+  delay([](const Message& message) { return std::holds_alternative<LeaderMessage>(message); });
+  const ClientToken write = submit(2, set("1000"));
+  pass_ms(700);
+  EXPECT_FALSE(is_answered(write));
+  heal();
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(run(1, increment()).integer, 1001);
+}
+
+TEST_F(Leader, AtomicCommandSeesTheSloppyWritesOfAnOutage) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  run(4, set("5"));
+  run(4, set("5", kOther));
+  take_down(1);
+  take_down(2);
+  run(4, set("1000"));
+  take_down(3);
+  run(4, set("2000", kOther));
+  heal();
+  delay([](const Message& message) {
+    const auto* write = std::get_if<Replicate>(&message);
+    return write != nullptr && core::TableId::kind_of(write->id) == core::IdKind::kHandoff;
+  });
+  EXPECT_EQ(run(4, increment()).integer, 1001);
+  EXPECT_EQ(run(4, increment(kOther)).integer, 2001);
 }
 
 TEST_F(Leader, ReplicaWithAReadOnlyDiskStopsLeading) {

@@ -200,7 +200,7 @@ TEST_F(ColdKeys, WritesContinuePastTheLimitOnUnsavedPages) {
 TEST_F(ColdKeys, LeaderlessWritesReachTheOtherReplicasAsDeltas) {
   core::ShardConfig config;
   config.hinted_changes_min = 100;
-  config.quorum.is_sloppy = true;
+  config.quorum.sloppy = SloppyQuorum::kYes;
   configure(config);
   take_down(2);
   take_down(3);

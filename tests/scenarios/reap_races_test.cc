@@ -42,7 +42,7 @@ void configure(World& world, uint64_t grace_ms, bool sloppy, uint8_t write = 2) 
   for (auto& one : world.peers) {
     core::ShardConfig config;
     config.tombstone_grace_ms = grace_ms;
-    config.quorum.is_sloppy = sloppy;
+    config.quorum.sloppy = sloppy ? SloppyQuorum::kYes : SloppyQuorum::kNo;
     config.quorum.write = write;
     one->shard().set_config(config);
   }

@@ -240,7 +240,7 @@ TEST_F(TransactionRecovery, AtomicCommandsFailOnAKeyInDoubt) {
 }
 
 TEST_F(TransactionRecovery, ReadsAndMergeableWritesProceedOnAKeyInDoubt) {
-  configure_quorum({.is_sloppy = true});
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   leave_in_doubt(procedure({increment(), increment(kRemote), set_field("a", "1", kThird)}));
   for (NodeId node = 3; node <= kNodes; ++node) {
     for (const Operation& request :

@@ -7,6 +7,7 @@ set(order_sources
   checkers/append_history.cc
   checkers/dependency_graph.cc
   checkers/linearizability.cc
+  checkers/merge_checker.cc
   checkers/serial_history.cc)
 add_library(kindred_order STATIC ${order_sources})
 

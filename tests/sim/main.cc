@@ -117,6 +117,7 @@ constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
     {"sessions", Workload::Kind::kSessions},
     {"tokens", Workload::Kind::kTokens},
     {"caches", Workload::Kind::kCaches},
+    {"merges", Workload::Kind::kMerges},
 };
 
 /// Selects the workloads in a comma-separated list. Returns false if a name is unknown.
@@ -160,6 +161,7 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   if (has_sites) {
     add_sites(plan);
   }
+  choose_default_sloppiness(plan);
   return plan;
 }
 

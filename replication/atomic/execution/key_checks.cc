@@ -13,13 +13,17 @@ constexpr uint64_t kKeyCheckResendUs = 50'000;
 
 }  // namespace
 
-void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now) {
-  const MessageId id =
-      core::counted_id(core_.config.shard_index, core::IdKind::kKeyCheck, ++counter_);
-  Check& check = checks_[id];
+KeyChecks::Check& KeyChecks::add(MessageId* id, const KeyRef& key, Callback then) {
+  *id = core::counted_id(core_.config.shard_index, core::IdKind::kKeyCheck, ++counter_);
+  Check& check = checks_[*id];
   check.key.assign(key);
-  check.is_eligible = std::move(is_eligible);
   check.then = std::move(then);
+  return check;
+}
+
+void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now) {
+  MessageId id = 0;
+  add(&id, key, std::move(then)).is_eligible = std::move(is_eligible);
   loads_.load({&key, 1}, now,
               [this, id](LoadStatus status, core::KeyLoads::Keys,
                          std::span<core::LocalKeyState> held, Now later) {
@@ -36,6 +40,60 @@ void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, 
               });
 }
 
+void KeyChecks::gather(const KeyRef& key, Sources sources, Callback then, Now now) {
+  MessageId id = 0;
+  Check& check = add(&id, key, std::move(then));
+  check.asked_us = now.mono_us + 1;
+  check.sources = sources;
+  for (const NodeId node : sources.hint_holders) {
+    core_.ports.send(node, Fetch{.id = id, .key = key, .full_state = true, .from_hints = true});
+  }
+  for (const NodeId node : sources.replicas) {
+    catch_ups_.pull(key, node, now, [this, id, node](const replica::CaughtUp&, Now later) {
+      on_gathered(id, &Sources::replicas, node, later);
+    });
+  }
+}
+
+void KeyChecks::take_hints(NodeId from, const FetchReply& reply, Now now) {
+  const Check& check = checks_.at(reply.id);
+  if (reply.has_no_hints()) {
+    check.sources->on_no_hints(from);
+  }
+  const auto done = [this, id = reply.id, from](const core::Updated&, Now later) {
+    on_gathered(id, &Sources::hint_holders, from, later);
+  };
+  if (!reply.has_record) {
+    return done({}, now);
+  }
+  const auto merge = [this, done, record = Value::copied(reply.record), clean = reply.rounds.clean](
+                         bool ok, const KeyRef& key, const core::LocalKeyState& held, Now later) {
+    // A hint from before the last tombstone cleanup could bring deleted data back.
+    State hinted;
+    if (!ok || clean < core_.round_marks.required_round(key) ||
+        !core_.ports.decode(key, record.bytes(), &hinted)) {
+      return done({}, later);
+    }
+    core_.topology.drop_flushed(key, hinted);
+    hinted.round = 0;
+    if (core_.updates.merge(
+            key, held, {hinted},
+            {.durability = core_.config.durability, .skips_unchanged = true, .then = done},
+            later)) {
+      done({}, later);
+    }
+  };
+  loads_.load_one(KeyHolder(check.key).ref(), now, merge);
+}
+
+void KeyChecks::on_gathered(MessageId id, std::vector<NodeId> Sources::*kind, NodeId node,
+                            Now now) {
+  if (const auto found = checks_.find(id); found != checks_.end()) {
+    std::erase((*found->second.sources).*kind, node);
+    advance(id, now);
+  }
+}
+
 void KeyChecks::cancel(uint16_t partition) {
   std::erase_if(checks_,
                 [partition](const auto& one) { return one.second.key.partition() == partition; });
@@ -43,6 +101,12 @@ void KeyChecks::cancel(uint16_t partition) {
 
 void KeyChecks::advance(MessageId id, Now now) {
   Check& check = checks_.at(id);
+  if (const auto& sources = check.sources) {
+    const bool is_late = now.mono_us > check.asked_us + core_.topology.request_timeout_us() / 4;
+    return is_late || (sources->replicas.empty() && sources->hint_holders.empty())
+               ? finish(id, /*ok=*/true, now)
+               : void();
+  }
   const uint16_t partition = check.key.partition();
   const auto count = [&check](PeerState state) {
     return static_cast<size_t>(std::ranges::count_if(
@@ -81,6 +145,9 @@ void KeyChecks::ask(MessageId id, Check& check, Now now) {
 
 void KeyChecks::on_reply(NodeId from, const FetchReply& reply, Now now) {
   const auto found = checks_.find(reply.id);
+  if (found != checks_.end() && found->second.sources) {
+    return take_hints(from, reply, now);
+  }
   if (found == checks_.end() || found->second.peers[from] != PeerState::kAsked ||
       reply.status != FetchStatus::kOk) {
     return;

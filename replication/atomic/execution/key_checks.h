@@ -3,6 +3,8 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
+#include <vector>
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
@@ -24,6 +26,16 @@ class KeyChecks {
 
   /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
   void start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now);
+  /// The nodes that may hold writes which a sloppy quorum has acknowledged.
+  struct Sources {
+    std::vector<NodeId> replicas;
+    std::vector<NodeId> hint_holders;
+    /// Called for each node that turns out to hold no hint of the partition for this replica.
+    std::function<void(NodeId)> on_no_hints;
+  };
+  /// Merges what `sources` hold of `key` into the local replica. It waits for them for at most a
+  /// quarter of the request timeout, so `then` always receives true.
+  void gather(const KeyRef& key, Sources sources, Callback then, Now now);
   /// Drops the partition's checks without calling their callbacks.
   void cancel(uint16_t partition);
   void on_reply(NodeId from, const FetchReply& reply, Now now);
@@ -42,8 +54,13 @@ class KeyChecks {
     uint64_t asked_us = 0;
     uint64_t resend_at_us = 0;
     std::map<NodeId, PeerState> peers;
+    /// For gather(), the sources that are still awaited.
+    std::optional<Sources> sources;
   };
 
+  Check& add(MessageId* id, const KeyRef& key, Callback then);
+  void take_hints(NodeId from, const FetchReply& reply, Now now);
+  void on_gathered(MessageId id, std::vector<NodeId> Sources::*kind, NodeId node, Now now);
   void advance(MessageId id, Now now);
   void ask(MessageId id, Check& check, Now now);
   void finish(MessageId id, bool ok, Now now) { checks_.extract(id).mapped().then(ok, now); }

@@ -36,8 +36,14 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.resolve = &resolve_;
   staging.paging = core.config.paging;
   staging.actor = working_set.actor();
-  staging.merges_ttl = core.topology.sites().has_remote() &&
-                       core.topology.quorum_of(staging.keyspace).scope == QuorumScope::kLocal;
+  staging.merges = core.topology.merges_writes(staging.keyspace);
+  // The unreachable nodes may have changed a TTL, if they are enough for a write quorum.
+  const size_t down = core.topology.members_down();
+  if (staging.merges && down != 0 &&
+      (down > 1 || core.topology.quorum_of(staging.keyspace).write == 1 ||
+       core.topology.sites().has_remote())) {
+    staging.coverage = types::ReadCoverage::kPart;
+  }
   staging.stamp_above = std::max(
       {core.clock.highest(), stamp_at_ms(time.now_ms), core.round_marks.stamp_floor(partition())});
   return staging;

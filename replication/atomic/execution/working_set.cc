@@ -76,7 +76,79 @@ WorkingKey& WorkingSet::get(const KeyRef& name) {
   return *key;
 }
 
+/// Returns the reachable nodes that may hold sloppy writes which this replica lacks. It also starts
+/// exchanges with such replicas, so that later keys need not ask them.
+KeyChecks::Sources WorkingSet::sloppy_sources(Now now) {
+  core::ShardCore& core = context_.core;
+  if (returns_ != core.topology.returns()) {
+    returns_ = core.topology.returns();
+    sloppy_sources_.clear();
+  }
+  KeyChecks::Sources sources;
+  sources.on_no_hints = [this, returns = returns_](NodeId node) {
+    sloppy_sources_[node].has_hints &= returns != returns_;
+  };
+  for (const membership::Member& member : core.topology.cluster().members) {
+    const NodeId node = member.id;
+    if (node == core.self || !core.topology.is_up(node)) {
+      continue;
+    }
+    SloppySource& source = sloppy_sources_[node];
+    if (source.has_hints) {
+      sources.hint_holders.push_back(node);
+    }
+    if (!source.has_writes ||
+        std::ranges::count(core.topology.owners(log_.partition()), node) == 0) {
+      continue;
+    }
+    sources.replicas.push_back(node);
+    if (!std::exchange(source.is_exchanging, true)) {
+      context_.exchange(log_.partition(), node, now,
+                        guard_([this, node, returns = returns_](bool ok) {
+                          if (returns == returns_) {
+                            sloppy_sources_[node].is_exchanging = false;
+                            sloppy_sources_[node].has_writes = !ok;
+                          }
+                        }));
+    }
+  }
+  return sources;
+}
+
+/// A sloppy quorum may have acknowledged a write that neither this leader nor a majority holds.
+/// After an election, and after any node has returned, the first atomic command on a sloppy key
+/// therefore fetches it from the reachable replicas and hints. Returns true while it has to wait.
+bool WorkingSet::gather(WorkingKey& key, Now now) {
+  const core::Topology& topology = context_.core.topology;
+  const KeyRef name = key.name.ref();
+  if (key.is_open || key.prepared || key.phase == WorkingKey::Phase::kLoading ||
+      key.phase == WorkingKey::Phase::kFailed) {
+    return false;
+  }
+  KeyChecks::Sources sources;
+  if (topology.quorum_of(topology.keyspace_of(name.key)).is_sloppy() &&
+      !has_local_quorums(topology, name)) {
+    sources = sloppy_sources(now);
+  }
+  const bool waits = !sources.replicas.empty() || !sources.hint_holders.empty();
+  if (waits && has_unapplied_effects(key)) {
+    return true;
+  }
+  key.gathered_at = topology.returns();
+  if (waits) {
+    key.phase = WorkingKey::Phase::kLoading;
+    context_.key_checks.gather(
+        name, std::move(sources), [this, &key](bool, Now later) { check_and_load(key, later); },
+        now);
+  }
+  return waits && key.phase == WorkingKey::Phase::kLoading;
+}
+
 bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
+  if (use == Use::kAtomic && key.gathered_at != context_.core.topology.returns() &&
+      gather(key, now)) {
+    return false;
+  }
   if (key.phase == WorkingKey::Phase::kUnloaded) {
     merges_missing_ == 0 ? load(key, now) : check_and_load(key, now);
   } else if (key.phase == WorkingKey::Phase::kReleased) {

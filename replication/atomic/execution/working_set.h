@@ -39,6 +39,8 @@ struct WorkingKey {
   /// For a large key with local scope, the loaded writes that a majority may lack, until an atomic
   /// command reads them.
   CausalContext unsecured;
+  /// The value of Topology::returns() when sloppy writes of the key were last gathered.
+  uint64_t gathered_at = 0;
   KeyLock lock;
   /// If a prepared transaction writes the key, the highest version that it will write.
   std::optional<Dot> prepared;
@@ -134,10 +136,18 @@ class WorkingSet {
     uint32_t attempts = 0;
     uint64_t retry_at_us = 0;
   };
+  /// What another node may hold that this replica has missed during an outage.
+  struct SloppySource {
+    bool has_hints = true;
+    bool has_writes = true;  // It applies only to replicas.
+    bool is_exchanging = false;
+  };
 
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
   bool has_unapplied_effects(const WorkingKey& key) const;
   std::vector<NodeId> next_merge_peers(Now now);
+  bool gather(WorkingKey& key, Now now);
+  KeyChecks::Sources sloppy_sources(Now now);
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
   void take_loaded(WorkingKey& key, core::LocalKeyState& held);
@@ -161,6 +171,9 @@ class WorkingSet {
   /// How many more peers the partition must be merged from before local storage has the data of a
   /// majority.
   size_t merges_missing_;
+  /// It starts afresh whenever a node comes up, that is, when `returns_` is out of date.
+  std::map<NodeId, SloppySource> sloppy_sources_;
+  uint64_t returns_ = 0;
   uint64_t evict_at_us_ = 0;
   uint64_t failing_until_us_ = 0;
   CallbackGuard guard_;

@@ -145,7 +145,10 @@ bool VersionQueries::has_quorum_among(const Query& query, std::span<const NodeId
     return counted >= majority_size(core_, query.partition);
   }
   // With sloppy quorums, local requests also proceed when a site has too few usable replicas.
-  return replicas == 0 || (awaited == 0 && core_.config.quorum.is_sloppy) ||
+  const auto is_sloppy = [this](const KeyVersion& version) {
+    return core_.topology.quorum_of(core_.topology.keyspace_of(version.key.ref().key)).is_sloppy();
+  };
+  return replicas == 0 || (awaited == 0 && std::ranges::all_of(query.message.keys, is_sloppy)) ||
          counted + smallest_local_quorum(query.message, replicas) > replicas;
 }
 

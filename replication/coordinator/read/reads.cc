@@ -226,8 +226,7 @@ bool Reads::ask_next(Op& op) {
 }
 
 bool Reads::ask_other_site(Op& op) {
-  return may_use_other_sites(core_, op) &&
-         ask_replica(op, core_.topology.others_up(op.key.partition()));
+  return may_use_other_sites(op) && ask_replica(op, core_.topology.others_up(op.key.partition()));
 }
 
 /// Asks the first replica that has not been asked, leaving unresponsive ones until last.
@@ -454,7 +453,7 @@ size_t Reads::may_count(const Op& op) {
   for (const core::Ack& ack : op.read.acks.all()) {
     ++(ack.is_primary ? primaries : ack.is_empty ? empty : fallbacks);
   }
-  return primaries + fallbacks + (primaries > 0 ? empty : 0);
+  return primaries + fallbacks + (primaries > 0 || op.read.rule.accepts_absence ? empty : 0);
 }
 
 void Reads::evaluate_quorum(Op& op, Now now) {
@@ -495,8 +494,10 @@ void Reads::complete(Op& op, Now now) {
   }
   if (op.write.covers_read && op.read.paged != nullptr) {
     op.read.merged = op.read.paged->head();
+  } else if (op.write.checks_key && op.read.paged != nullptr) {
+    op.read.merged = op.read.paged->summary();
   }
-  if (op.kind == OpKind::kModify || op.write.covers_read) {
+  if (op.reads_first()) {
     return parts_.runner.write_over_read(op, now);
   }
   if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) {

@@ -116,7 +116,8 @@ bool Scanner::may_leave_site(const Scan& scan) const {
     return source.status != Source::Status::kFailed && core_.topology.sites().is_local(source.node);
   });
   return in_site >= scan.quorum.in_site ||
-         (core_.config.quorum.is_sloppy && !scan.was_refused_by_epoch);
+         (core_.config.quorum.sloppy != SloppyQuorum::kNo && !scan.was_refused_by_epoch &&
+          std::ranges::count(core_.topology.cluster().keyspaces, false, &Keyspace::sloppy) == 0);
 }
 
 /// Asks the nearest replica that has not been asked. Returns false if there is none.
@@ -149,7 +150,8 @@ bool Scanner::ask_next(Scan& scan) {
                entries && !range.is_local) {
       core_.logs->wait(entries, [this, range](bool is_decided, Now now) {
         // With several sites this may be the only source, and its log may hold an acknowledged key.
-        if (!is_decided && !core_.config.quorum.is_sloppy && core_.topology.sites().has_remote()) {
+        if (!is_decided && !core_.config.quorum.is_sloppy() &&
+            core_.topology.sites().has_remote()) {
           return on_range_read(range.id, /*ok=*/false, {}, /*done=*/false, now);
         }
         core_.ports.read_range(range, range.id);

@@ -14,27 +14,17 @@ namespace {
 
 constexpr size_t kLeaderlessBatchBytesMax = size_t{1} << 20;
 
-types::LeaderlessMode leaderless_mode_of(const Operation& operation) {
-  const auto write = types::element_write_of(operation);
-  return write ? types::data_type(write->type).leaderless_mode(*write)
-               : types::LeaderlessMode::kRefused;
-}
-
-/// Returns true for inserts that do not depend on the current value, such as HSET, SADD or LPUSH.
-bool adds(const Operation& operation) {
-  return leaderless_mode_of(operation) == types::LeaderlessMode::kAdds;
-}
-
 /// If no replica is reachable, an insert needs no read. The new elements are merged with the
 /// existing ones when the hint is delivered.
 bool skips_read(const CoordinatedOp& op) {
-  return op.fallback_for != 0 && adds(op.operation);
+  return op.fallback_for != 0 && op.mode == types::LeaderlessMode::kAdds;
 }
 
 /// Returns true if the quorum read and the quorum write of `first` also satisfy `next`.
 bool may_share_write(const CoordinatedOp& first, const CoordinatedOp& next) {
   return first.spec.as_configured() && next.spec.as_configured() && first.scope == next.scope &&
-         first.fallback_for == next.fallback_for && (!skips_read(first) || skips_read(next));
+         first.is_versioned == next.is_versioned && first.fallback_for == next.fallback_for &&
+         (!skips_read(first) || skips_read(next));
 }
 
 /// Returns how many requests may join a batch. Each one scans all elements of a packed collection,
@@ -59,25 +49,6 @@ LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, const Parts& parts)
       queues_(parts.requests, parts.request_router,
               [this](CoordinatedOp& op, Now now) { start(op, now); }),
       purger_(core, parts.catch_ups) {}
-
-bool LeaderlessWrites::may_run_leaderless(const Operation& operation) {
-  if (operation.kind != OpKind::kModify) {
-    return false;
-  }
-  switch (operation.modification) {
-    case Modification::kDelete:
-    case Modification::kExpire:
-    case Modification::kPersist:
-      return true;
-    case Modification::kEvict:
-    case Modification::kProcedure:
-      return operation.has_flag(op_flag::kMergeable);
-    case Modification::kElements:
-      return leaderless_mode_of(operation) != types::LeaderlessMode::kRefused;
-    default:
-      return false;
-  }
-}
 
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
   // A request that was routed here again keeps its place at the head of the queue.
@@ -276,6 +247,7 @@ void LeaderlessWrites::seal(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   write.dot = executor->staged()->dot();
   write.outcome = Outcome{};
+  write.order.add(parts_.own.log_ack(op, 0));
   // Like a SET, the DEL of a string is repeated if a replica reports a newer version.
   write.is_register = written.floor == write.dot && written.siblings.empty();
   write.first_cover = write.is_register ? written.context : CausalContext();

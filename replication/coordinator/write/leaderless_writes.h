@@ -33,7 +33,6 @@ class LeaderlessWrites {
   };
   LeaderlessWrites(core::ShardCore& core, const Parts& parts);
 
-  [[nodiscard]] static bool may_run_leaderless(const Operation& operation);
   void begin(CoordinatedOp& op, Now now);
   /// Starts queued writes and resumes suspended transactions. Call it at the end of each event loop
   /// iteration. Returns true if there was progress.

@@ -18,6 +18,12 @@ void PartitionWaits::begin(CoordinatedOp& op, Now now) {
   op.write.acks = {};
   op.write.waiting.clear();
   op.write.refused.clear();
+  op.write.hint_holders.clear();
+  for (const membership::Member& member : core_.topology.cluster().members) {
+    if ((op.flags & op_flag::kAwaitsHints) != 0 && member.id != core_.self) {
+      op.write.hint_holders.push_back(member.id);
+    }
+  }
   start_round(op, now);
 }
 
@@ -33,7 +39,10 @@ bool PartitionWaits::advance(CoordinatedOp& op, Now now) {
   }
   const bool has_round_ended = std::exchange(write.is_exchanging, false);
   const bool is_gathered =
-      has_round_ended && !write.acks.contains(core_.self) && has_gathered_all(op);
+      has_round_ended && !write.acks.contains(core_.self) &&
+      std::ranges::none_of(write.hint_holders,
+                           [this](NodeId node) { return core_.topology.is_up(node); }) &&
+      has_gathered_all(op);
   write.refused.clear();
   if (is_gathered) {
     count(op, core_.self);
@@ -48,6 +57,13 @@ bool PartitionWaits::advance(CoordinatedOp& op, Now now) {
 
 void PartitionWaits::start_round(CoordinatedOp& op, Now now) {
   op.write.is_exchanging = true;
+  for (const NodeId node : op.write.hint_holders) {
+    if (core_.topology.is_up(node)) {
+      core_.ports.send(node, Fetch{.id = op.id, .key = op.key.ref(), .from_hints = true});
+    } else if (std::ranges::count(core_.topology.owners(op.key.partition()), node) == 0) {
+      op.write.refused.push_back(node);
+    }
+  }
   for (const NodeId peer : core_.topology.owners(op.key.partition())) {
     if (peer == core_.self || op.write.acks.contains(peer)) {
       continue;
@@ -63,6 +79,17 @@ void PartitionWaits::start_round(CoordinatedOp& op, Now now) {
   wake_at(op, now.mono_us + kRoundPollUs);
 }
 
+bool PartitionWaits::on_reply(NodeId from, const FetchReply& reply) {
+  CoordinatedOp* op = requests_.find(reply.id);
+  if (op == nullptr || !handles(*op)) {
+    return false;
+  }
+  if (reply.has_no_hints()) {
+    remove_node(op->write.hint_holders, from);
+  }
+  return true;
+}
+
 void PartitionWaits::on_exchanged(uint64_t id, NodeId peer, bool ok) {
   CoordinatedOp* op = requests_.find(id);
   if (op == nullptr || !remove_node(op->write.waiting, peer)) {
@@ -75,7 +102,7 @@ void PartitionWaits::on_exchanged(uint64_t id, NodeId peer, bool ok) {
   }
 }
 
-/// Returns true if the replicas that the round missed in the client's site are too few to form a
+/// Returns true if the nodes that the round missed in the client's site are too few to form a
 /// write quorum. Another site's quorum is not known here, so none of its replicas may be missed.
 bool PartitionWaits::has_gathered_all(const CoordinatedOp& op) {
   const auto& sites = core_.topology.sites();

@@ -29,6 +29,9 @@ class PartitionWaits {
   /// Handles the request's timer. Returns true if the count is final.
   [[nodiscard]] bool advance(CoordinatedOp& op, Now now);
 
+  /// Returns false if the reply belongs to another kind of request.
+  [[nodiscard]] bool on_reply(NodeId from, const FetchReply& reply);
+
  private:
   void start_round(CoordinatedOp& op, Now now);
   void on_exchanged(uint64_t id, NodeId peer, bool ok);

@@ -35,12 +35,13 @@ StagedWrite::StagedWrite(core::ShardCore& core, const CoordinatedOp& op, core::L
   staging_.time = now.cluster_ms;
   staging_.limits = {.value_bytes_max = core.config.value_bytes_max,
                      .siblings_max = core.config.siblings_max,
-                     .other_sites = other_sites_of(core.topology, op)};
+                     .other_sites = other_sites_of(core.topology, op),
+                     .is_hint = is_hint_};
   staging_.resolve = &resolve_;
   staging_.paging = core.config.paging;
   staging_.actor = above.actor;
   staging_.stamp_above = above.stamp;
-  staging_.merges_ttl = true;
+  staging_.merges = true;
   staging_.coverage = types::ReadCoverage::kPart;
 }
 

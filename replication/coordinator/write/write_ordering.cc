@@ -33,6 +33,9 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
   if (order.phase == Phase::kCollecting && order.is_accepted() && is_strict && !is_overtaken) {
     return Next::kComplete;
   }
+  // A later atomic command must see a Redis command that a majority has stored, even if its quorum
+  // is sloppy. That majority can elect a leader, so the write waits for one until its deadline.
+  const bool must_order = is_strict && !(op.is_versioned && op.is_sloppy());
   switch (order.phase) {
     case Phase::kOrdered:
       return Next::kComplete;
@@ -41,13 +44,15 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
     case Phase::kUnknown:
       return Next::kFail;
     case Phase::kLeaderless:
-      return give_up(op);
+      return give_up(op, must_order);
+    case Phase::kKeyInDoubt:
+      return give_up(op, /*must_order=*/false);
     case Phase::kCollecting:
     case Phase::kConfirming:
     case Phase::kOvertaken:
       break;
   }
-  if (op.is_leaderless || !asks_for_majority(core_, op)) {
+  if ((op.is_leaderless && !must_order) || !asks_for_majority(core_, op)) {
     return Next::kUnordered;
   }
   // If a later SET on this node has succeeded, this one counts as having happened just before it.
@@ -55,25 +60,25 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
                     (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
     return Next::kComplete;
   }
-  // Without sloppy quorums, giving up fails the write. If a majority has stored it, an election can
-  // succeed, so wait for that until the write's own deadline.
-  const bool awaits_election = is_strict && !core_.config.quorum.is_sloppy;
-  if (op.fallback_for != 0 || (!awaits_election && !leader_.is_available(op, now))) {
-    return give_up(op);
+  if (!must_order && (op.fallback_for != 0 || !leader_.is_available(op, now))) {
+    return give_up(op, /*must_order=*/false);
   }
   if (is_overtaken || order.phase == Phase::kOvertaken) {
+    if (op.kind == OpKind::kModify) {
+      return Next::kUnordered;  // The leader has the DEL, or its coordinator repeats it first.
+    }
     if (has_running_successor(op)) {
       // A repeat would overwrite the later SET, and is unnecessary if that one succeeds.
       requests_.wake_at(op, now.mono_us + kSuccessorWatchUs);
       return Next::kWait;
     }
-    return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, now);
+    return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, must_order, now);
   }
-  return is_strict ? await_leader(op, now) : await_primaries(op, now);
+  return is_strict ? await_leader(op, must_order, now) : await_primaries(op, now);
 }
 
-WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op) {
-  return fall_back(core_, op) ? Next::kUnordered : Next::kFail;
+WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op, bool must_order) {
+  return !must_order && fall_back(core_, op) ? Next::kUnordered : Next::kFail;
 }
 
 /// Waits for more replicas after hints have completed the quorum, because the leader's guarantees
@@ -83,13 +88,13 @@ WriteOrdering::Next WriteOrdering::await_primaries(CoordinatedOp& op, Now now) {
     return op.write.hint_assignment(node) == nullptr && leadership_.monitor().watch(node);
   };
   if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
-    return give_up(op);
+    return give_up(op, /*must_order=*/false);
   }
   requests_.wake_at(op, now.mono_us + kPrimaryWatchUs);
   return Next::kWait;
 }
 
-WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, Now now) {
+WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, bool must_order, Now now) {
   WriteOrder& order = op.write.order;
   if (order.phase == WriteOrder::Phase::kConfirming) {
     return Next::kWait;
@@ -106,10 +111,11 @@ WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, Now now) {
       return Next::kWait;
     }
   }
-  return ask_leader(op, WriteOrder::Phase::kConfirming, now);
+  return ask_leader(op, WriteOrder::Phase::kConfirming, must_order, now);
 }
 
-WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, Now now) {
+WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Phase phase,
+                                              bool must_order, Now now) {
   WriteState& write = op.write;
   const bool repeats = phase == WriteOrder::Phase::kRepeating;
   Operation set;
@@ -122,7 +128,7 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
     set.integer = static_cast<int64_t>(write.highest.stamp);
   }
   atomic::Forwarder::Submission submission = submission_of(core_, op, set);
-  submission.may_fall_back = submission.may_fall_back && core_.config.quorum.is_sloppy;
+  submission.may_fall_back = op.is_sloppy() && !must_order;
   submission.message.purpose =
       repeats ? ExecuteRequest::Purpose::kRepeatSet : ExecuteRequest::Purpose::kConfirmWrite;
   submission.message.dot = write.dot;
@@ -150,9 +156,9 @@ void WriteOrdering::take_result(CoordinatedOp& op, atomic::Forwarder::Result res
     order.phase =
         result == atomic::Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
   } else if (outcome->code != OutcomeCode::kOk) {
-    const bool lacks_majority =
-        outcome->code == OutcomeCode::kNoQuorumRead || outcome->code == OutcomeCode::kKeyInDoubt;
-    order.phase = lacks_majority ? Phase::kLeaderless : Phase::kUnknown;
+    order.phase = outcome->code == OutcomeCode::kNoQuorumRead ? Phase::kLeaderless
+                  : outcome->code == OutcomeCode::kKeyInDoubt ? Phase::kKeyInDoubt
+                                                              : Phase::kUnknown;
   } else if (outcome->applied || !op.write.is_register) {
     order.phase = Phase::kOrdered;
     order.dot = outcome->dot;

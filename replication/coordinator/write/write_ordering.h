@@ -37,9 +37,9 @@ class WriteOrdering {
 
  private:
   Next await_primaries(CoordinatedOp& op, Now now);
-  Next await_leader(CoordinatedOp& op, Now now);
-  Next give_up(CoordinatedOp& op);
-  Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, Now now);
+  Next await_leader(CoordinatedOp& op, bool must_order, Now now);
+  Next give_up(CoordinatedOp& op, bool must_order);
+  Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, bool must_order, Now now);
   static void take_result(CoordinatedOp& op, atomic::Forwarder::Result result,
                           const Outcome* outcome);
 

@@ -7,6 +7,8 @@
 
 #include "replication/base/assert.h"
 #include "replication/core/tombstone_grace.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
 
 namespace kindred::coordinator {
@@ -41,6 +43,7 @@ Writes::Writes(core::ShardCore& core, const Parts& parts)
 void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
+  op.write.checks_key = false;
   core_.replicas.expect_change(op.key.ref());
   pending_registers_.prefetch(op);
   if (op.kind == OpKind::kWaitForReplicas || parts_.quorums.writers_are_up(op, now)) {
@@ -51,6 +54,16 @@ void Writes::begin(Op& op, const Operation& operation, Now now) {
 void Writes::begin_over_read(Op& op, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
+  if (op.write.checks_key) {
+    const State& found = op.read.merged;
+    if (types::holds_collection(found, now.cluster_ms)) {
+      return fail(op, OutcomeCode::kWrongType, 0, 0, now);
+    }
+    if (op.operation.has_flag(op_flag::kKeepExpiry)) {
+      const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
+      op.operation.expire_at_ms = types::kept_expiry_ms(found, keyspace, now.cluster_ms);
+    }
+  }
   load(op, op.operation, now);
 }
 
@@ -74,6 +87,15 @@ void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
   if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
     op.keep(operation);
     return parts_.request_router.leave(op, now);
+  }
+  // This replica may lack the key's TTL, or hold a collection that has been deleted since.
+  if (operation.kind == OpKind::kPut && operation.is_versioned() && !op.write.checks_key &&
+      (operation.has_flag(op_flag::kKeepExpiry) ||
+       (held.large != nullptr ? held.large->type() != kTypeChunk
+                              : types::holds_collection(held.state, now.cluster_ms)))) {
+    op.keep(operation);
+    op.write.checks_key = true;
+    return parts_.reads.begin(op, now);
   }
   if (held.large != nullptr && needs_elements(op, operation, *held.large)) {
     op.keep(operation);
@@ -152,7 +174,8 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   write.version.dot = write.dot;
   const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
   const bool uses_default_ttl =
-      operation.expire_at_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0;
+      operation.expire_at_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0 &&
+      !(operation.kind == OpKind::kPut && operation.has_flag(op_flag::kKeepExpiry));
   write.version.expire_at_ms =
       uses_default_ttl ? now.cluster_ms + keyspace->ttl_ms : operation.expire_at_ms;
   write.version.type = kTypeString;
@@ -515,7 +538,7 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     return;
   }
   const bool is_hidden = write.is_register && write.highest > write.dot;
-  if (may_use_other_sites(core_, op) && found != core::Verdict::kMet && !is_hidden) {
+  if (may_use_other_sites(op) && found != core::Verdict::kMet && !is_hidden) {
     found = verdict_with_other_sites(op, found, now);
   }
   using Next = WriteOrdering::Next;

@@ -7,6 +7,7 @@
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
+#include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 #include "replication/coordinator/write/partition_waits.h"
@@ -37,11 +38,12 @@ class Writes {
     atomic::Leadership& leadership;
     replica::CatchUps& catch_ups;
     PartitionWaits& partition_waits;
+    Reads& reads;
   };
   Writes(core::ShardCore& core, const Parts& parts);
 
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
-  /// Starts a write that replaces the versions found by the quorum read in `op.read`.
+  /// Starts a write that depends on the versions found by the quorum read in `op.read`.
   /// CoordinatedOp::keep() must have been called.
   void begin_over_read(CoordinatedOp& op, Now now);
   /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`

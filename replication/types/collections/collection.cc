@@ -320,6 +320,13 @@ void Collection::join_head(const State& other) {
     head_.floor = other.floor;
     remove_older_than(head_.floor);
   }
+  // This is the rule of resolve_key_conflicts().
+  const auto is_void = [this](const Sibling& marker) {
+    return is_end_marker(marker) && type() != kTypeChunk && primary_.size() > 0 &&
+           primary_.root().oldest < marker.dot;
+  };
+  expiry_markers_.erase(std::remove_if(expiry_markers_.begin(), expiry_markers_.end(), is_void),
+                        expiry_markers_.end());
 }
 
 /// Returns the elements and TTL markers of this collection that the delta removes.

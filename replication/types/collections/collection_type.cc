@@ -486,7 +486,12 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
            (at_ms != 0 && at_ms <= now_ms && field_name_of(sibling) == name);
   });
   if (puts) {
+    const bool knows_type =
+        !limits.is_hint || std::ranges::any_of(siblings, [&](const Sibling& one) {
+          return one.is_register && one.type == request.type;
+        });
     state->siblings.push_back(new_element(request.type, {name, value, position}));
+    state->siblings.back().is_register = knows_type;  // See resolve_key_conflicts().
   }
   return write_outcome(0, puts || replaces);
 }

@@ -156,7 +156,7 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
         ((may_be_dead || sibling.type == kTypeChunk) && !expiry.is_alive(sibling, now_ms))) {
       continue;
     }
-    shown.type = std::min(shown.type, sibling.type);
+    shown.type = sibling.type;
     shown.dot = std::max(shown.dot, sibling.dot);
   }
   shown.expire_at_ms = expiry.next_expiry_ms(now_ms);
@@ -178,6 +178,14 @@ bool is_collection(const State& state, uint64_t now_ms) {
   const ExpiryTimes expiry(state);
   return std::ranges::any_of(state.siblings, [&](const Sibling& sibling) {
     return sibling.type != kTypeString && expiry.is_alive(sibling, now_ms);
+  });
+}
+
+bool holds_collection(const State& state, uint64_t now_ms) {
+  const ExpiryTimes expiry(state);
+  return std::ranges::any_of(state.siblings, [&](const Sibling& sibling) {
+    return sibling.type != kTypeString && expiry.is_alive(sibling, now_ms) &&
+           !data_type(sibling.type).traits().appears_as_string;
   });
 }
 
@@ -279,12 +287,13 @@ void remove_contents(State* state, uint64_t now_ms) {
   });
 }
 
-void drop_dead_elements(State* state, uint64_t now_ms) {
+void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers) {
   const ExpiryTimes expiry(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
     const uint64_t at_ms = expiry.key_expiry_ms(sibling);
     return sibling.type == kTypeExpiryMarker
-               ? sibling.expire_at_ms <= now_ms || !expiry.is_in_effect(sibling)
+               ? !keeps_markers && sibling.expire_at_ms != 0 &&
+                     (sibling.expired(now_ms) || !expiry.is_in_effect(sibling))
                : sibling.type != kTypeString && at_ms != 0 && at_ms <= now_ms;
   });
 }
@@ -306,16 +315,13 @@ void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
 
 void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
   const Stamp last_expiry = stamp_at_ms(ExpiryTimes(*state).last_passed_expiry_ms(now_ms));
-  Stamp running_since = 0;
-  for (const Sibling& sibling : state->siblings) {
-    if (sibling.type == kTypeExpiryMarker && !sibling.expired(now_ms) &&
-        sibling.ttl_set_at() >= last_expiry &&
-        (running_since == 0 || sibling.ttl_set_at() < running_since)) {
-      running_since = sibling.ttl_set_at();
-    }
-  }
   set_collection_expiry(state, 0, now_ms);
-  insert_marker(state, expiry_ms).ttl_stamp = running_since;
+  insert_marker(state, expiry_ms).ttl_stamp = std::max<Stamp>(last_expiry, 1);
+}
+
+void end_collection_expiry(State* state, uint64_t now_ms) {
+  set_collection_expiry(state, 0, now_ms);
+  insert_marker(state, 0);
 }
 
 }  // namespace kindred::types

@@ -34,11 +34,14 @@ struct Element {
 
 /// Returns one Sibling that stands for the entire collection, with its type, expiry time and newest
 /// write id, or nullopt if the key has no live elements. The value is empty, except that a
-/// HyperLogLog is returned as a string with its encoded value. If concurrent writes left elements
-/// of several types in the key, the type with the lowest numeric tag wins.
+/// HyperLogLog is returned as a string with its encoded value.
 [[nodiscard]] std::optional<Sibling> collection_of(const State& state, uint64_t now_ms);
 /// Returns whether the key has any live collection elements.
 [[nodiscard]] bool is_collection(const State& state, uint64_t now_ms);
+
+/// Like is_collection(), but false for the elements of a HyperLogLog or a split string, which
+/// clients see as strings. `state` may be a Collection::summary().
+[[nodiscard]] bool holds_collection(const State& state, uint64_t now_ms);
 
 /// Returns the newest unexpired version of each name, in the order in which they were written.
 [[nodiscard]] std::vector<Element> newest_elements(const State& state, uint8_t type,
@@ -85,16 +88,19 @@ size_t remove_elements(State* state, uint8_t type, std::span<const std::string_v
 /// Implements DEL. Only the TTL markers that record a past expiry stay, because other replicas may
 /// hold more expired elements, which would reappear without them.
 void remove_contents(State* state, uint64_t now_ms);
-/// Removes expired elements and the TTL markers that expired them. `state` must have been read from
-/// a quorum of replicas, or it could have missed a PERSIST or a later EXPIRE.
-void drop_dead_elements(State* state, uint64_t now_ms);
+/// Removes expired elements and, without `keeps_markers`, the TTL markers that expired them.
+void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers = false);
 /// Removes all collection elements and TTL markers, keeping only string versions.
 void drop_elements(State* state);
 /// Sets a collection's expiry time to `expiry_ms`, or removes its TTL if that is 0. The time is
 /// stored in a TTL marker, a special entry alongside the elements.
 void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
-/// Like set_collection_expiry(), but the new marker also cancels the expiry times that other sites
-/// have set while this TTL was kept running (docs/design/leaderless-writes.md).
+/// Like set_collection_expiry(), but the new marker also cancels the older TTL changes that this
+/// replica has not seen, even if they have run out (docs/design/types.md).
 void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
+
+/// Removes the TTL of a collection that has ceased to exist. It leaves a marker, so that an older
+/// EXPIRE that this replica has not seen does not apply to the key's next collection.
+void end_collection_expiry(State* state, uint64_t now_ms);
 
 }  // namespace kindred::types

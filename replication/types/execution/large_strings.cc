@@ -44,7 +44,8 @@ uint64_t bytes_needed_by(const Operation& operation, const StagingContext& conte
   if (const auto write = element_write_of(operation)) {
     return write->type == kTypeHyperLogLog ? kChunkedBytesMax : 0;
   }
-  const bool rewrites = is_ttl_change(operation) && !allows_chunks(context.keyspace);
+  const bool rewrites =
+      is_ttl_change(operation) && !allows_chunks(context.keyspace, /*merges=*/false);
   const bool reads = operation.kind == OpKind::kModify && needs_old_value(operation);
   return rewrites || reads ? kChunkedBytesMax : 0;
 }
@@ -66,12 +67,10 @@ class LargeStringWrite {
     if (shows_chunks(key_.head(), now_ms_)) {
       return run_on_ordinary(join_chunks(key_.head()));
     }
-    if (StringEdit::is_edit(operation_) && allows_chunks(context_.keyspace)) {
+    if (StringEdit::is_edit(operation_) && may_split()) {
       return split_and_edit();
     }
-    // A split rewrites the value, which could undo a concurrent SET or DEL.
-    return is_ttl_change(operation_) && !context_.merges_ttl ? split_and_change_ttl()
-                                                             : std::nullopt;
+    return is_ttl_change(operation_) ? split_and_change_ttl() : std::nullopt;
   }
 
  private:
@@ -79,8 +78,10 @@ class LargeStringWrite {
     return {std::max(context_.stamp_above, key_.head().highest_stamp()), context_.actor};
   }
 
+  bool may_split() const { return allows_chunks(context_.keyspace, context_.merges); }
+
   const Sibling* splittable() const {
-    return splittable_string(key_.head(), context_.keyspace, context_.paging, now_ms_);
+    return may_split() ? splittable_string(key_.head(), context_.paging, now_ms_) : nullptr;
   }
 
   ChunkedString split(const Value& value, uint64_t expire_at_ms) const {
@@ -99,11 +100,10 @@ class LargeStringWrite {
   }
 
   /// The chunks take the timestamps right after the key's last write instead of the current time,
-  /// so that they do not overwrite a later SET or DEL that the leader has not seen. They would
-  /// still discard a concurrent change_ttl(), so a key whose TTL merges is not split.
+  /// so that they do not overwrite a later SET or DEL that the leader has not seen.
   Outcome split_unchanged() {
     const Sibling* old = splittable();
-    if (old == nullptr || context_.merges_ttl) {
+    if (old == nullptr) {
       return {};
     }
     const Dot after{key_.head().highest_stamp(), context_.actor};
@@ -153,7 +153,10 @@ class LargeStringWrite {
       return run_on_ordinary(std::move(ordinary));
     }
     string->write_after(dot_before_write());
-    const bool keeps_chunks = !outline.expired(now_ms_) && allows_chunks(context_.keyspace);
+    // Where writes merge, a TTL change must not rewrite the value, which could undo a DEL.
+    const bool keeps_chunks =
+        !outline.expired(now_ms_) &&
+        allows_chunks(context_.keyspace, context_.merges && !is_ttl_change(operation_));
     if (keeps_chunks && StringEdit::is_edit(operation_)) {
       const StringEdit edit(operation_, string->size(), context_.limits.value_bytes_max);
       return commit(*string, edit.apply(&*string));
@@ -174,7 +177,8 @@ class LargeStringWrite {
   Outcome run_on_ordinary(State state) {
     StagedKey ordinary(std::move(state));
     StagingContext rewriting = context_;
-    rewriting.merges_ttl = false;
+    // A TTL change has to rewrite that version.
+    rewriting.merges = context_.merges && !is_ttl_change(operation_);
     Outcome outcome = ordinary.run(operation_, rewriting);
     if (!outcome.dot.is_zero()) {
       key_ = std::move(ordinary);
@@ -198,17 +202,16 @@ bool needs_stored_chunks(const State& head, uint16_t flags, std::string_view que
 
 }  // namespace
 
-bool allows_chunks(const Keyspace* keyspace) {
-  return keyspace == nullptr || (keyspace->has_registers && keyspace->resolver == kResolverLww);
+bool allows_chunks(const Keyspace* keyspace, bool merges) {
+  return !merges &&
+         (keyspace == nullptr || (keyspace->has_registers && keyspace->resolver == kResolverLww));
 }
 
-const Sibling* splittable_string(const State& state, const Keyspace* keyspace,
-                                 const PagingLimits& limits, uint64_t now_ms) {
+const Sibling* splittable_string(const State& state, const PagingLimits& limits, uint64_t now_ms) {
   const Sibling* version = state.find(state.floor);
   const bool is_large = version != nullptr && version->is_register &&
                         version->value.size() >= kUneditedChunksMin * limits.chunk_bytes;
-  return is_large && allows_chunks(keyspace) && version == only_string(state, now_ms) ? version
-                                                                                      : nullptr;
+  return is_large && version == only_string(state, now_ms) ? version : nullptr;
 }
 
 std::optional<Outcome> write_large_string(const Operation& operation, const StagingContext& context,
@@ -223,7 +226,7 @@ std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flag
   }
   Outcome outcome;
   outcome.state = chunks.head();
-  outcome.is_answered = flags == op_flag::kWantState;
+  outcome.is_answered = (flags & ~op_flag::kVersioned) == op_flag::kWantState;
   const std::optional<ChunkedString> string =
       chunks.is_fully_expired(now_ms) ? std::nullopt : ChunkedString::open(chunks);
   if (string) {

@@ -13,9 +13,8 @@ namespace kindred::types {
 // nothing.
 
 /// Returns the version that Modification::kSplitString would split, or null if there is none.
-/// `keyspace` may be null.
-[[nodiscard]] const Sibling* splittable_string(const State& state, const Keyspace* keyspace,
-                                               const PagingLimits& limits, uint64_t now_ms);
+[[nodiscard]] const Sibling* splittable_string(const State& state, const PagingLimits& limits,
+                                               uint64_t now_ms);
 
 /// Executes a kSet or kModify operation if the key is a chunked string or the operation makes it
 /// one. Otherwise it does nothing and returns nullopt.
@@ -28,8 +27,9 @@ namespace kindred::types {
 [[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
                                                        std::string_view query, uint64_t now_ms);
 
-/// An overwrite discards concurrent edits of a chunked string, so keyspaces that promise to keep or
-/// combine concurrent values do not use chunks. `keyspace` may be null.
-[[nodiscard]] bool allows_chunks(const Keyspace* keyspace);
+/// An overwrite discards concurrent edits of a chunked string, even later ones. Keys therefore have
+/// no chunks if their writes merge (see StagingContext), or if their keyspace promises to keep or
+/// combine concurrent values. `keyspace` may be null.
+[[nodiscard]] bool allows_chunks(const Keyspace* keyspace, bool merges);
 
 }  // namespace kindred::types

@@ -199,6 +199,14 @@ Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
   return mutation;
 }
 
+/// Only mergeable writes can work beside expired elements.
+ReadCoverage coverage_for(const Operation& operation, const StagingContext& context) {
+  return context.coverage == ReadCoverage::kPart &&
+                 leaderless_mode(operation) == LeaderlessMode::kRefused
+             ? ReadCoverage::kPartRemoving
+             : context.coverage;
+}
+
 /// Computes the effect and reply of a kSet or kModify operation without applying it. If `state` is
 /// a subset of a large collection, `omitted` summarizes the remaining elements.
 Mutation compute_write(const Operation& operation, const State& state,
@@ -215,7 +223,7 @@ Mutation compute_write(const Operation& operation, const State& state,
   const bool is_simple = operation.modification == Modification::kElements ||
                          omitted.siblings > 0 || state.siblings.empty() ||
                          (is_one_string && state.siblings.front().is_register &&
-                          !(context.merges_ttl && changes_ttl(operation))) ||
+                          !(context.merges && changes_ttl(operation))) ||
                          is_collection(state, time.earliest_now_ms);
   const bool deletes_expired =
       operation.modification == Modification::kDelete &&
@@ -231,7 +239,8 @@ Mutation compute_write(const Operation& operation, const State& state,
     return {};
   }
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
-                      time, default_ttl_ms(context), context.coverage, omitted);
+                      time, default_ttl_ms(context), coverage_for(operation, context), omitted,
+                      context.merges);
   return compute_in_workspace(workspace, operation, context.limits);
 }
 
@@ -247,7 +256,7 @@ Mutation compute_by_moving(const Operation& operation, State* state, const Omitt
     return compute_write(operation, *state, omitted, context);
   }
   Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
-                      context.coverage, omitted);
+                      coverage_for(operation, context), omitted, context.merges);
   Mutation mutation = compute_in_workspace(workspace, operation, context.limits);
   if (mutation.effect == Mutation::Effect::kNothing) {
     state->siblings = workspace.release();
@@ -272,7 +281,7 @@ void stamp_mutation(Mutation& mutation, const StagingContext& context, State* st
   } else if (mutation.effect == Mutation::Effect::kKeepSiblings) {
     dot.stamp += living_strings(*state, now_ms);
   }
-  if (mutation.effect == Mutation::Effect::kKeepSiblings && context.merges_ttl) {
+  if (mutation.effect == Mutation::Effect::kKeepSiblings && context.merges) {
     change_ttl(*state, dot, mutation.expire_at_ms, now_ms);
     mutation.outcome.dot = dot;
   } else if (apply_mutation(dot, context.keyspace, mutation, now_ms, state)) {
@@ -309,6 +318,7 @@ void write_back_subset(const Siblings& read, const State& after, Collection* all
 
 StagedKey::StagedKey(State state) : small_(std::make_shared<State>(std::move(state))) {
   small_->round = 0;
+  resolve_key_conflicts(*small_);  // Version 0.10 stored the losing type too.
   small_->own();
 }
 
@@ -440,7 +450,7 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
     }
     small_ = std::move(copy);
   }
-  const Stamp ttl_stamp = context.merges_ttl && mutation.effect == Mutation::Effect::kRegister
+  const Stamp ttl_stamp = context.merges && mutation.effect == Mutation::Effect::kRegister
                               ? inherited_ttl_stamp(operation, head(), context.time.now_ms)
                               : 0;
   stamp_mutation(mutation, context, small_.get());
@@ -458,8 +468,8 @@ Outcome StagedKey::write_large(const Operation& operation, const StagingContext&
   const bool is_subset = !has_ended && subset.add(operation);
   const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
   // A summary omits the expired elements, which a write without a quorum has to keep.
-  const bool keeps_expired =
-      context.coverage == ReadCoverage::kPart && operation.modification == Modification::kElements;
+  const bool keeps_expired = coverage_for(operation, context) == ReadCoverage::kPart &&
+                             operation.modification == Modification::kElements;
   State part = is_subset ? subset.state()
                : !keeps_expired && large_->is_fully_expired(context.time.now_ms)
                    ? large_->summary()
@@ -502,18 +512,24 @@ Outcome StagedKey::evict(const Operation& operation, const StagingContext& conte
 }
 
 Outcome StagedKey::put_version(const Operation& operation, const StagingContext& context) {
-  State state = full_state();
   const bool adds = operation.kind == OpKind::kPut;
+  const uint64_t now_ms = context.time.now_ms;
+  if (adds && holds_collection(is_large() ? large_->summary() : head(), now_ms)) {
+    return failure(OutcomeCode::kWrongType);
+  }
+  State state = full_state();
   const size_t allowed = std::max(context.limits.siblings_max, strings_in(state));
   Outcome outcome;
-  if (adds && operation.has_flag(op_flag::kWantEffects) &&
-      !state.has_live_sibling(context.time.now_ms)) {
+  if (adds && operation.has_flag(op_flag::kWantEffects) && !state.has_live_sibling(now_ms)) {
     outcome.effects = effect::kCreated;
   }
   const Stamp above =
       std::max({context.stamp_above, state.highest_stamp(), operation.context.highest_stamp()});
   outcome.dot = {above + 1, context.actor};
-  const NewVersion version{outcome.dot, expiry_or_default(operation.expire_at_ms, context),
+  const NewVersion version{outcome.dot,
+                           operation.has_flag(op_flag::kKeepExpiry)
+                               ? kept_expiry_ms(state, context.keyspace, now_ms)
+                               : expiry_or_default(operation.expire_at_ms, context),
                            operation.value};
   put_whole_version(state, operation.context, outcome.dot, adds ? &version : nullptr);
   if (const size_t count = strings_in(state); count > allowed) {

@@ -23,9 +23,9 @@ struct StagingContext {
   /// every timestamp already in the key.
   ActorId actor = 0;
   Stamp stamp_above = 0;
-  /// True if other replicas may change the key without this node's knowledge, because there is no
-  /// leader or quorums are local. A string's TTL then merges separately from its value.
-  bool merges_ttl = false;
+  /// True if other replicas may change the key without this node's knowledge, because quorums are
+  /// sloppy or local. A TTL change then leaves the value alone, and strings are not split.
+  bool merges = false;
   ReadCoverage coverage = ReadCoverage::kQuorum;
 };
 

@@ -21,13 +21,14 @@ bool resets_ttl(const Operation& operation, const Sibling* old) {
 }  // namespace
 
 Workspace::Workspace(const State& state, const Sibling* old, const MutationTime& time,
-                     uint64_t ttl_ms, ReadCoverage coverage, const OmittedElements& omitted)
-    : time_(time), ttl_ms_(ttl_ms), coverage_(coverage), omitted_(omitted) {
+                     uint64_t ttl_ms, ReadCoverage coverage, const OmittedElements& omitted,
+                     bool merges)
+    : time_(time), ttl_ms_(ttl_ms), coverage_(coverage), omitted_(omitted), merges_(merges) {
   const ExpiryTimes expiry(state);
   // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
   if (omitted.siblings > 0 || expiry.has_field_ttls() ||
-      (has_elements(state) &&
-       (coverage == ReadCoverage::kPart || is_collection(state, time_.earliest_now_ms)))) {
+      (has_elements(state) && (merges || coverage == ReadCoverage::kPart ||
+                               is_collection(state, time_.earliest_now_ms)))) {
     state_.siblings = state.siblings;
     state_.floor = state.floor;  // It identifies the header of a chunked string.
   } else if (old != nullptr) {
@@ -38,21 +39,23 @@ Workspace::Workspace(const State& state, const Sibling* old, const MutationTime&
 }
 
 Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
-                     ReadCoverage coverage, const OmittedElements& omitted)
+                     ReadCoverage coverage, const OmittedElements& omitted, bool merges)
     : time_(time),
       ttl_ms_(ttl_ms),
       coverage_(coverage),
       omitted_(omitted),
+      merges_(merges),
       may_have_ttl_markers_(false) {
   state_.siblings = std::move(elements);
 }
 
 void Workspace::begin_write() {
-  if (may_have_ttl_markers_ && coverage_ == ReadCoverage::kQuorum && has_elements(state_)) {
+  if (may_have_ttl_markers_ && coverage_ != ReadCoverage::kPart && has_elements(state_)) {
     const uint64_t last_expiry_ms = ExpiryTimes(state_).last_passed_expiry_ms(time_.now_ms);
     if (last_expiry_ms != 0) {
       last_expiry_ms_ = std::max(last_expiry_ms_, last_expiry_ms);
-      drop_dead_elements(&state_, time_.now_ms);
+      drop_dead_elements(&state_, time_.now_ms,
+                         /*keeps_markers=*/coverage_ != ReadCoverage::kQuorum);
     }
   }
 }
@@ -121,7 +124,7 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
     mutation.effect = Mutation::Effect::kDelete;
     is_collection = omitted_.siblings > 0 || has_elements(state_);
   }
-  apply(mutation, is_collection, limits.other_sites);
+  apply(mutation, is_collection);
   return std::move(mutation.outcome);
 }
 
@@ -131,15 +134,24 @@ bool Workspace::may_revive() const {
          (coverage_ == ReadCoverage::kPart && key_size(state_).elements > 0);
 }
 
+/// Removes the TTL of a collection that is now empty, or it would apply to elements added later.
+void Workspace::end_collection() {
+  merges_ ? end_collection_expiry(&state_, time_.now_ms) : update_expiry(0);
+}
+
 /// Removes what a new collection must not inherit from the key's earlier contents. A hash keeps its
 /// expired fields, because even a quorum may have missed their renewal.
 void Workspace::begin_collection(uint8_t type) {
-  if (coverage_ == ReadCoverage::kQuorum &&
-      !(type == kTypeHash && ExpiryTimes(state_).has_field_ttls())) {
-    return state_.siblings.clear();
+  const ExpiryTimes expiry(state_);
+  const bool keeps_expired =
+      coverage_ == ReadCoverage::kPart || (type == kTypeHash && expiry.has_field_ttls());
+  erase_siblings(state_, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker ? !keeps_expired && !merges_
+                                             : !keeps_expired || sibling.type != type;
+  });
+  if (expiry.next_expiry_ms(time_.now_ms) != 0) {
+    end_collection();
   }
-  erase_siblings(state_, [](const Sibling& sibling) { return sibling.type == kTypeString; });
-  update_expiry(0);
 }
 
 /// Modifies the elements in place, because a batch may have many requests for one large collection.
@@ -199,9 +211,7 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
   if (!is_left) {
-    // The collection is now empty, so remove its TTL. Otherwise the TTL would apply to elements
-    // added later.
-    update_expiry(0);
+    end_collection();
   } else if (replaces) {
     update_expiry(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
   } else if (!exists && given_ms != 0) {
@@ -217,7 +227,7 @@ size_t Workspace::copied_bytes() const {
 
 /// Applies a mutation to the working state. On a collection, DEL removes only the elements that
 /// were read, so concurrent additions survive, and a TTL change only replaces the TTL marker.
-void Workspace::apply(const Mutation& mutation, bool is_collection, OtherSites other_sites) {
+void Workspace::apply(const Mutation& mutation, bool is_collection) {
   using Effect = Mutation::Effect;
   if (mutation.effect == Effect::kNothing) {
     return;
@@ -241,12 +251,13 @@ void Workspace::apply(const Mutation& mutation, bool is_collection, OtherSites o
       drop_omitted();
       if (is_collection_update_) {
         remove_contents(&state_, time_.now_ms);
+        end_collection();
       } else {
         state_.siblings.clear();
       }
       break;
     case Effect::kKeepSiblings:
-      if (is_collection_update_ && other_sites != OtherSites::kNone) {
+      if (is_collection_update_ && merges_) {
         renew_collection_expiry(&state_, mutation.expire_at_ms, time_.now_ms);
         break;
       }

@@ -26,8 +26,9 @@ struct MutationTime {
 
 /// Whether the state that a write starts from was read from a quorum of replicas (kQuorum) or from
 /// fewer (kPart). With fewer, the state may have missed a TTL change, so elements that look expired
-/// must not be removed.
-enum class ReadCoverage : uint8_t { kQuorum, kPart };
+/// must not be removed. kPartRemoving is for writes that cannot work beside such elements: they
+/// remove the ones that they see, but no others.
+enum class ReadCoverage : uint8_t { kQuorum, kPart, kPartRemoving };
 
 /// Executes a sequence of requests on a private copy of a key and combines them into one Mutation.
 class Workspace {
@@ -35,14 +36,14 @@ class Workspace {
   /// Creates a workspace from a key's state. `old` is the key's string value after conflict
   /// resolution, even if it has expired, or null if it has none. `ttl_ms` is the keyspace's default
   /// TTL, or 0 for none. If `state` is a subset of a large collection, it must have every element
-  /// that the requests need, and `omitted` summarizes the rest.
+  /// that the requests need, and `omitted` summarizes the rest. See StagingContext for `merges`.
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
             ReadCoverage coverage = ReadCoverage::kQuorum,
-            const OmittedElements& omitted = OmittedElements());
+            const OmittedElements& omitted = OmittedElements(), bool merges = false);
   /// Creates a workspace by moving a collection's elements into it, which avoids a copy. The
   /// collection must not be empty, and its expiry time must not have passed.
   Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms, ReadCoverage coverage,
-            const OmittedElements& omitted);
+            const OmittedElements& omitted, bool merges);
 
   /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
   /// and key migrations are not supported.
@@ -70,7 +71,8 @@ class Workspace {
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
   void begin_collection(uint8_t type);
   bool may_revive() const;
-  void apply(const Mutation& mutation, bool is_collection, OtherSites other_sites);
+  void apply(const Mutation& mutation, bool is_collection);
+  void end_collection();
 
   State state_;
   mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
@@ -78,6 +80,7 @@ class Workspace {
   uint64_t ttl_ms_;
   ReadCoverage coverage_;
   OmittedElements omitted_;
+  bool merges_;
   bool drops_omitted_ = false;
   /// The collection's most recent expiry time that has already passed, or 0 if there is none.
   uint64_t last_expiry_ms_ = 0;

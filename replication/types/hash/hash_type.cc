@@ -192,12 +192,12 @@ class HashType final : public CollectionType {
   LeaderlessMode leaderless_mode(const ElementWriteHead& request) const override {
     switch (request.what) {
       case What::kExpireFields:
-        return LeaderlessMode::kRemoves;
+        return LeaderlessMode::kUses;
       case What::kGetAndExpireFields:  // Only one client may receive the result of HGETDEL.
-        return request.integer == 0 ? LeaderlessMode::kRefused : LeaderlessMode::kRemoves;
+        return request.integer == 0 ? LeaderlessMode::kRefused : LeaderlessMode::kUses;
       case What::kSetFields:
         return request.cursor != 0                ? LeaderlessMode::kRefused
-               : request.integer == kKeepFieldTtl ? LeaderlessMode::kRemoves
+               : request.integer == kKeepFieldTtl ? LeaderlessMode::kUses
                                                   : LeaderlessMode::kAdds;
       default:
         return CollectionType::leaderless_mode(request);

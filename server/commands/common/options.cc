@@ -281,12 +281,14 @@ std::optional<VersionOptions> version_options(Call& call, size_t first) {
     } else if (has_value && is_word(word, "field")) {
       options.field = call.arg(++i);
     } else if (has_value && id == CommandId::kDput && expiry_word(word) &&
-               options.expire_at_ms == 0) {
+               options.expire_at_ms == 0 && !options.keeps_ttl) {
       const auto at_ms = expiry_argument(call, ++i, *expiry_word(word));
       if (!at_ms) {
         return std::nullopt;
       }
       options.expire_at_ms = *at_ms;
+    } else if (id == CommandId::kDput && is_word(word, "keepttl") && options.expire_at_ms == 0) {
+      options.keeps_ttl = true;
     } else if (id == CommandId::kDget && is_word(word, "withmeta")) {
       options.with_meta = true;
     } else if (id == CommandId::kDget && is_word(word, "local")) {
@@ -298,6 +300,10 @@ std::optional<VersionOptions> version_options(Call& call, size_t first) {
   if (options.field && options.expire_at_ms != 0) {
     return reject_arguments(
         call, "ERR a field cannot have its own expiry time; use EXPIRE on the key instead");
+  }
+  if (options.field && options.keeps_ttl) {
+    return reject_arguments(
+        call, "ERR KEEPTTL does not apply to a FIELD, which always keeps the key's TTL");
   }
   return options;
 }

@@ -59,6 +59,7 @@ struct VersionOptions {
   QuorumSpec quorum;
   uint64_t expire_at_ms = 0;
   std::optional<std::string_view> field;  // A hash field, or a set or sorted set member.
+  bool keeps_ttl = false;
   bool with_meta = false;
   bool local = false;
 };

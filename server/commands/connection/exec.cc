@@ -10,6 +10,7 @@
 
 #include "protocol/command/errors.h"
 #include "server/session/diagnostics/observers.h"
+#include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/queue_plan.h"
 
@@ -175,6 +176,7 @@ std::vector<size_t> build_exec_request(session::Session& session, session::Queue
   session::WorkerScripts& scripts = session.hub().scripts();
   session::Transaction& queue = session.transaction();
   input->is_whole_store_counted = plan.uses_whole_store;
+  input->runs_key_by_key = plan.runs_key_by_key;
   input->request.is_transaction = true;
   input->request.needs_overlay = plan.needs_overlay;
   input->request.traces = plan.changes_tracking;
@@ -239,6 +241,14 @@ void exec_at_leader(Call& call, session::QueuePlan& plan) {
                                         std::move(positions), returns_queue));
 }
 
+bool is_site_up(Call& call) {
+  const session::RingView ring = session::ring_view(call);
+  const membership::Member* self = ring.cluster->find_member(ring.self);
+  return self != nullptr && std::ranges::all_of(ring.cluster->members, [&](const auto& member) {
+           return member.datacenter != self->datacenter || ring.is_up(member.id);
+         });
+}
+
 void refuse_transaction(Call& call, std::string_view error) {
   call.session().watches().clear();
   call.session().transaction().clear();
@@ -278,8 +288,10 @@ void run_exec(Call& call) {
       plan.commands.size() == 1 &&
       (plan.footprint.keys <= 1 || session::is_script_call(*plan.commands.front().second.spec)) &&
       !plan.has_other_effects && session.replies().in_flight() == 1;
-  call.hub().stats().exec_not_isolated += plan.runs_key_by_key ? 1 : 0;
-  if (session.watches().empty() && (plan.commands.empty() || is_trivial || plan.runs_key_by_key)) {
+  // With a node missing, ProcedureCall first checks that the site can serve all keys.
+  const bool starts_key_by_key = plan.runs_key_by_key && is_site_up(call);
+  call.hub().stats().exec_not_isolated += starts_key_by_key ? 1 : 0;
+  if (session.watches().empty() && (plan.commands.empty() || is_trivial || starts_key_by_key)) {
     start_transaction(call);
   } else {
     exec_at_leader(call, plan);

@@ -102,14 +102,24 @@ void write_sibling(resp::ReplyWriter& reply, const Sibling& sibling, bool with_m
                                           : static_cast<int64_t>(sibling.expire_at_ms - now_ms));
 }
 
-/// Returns the versions that DGET reports for a key. For a string, these are all concurrent values
-/// that have not expired. A collection is reported as one version whose value is its element count.
+/// Returns the unexpired versions of a key that are strings.
+std::vector<Sibling> live_strings(const State& state, uint64_t now_ms) {
+  std::vector<Sibling> strings;
+  std::ranges::copy_if(state.siblings, std::back_inserter(strings), [&](const Sibling& sibling) {
+    return sibling.type == kTypeString && !sibling.expired(now_ms);
+  });
+  return strings;
+}
+
+/// Returns the versions of a key. For a string, these are all concurrent values
+/// that have not expired. For DINSPECT, a collection is one version whose value is its element
+/// count.
 std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   const std::optional<State> joined = types::shows_chunks(read.state, now_ms)
                                           ? std::optional(types::join_chunks(read.state))
                                           : std::nullopt;
   const State& state = joined ? *joined : read.state;
-  std::vector<Sibling> shown;
+  std::vector<Sibling> shown = live_strings(state, now_ms);
   if (const auto collection = types::collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
     // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
@@ -120,11 +130,7 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
                                : types::data_type(collection->type).count(state, now_ms);
       shown.back().value = Value::copied(std::to_string(count));
     }
-    return shown;
   }
-  const ExpiryTimes expiry_times(state);
-  std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(shown),
-               [&](const Sibling& sibling) { return expiry_times.is_alive(sibling, now_ms); });
   return shown;
 }
 
@@ -185,10 +191,24 @@ std::string subset_request(std::optional<std::string_view> field) {
 void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
                     std::optional<std::string_view> field = std::nullopt) {
   const uint64_t now_ms = call.now_ms();
-  const std::vector<Sibling> versions =
-      field ? versions_of_field(outcome.state, *field, now_ms) : versions_shown(outcome, now_ms);
-  const std::string context = context_text(
-      call, key, context_shown(outcome, field ? std::span(versions) : std::span<const Sibling>()));
+  const bool is_collection = !field && types::holds_collection(outcome.state, now_ms);
+  const std::vector<Sibling> versions = field ? versions_of_field(outcome.state, *field, now_ms)
+                                        : is_collection ? live_strings(outcome.state, now_ms)
+                                                        : versions_shown(outcome, now_ms);
+  ClientContext seen;
+  if (!is_collection) {
+    seen = context_shown(outcome, field ? std::span(versions) : std::span<const Sibling>());
+  } else if (versions.empty()) {
+    return call.error(error_text::kWrongType);
+  } else {
+    // A DPUT that could not reach the collection has left these versions. The context must let the
+    // client delete them without the collection.
+    for (const Sibling& version :
+         std::span(versions).first(std::min(versions.size(), kClientContextEntriesMax))) {
+      seen.covered.add_dot(version.dot);
+    }
+  }
+  const std::string context = context_text(call, key, seen);
   resp::ReplyWriter& reply = call.reply();
   reply.array(with_meta ? 3 : 2);
   reply.bulk(context);
@@ -244,7 +264,7 @@ class ReadMany final : public Gather {
   }
   void prepare(size_t, Operation* operation) override {
     operation->kind = OpKind::kRead;
-    operation->flags = op_flag::kWantState;
+    operation->flags = op_flag::kWantState | op_flag::kVersioned;
     operation->value = Value::borrowed(part_);
   }
   bool accepts_errors() const override { return true; }
@@ -414,7 +434,7 @@ class InspectKey final : public session::Task {
   void read(Call& call) {
     Operation operation;
     operation.key = call.session().key(request_.key);
-    operation.flags = op_flag::kWantState;
+    operation.flags = op_flag::kWantState | op_flag::kVersioned;
     if (!reads_all_) {
       operation.value = Value::borrowed(subset_);
     }
@@ -521,7 +541,7 @@ void run_dget(Call& call) {
     return;
   }
   Operation operation = call.operation(options->local ? OpKind::kReadLocal : OpKind::kRead);
-  operation.flags = op_flag::kWantState;
+  operation.flags = op_flag::kWantState | op_flag::kVersioned;
   const std::string part = subset_request(options->field);
   operation.value = Value::borrowed(part);
   if (!options->local) {
@@ -547,7 +567,9 @@ Operation on_field(const KeyRef& key, types::ElementRequest::What what,
                    std::vector<std::string_view> arguments, std::string* bytes) {
   types::ElementRequest request{.what = what, .type = kTypeString};
   request.arguments = std::move(arguments);
-  return request_operation(key, request, bytes);
+  Operation operation = request_operation(key, request, bytes);
+  operation.flags |= op_flag::kVersioned;
+  return operation;
 }
 
 void run_dput(Call& call) {
@@ -563,6 +585,7 @@ void run_dput(Call& call) {
   } else {
     operation.value = Value::borrowed(call.arg(3));
     operation.expire_at_ms = options->expire_at_ms;
+    operation.flags |= options->keeps_ttl ? op_flag::kKeepExpiry : 0;
   }
   if (!context_argument(call, call.arg(1), call.arg(2), &operation.context)) {
     return;
@@ -698,7 +721,8 @@ constexpr CommandSpec kVersionsCommands[] = {
                 "returns the new context.",
      .syntax = "key context value [FIELD field] [W copies] [DW copies] [PW copies] [EX seconds | "
                "PX milliseconds "
-               "| EXAT unix-time-seconds | PXAT unix-time-milliseconds] [TIMEOUT milliseconds]"},
+               "| EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TIMEOUT "
+               "milliseconds]"},
 };
 
 }  // namespace

@@ -1,4 +1,5 @@
 #include "server/commands/keys/wait.h"
+#include "replication/core/replica_group.h"
 
 #include <algorithm>
 #include <map>
@@ -18,6 +19,27 @@ constexpr uint64_t kWaitOvertimeMs = 50;
 constexpr size_t kWaitWindowKeys = 256;
 
 static_assert(kWaitWindowKeys <= session::kPartsMax);
+
+/// Returns how many other replicas are certain to have acknowledged all writes to the partition of
+/// `write`. An atomic command needs only a majority, even if W is larger.
+uint8_t acknowledged_replicas(Call& call, const session::WriteHistory::Write& write) {
+  const session::StoreGateway& gateway = call.hub().gateway();
+  const membership::ClusterConfig& cluster = *gateway.cluster();
+  if (call.session().write_history().has_sloppy_writes()) {
+    return 0;
+  }
+  const uint16_t partition = gateway.layout().client_key(write.database, write.key).partition;
+  const session::SessionSettings& settings = call.hub().settings();
+  const bool may_be_local =
+      settings.quorum_scope == QuorumScope::kLocal ||
+      std::ranges::count(cluster.keyspaces, QuorumScope::kLocal, &Keyspace::scope) != 0;
+  const auto size_of = [&](uint8_t quorum) {
+    return core::smallest_quorum(cluster, partition, quorum,
+                                 may_be_local ? QuorumScope::kLocal : QuorumScope::kGlobal);
+  };
+  const uint8_t least = write_range(cluster.keyspaces, settings.write_quorum).least;
+  return std::max<uint8_t>(std::min(size_of(least), size_of(kMajorityQuorum)), 1) - 1;
+}
 
 }  // namespace
 
@@ -47,7 +69,8 @@ void Wait::start(Call& call) {
   for (auto& [name, key] : by_key) {
     keys_.push_back(std::move(key));
   }
-  for (auto& [partition, write] : call.session().write_history().forgotten()) {
+  for (auto& [partition, write] : call.session().write_history().watermarks()) {
+    write.replicas = std::max(write.replicas, acknowledged_replicas(call, write));
     if (write.replicas < replicas_) {
       keys_.push_back({.writes = {&write}, .is_whole_partition = true});
     }
@@ -90,7 +113,10 @@ void Wait::ask(Call& call, size_t index) {
   operation.key =
       call.hub().gateway().layout().client_key(writes.front()->database, writes.front()->key);
   const bool is_whole = keys_[index].is_whole_partition;
-  operation.flags = is_whole ? op_flag::kWholePartition : 0;
+  operation.flags = !is_whole ? 0
+                    : call.session().write_history().has_sloppy_writes()
+                        ? op_flag::kWholePartition | op_flag::kAwaitsHints
+                        : op_flag::kWholePartition;
   operation.set_replicas_wanted(attainable_);
   if (call.spec().id == CommandId::kWaitaof) {
     operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
@@ -149,9 +175,10 @@ void Wait::end_pass(Call& call) {
   for (const Write& write : call.session().write_history().writes()) {
     lowest = std::min(lowest, write.replicas);
   }
-  for (const auto& [partition, write] : call.session().write_history().forgotten()) {
+  for (const auto& [partition, write] : call.session().write_history().watermarks()) {
     lowest = std::min(lowest, write.replicas);
   }
+  call.session().write_history().note_wait(lowest >= call.hub().gateway().cluster()->replicas / 2);
   write_wait_reply(call, lowest);
 }
 

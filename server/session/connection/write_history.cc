@@ -4,32 +4,35 @@
 
 namespace kindred::session {
 
-/// Returns the entry for a new write. The caller must set `dot` and `pending`.
-WriteHistory::Write& WriteHistory::add(uint8_t database, std::string_view key) {
-  if (keeps_earlier_ || writes_.empty()) {
-    while (writes_.size() >= kWritesMax || key_bytes_ > kKeyBytesMax) {
-      key_bytes_ -= writes_.front().key.size();
-      note_forgotten(writes_.front());
-      writes_.pop_front();
+/// Returns the entry for a new write, which has no dot and is not pending.
+WriteHistory::Write& WriteHistory::add(uint16_t partition, uint8_t database, std::string_view key) {
+  constexpr size_t kReusedBytesMax = 256;
+  std::string name;
+  while (writes_.size() >= writes_max_ || key_bytes_ > kKeyBytesMax) {
+    Write& oldest = writes_.front();
+    key_bytes_ -= oldest.key.size();
+    lower_watermark(oldest);
+    if (oldest.key.capacity() <= kReusedBytesMax) {
+      name = std::move(oldest.key);
     }
-    writes_.emplace_back();
-    pending_span_ = std::min(pending_span_ + 1, writes_.size());
-  } else {
-    pending_span_ = 1;
+    writes_.pop_front();
   }
-  Write& write = writes_.back();
-  key_bytes_ = key_bytes_ - write.key.size() + key.size();
-  write.key.assign(key);
-  write.database = database;
-  write.replicas = 0;
-  return write;
+  name.assign(key);
+  key_bytes_ += key.size();
+  writes_.push_back({std::move(name), {}, std::nullopt, partition, database});
+  pending_span_ = std::min(pending_span_ + 1, writes_.size());
+  return writes_.back();
 }
 
-void WriteHistory::note_submitted(const KeyRef& key, const TokenParts& token) {
-  order_ = next_order();
-  Write& write = add(key.database, key.key);
-  write.dot = Dot{};
-  write.pending = token;
+void WriteHistory::lower_watermark(const Write& write) {
+  const auto [at, is_new] = watermarks_.try_emplace(write.partition, write);
+  watermark_key_bytes_ += is_new ? write.key.size() : 0;
+  at->second.replicas = std::min(at->second.replicas, write.replicas);
+}
+
+void WriteHistory::note_submitted(const Operation& write, const TokenParts& token) {
+  has_sloppy_writes_ |= write.quorum.w == 1;
+  add(write.key.partition, write.key.database, write.key.key).pending = token;
 }
 
 void WriteHistory::settle(const TokenParts& token, const Dot& written) {
@@ -45,28 +48,36 @@ void WriteHistory::settle(const TokenParts& token, const Dot& written) {
   }
 }
 
-void WriteHistory::note_finished(uint64_t order, uint8_t database, std::string_view key,
-                                 const Dot& dot) {
-  if (keeps_earlier_ || order >= order_) {
-    order_ = order;
-    Write& write = add(database, key);
-    write.dot = dot;
-    write.pending.reset();
-  }
+void WriteHistory::note_finished(const KeyRef& key, const Outcome& outcome) {
+  has_sloppy_writes_ |= !outcome.strict;
+  add(key.partition, key.database, key.key).dot = outcome.dot;
 }
 
-void WriteHistory::note_forgotten(const Write& write) {
-  const uint16_t partition = layout_->client_key(write.database, write.key).partition;
-  const auto [at, is_new] = forgotten_.try_emplace(partition, write);
-  forgotten_key_bytes_ += is_new ? write.key.size() : 0;
-  at->second.replicas = std::min(at->second.replicas, write.replicas);
+void WriteHistory::note_partition(const KeyRef& key) {
+  lower_watermark({std::string(key.key), {}, std::nullopt, key.partition, key.database});
+}
+
+void WriteHistory::note_wait(bool is_majority) {
+  writes_max_ = kWritesMax;
+  has_sloppy_writes_ = has_sloppy_writes_ && !is_majority;
+}
+
+void WriteHistory::append(const WriteHistory& other) {
+  has_sloppy_writes_ |= other.has_sloppy_writes_;
+  for (const auto& [partition, write] : other.watermarks_) {
+    lower_watermark(write);
+  }
+  for (const Write& write : other.writes_) {
+    add(write.partition, write.database, write.key).dot = write.dot;
+  }
 }
 
 void WriteHistory::clear() {
   if (!writes_.empty()) {
     writes_.clear();
-    forgotten_.clear();
-    key_bytes_ = forgotten_key_bytes_ = pending_span_ = 0;
+    watermarks_.clear();
+    key_bytes_ = watermark_key_bytes_ = pending_span_ = 0;
+    has_sloppy_writes_ = false;
   }
 }
 

@@ -266,7 +266,7 @@ void write_ring_status(resp::ReplyWriter& reply, const RingView& view,
   write_number_field(reply, "write_quorum",
                      nominal_quorum(cluster, view.self, facts.scope, facts.write_quorum));
   write_text_field(reply, "quorum_scope", scope_name(facts.scope));
-  write_text_field(reply, "sloppy_quorum", facts.sloppy_quorum ? "yes" : "no");
+  write_text_field(reply, "sloppy_quorum", sloppy_quorum_name(facts.sloppy_quorum));
   write_number_field(reply, "pending_transfers", cluster.moves.size());
   write_number_field(reply, "staged_changes", cluster.staged.size());
   write_number_field(reply, "hints", facts.hints);

@@ -50,7 +50,7 @@ struct RingStatusFacts {
   uint32_t read_quorum = 0;
   uint32_t write_quorum = 0;
   QuorumScope scope = QuorumScope::kGlobal;
-  bool sloppy_quorum = false;
+  SloppyQuorum sloppy_quorum = SloppyQuorum::kNo;
   uint64_t hints = 0;  // The number of writes that this node holds for delivery to other nodes.
 };
 /// Writes the reply to RING STATUS, an array that contains one map.

@@ -32,8 +32,6 @@ void ScriptSession::begin(Setup setup) {
   session_.internal_.store_overlay = setup_.keys != nullptr ? &setup_.keys->overlay() : nullptr;
   session_.internal_.frozen_now_ms = setup_.keys != nullptr ? setup_.keys->now_ms() : 0;
   session_.write_history().clear();
-  session_.write_history().set_keeps_earlier(session_.hub().gateway().has_several_sites(),
-                                             session_.hub().gateway().layout());
 }
 
 bool ScriptSession::end() {

@@ -37,7 +37,10 @@ std::string no_quorum(const Outcome& outcome, bool is_write, uint32_t timeout_ms
 std::string no_replicas(const Outcome& outcome, bool is_write) {
   const std::string before = (is_write ? "NOREPLICAS write needs " : "NOREPLICAS read needs ") +
                              std::string(part_name(outcome.unmet, is_write)) + "=";
-  return with_count(before, outcome.needed, " replicas, up=", outcome.seen);
+  return with_count(before, outcome.needed, " replicas, up=", outcome.seen) +
+         (outcome.has_sloppy_quorum
+              ? "; KEYSPACE SET pattern SLOPPY on would allow this command, with weaker guarantees"
+              : "");
 }
 
 }  // namespace

@@ -41,12 +41,7 @@ const Keyspace* StoreGateway::keyspace_of(const KeyRef& key) const {
 }
 
 bool StoreGateway::has_local_scope(const KeyRef& key) const {
-  if (!has_several_sites_) {
-    return false;
-  }
-  const Keyspace* keyspace = keyspace_of(key);
-  return (keyspace != nullptr && keyspace->scope ? *keyspace->scope : settings_.quorum_scope) ==
-         QuorumScope::kLocal;
+  return has_several_sites_ && quorums_of(key).scope == QuorumScope::kLocal;
 }
 
 void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
@@ -95,8 +90,12 @@ core::QuorumDefaults StoreGateway::quorum_defaults() const {
           settings_.sloppy_quorum, settings_.quorum_scope};
 }
 
+core::QuorumDefaults StoreGateway::quorums_of(const KeyRef& key) const {
+  return core::with_keyspace(quorum_defaults(), keyspace_of(key));
+}
+
 core::QuorumDefaults StoreGateway::smallest_quorums(const KeyRef& key) const {
-  core::QuorumDefaults quorum = core::with_keyspace(quorum_defaults(), keyspace_of(key));
+  core::QuorumDefaults quorum = quorums_of(key);
   if (cluster_ != nullptr) {
     quorum.read = core::smallest_quorum(*cluster_, key.partition, quorum.read, quorum.scope);
     quorum.write = core::smallest_quorum(*cluster_, key.partition, quorum.write, quorum.scope);

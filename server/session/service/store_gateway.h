@@ -67,6 +67,8 @@ class StoreGateway final : private colocation::RoutePorts {
   void operation_done(ClientToken token, Outcome&& outcome);
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;
+  /// Returns the quorum settings of the key's keyspace.
+  core::QuorumDefaults quorums_of(const KeyRef& key) const;
   /// Returns the key's configured quorums as numbers. With local scope, they are the smallest of
   /// any data centre.
   core::QuorumDefaults smallest_quorums(const KeyRef& key) const;

@@ -19,6 +19,7 @@ struct Footprint {
   KeyRef home;
   size_t keys = 0;  // The number of keys, including duplicates.
   size_t home_keys = 0;
+  bool is_one_key = false;  // True for a transaction whose commands all use only the key `home`.
   /// True for a transaction on one key that runs at a replica in the client's site, not at the
   /// leader.
   bool is_local = false;

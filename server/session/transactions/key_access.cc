@@ -147,8 +147,11 @@ void KeyAccess::count_key(const KeyRef& key) {
 /// Counts the bytes that precede an edit in its chunk, or in its string if that cannot have chunks.
 /// The write fills or copies them, although its arguments do not include them.
 void KeyAccess::count_padding(const Operation& write) {
+  const StoreGateway& gateway = hub_.gateway();
   for (const uint64_t offset : edited_offsets(write)) {
-    const uint64_t chunk_bytes = types::allows_chunks(hub_.gateway().keyspace_of(write.key))
+    const bool merges =
+        gateway.quorums_of(write.key).is_sloppy() || gateway.has_local_scope(write.key);
+    const uint64_t chunk_bytes = types::allows_chunks(gateway.keyspace_of(write.key), merges)
                                      ? types::PagingLimits().chunk_bytes
                                      : hub_.settings().value_bytes_max();
     uint64_t& counted = padded_[{write.key.hash + write.key.database, offset / chunk_bytes}];
@@ -216,14 +219,17 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
                 (sizeof(notifications::KeyEvent) + key.key.size()));
   }
   if (!outcome.dot.is_zero()) {
+    if (!last_dot_.is_zero() &&
+        (last_written_.database != key.database || last_written_.name != key.key) &&
+        (wants_changed_keys() || changed_partitions_.insert(last_partition_).second)) {
+      changed_.insert(std::move(last_written_));
+    }
     last_dot_ = outcome.dot;
+    last_partition_ = key.partition;
     last_written_.database = key.database;
     last_written_.name = key.key;
     memory_.add(kWriteOverheadBytes + key.key.size() + pending_bytes(operation, outcome));
     memory_.add_value(written_bytes(operation));
-    if ((request_.wanted_changes & notifications::kWantChangedKeys) != 0) {
-      changed_.insert(last_written_);
-    }
   } else if (!request_.is_transaction && !request_.commands.front().script &&
              spec.has(commands::CommandFlag::kReadonly) && is_per_key(spec)) {
     read_bytes_ += outcome.value.size();
@@ -233,10 +239,16 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
   }
 }
 
+bool KeyAccess::wants_changed_keys() const {
+  return (request_.wanted_changes & notifications::kWantChangedKeys) != 0;
+}
+
 void KeyAccess::finish() {
   result_.events = std::move(notifications_.gathered().events);
   if (!last_dot_.is_zero()) {
-    changed_.erase(last_written_);
+    if (wants_changed_keys()) {
+      changed_.erase(last_written_);
+    }
     result_.keys.assign(changed_.begin(), changed_.end());
     result_.keys.push_back(std::move(last_written_));
   }

@@ -80,6 +80,7 @@ class KeyAccess {
   void count_key(const KeyRef& key);
   void count_padding(const Operation& write);
   [[nodiscard]] bool has_memory_for(const Operation& operation);
+  bool wants_changed_keys() const;
   void note_outcome(const commands::CommandSpec& spec, const Operation& operation,
                     const Outcome& outcome);
 
@@ -98,7 +99,9 @@ class KeyAccess {
   CommonPrefix computed_prefix_;
   Notifications notifications_;
   std::set<KeyName> changed_;
+  std::set<uint16_t> changed_partitions_;
   KeyName last_written_;
+  uint16_t last_partition_ = 0;
   Dot last_dot_;
   RequestMemory memory_;
   /// The length up to which count_padding() has accounted for each key hash and chunk.

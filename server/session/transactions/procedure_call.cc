@@ -19,6 +19,15 @@ constexpr uint64_t kScriptGraceMs = 1000;
 /// Identifies, in operation_done(), the read that resend() uses to wait until a key has moved to
 /// its new partition.
 constexpr uint32_t kMigrationPart = 1;
+/// The reads of probe_keys() use the part numbers from this one on.
+constexpr uint32_t kFirstProbePart = 2;
+constexpr uint32_t kProbesInFlightMax = 256;
+static_assert(kFirstProbePart + kProbesInFlightMax <= kPartsMax);
+
+/// Returns whether the command can take effect where none of its key's data is reachable.
+bool adds_data(const ProcedureCommand& command) {
+  return command.spec->has(commands::CommandFlag::kDenyoom);
+}
 
 /// Returns whether one of the script's KEYS also appears in its ARGV. The script might then be
 /// taking the key name from ARGV, so this call is no evidence that it accesses only declared keys.
@@ -82,8 +91,7 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
       input_(std::move(input)),
       footprint_(footprint),
       is_exclusive_(is_exclusive || footprint.keys == 0 ||
-                    input_->queue.queued_bytes() >= kLargeValueBytes),
-      write_order_(session.write_history().next_order()) {
+                    input_->queue.queued_bytes() >= kLargeValueBytes) {
   if (footprint.keys != 0) {
     key_ = {footprint.home.database, std::string(footprint.home.key)};
   }
@@ -124,7 +132,7 @@ void ProcedureCall::start(Call& call) {
                            .home = footprint_.home.partition,
                            .spans_partitions = footprint_.spans_partitions(),
                            .ends_chain = (footprint_.spans_partitions() || has_computed_keys) &&
-                                         works_without_majority(),
+                                         (is_bare_read() || works_without_majority()),
                            .is_confined = is_confined()};
   const PipelineOrder::Entry& entry = call.slot().procedure;
   request.predecessor = session_.order().add(entry, footprint_);
@@ -134,7 +142,10 @@ void ProcedureCall::start(Call& call) {
     request.is_ordered = session_.replies().has_only_procedures(entry.home);
     hub_.scripts().add_caller(*this);
   }
-  if (has_computed_keys && entry.spans_partitions && !entry.is_confined && !request.is_ordered) {
+  if (input_->runs_key_by_key) {
+    begin_key_by_key(call);
+  } else if (has_computed_keys && entry.spans_partitions && !entry.is_confined &&
+             !request.is_ordered) {
     // The request is likely to access undeclared keys while earlier commands of the connection are
     // in flight, which would make the leader roll it back. Send it only after those commands have
     // been answered.
@@ -167,7 +178,7 @@ void ProcedureCall::submit(Call& call) {
   Operation operation = procedure_operation(
       hub_.gateway().layout().client_key(key_->database, key_->name), std::move(*encoded_));
   operation.quorum = input_->quorum;
-  operation.flags |= footprint_.is_local ? op_flag::kMergeable : 0;
+  operation.flags |= leaderless_flags();
   prepare(&operation);
   call.slot().timeout_ms = operation.quorum.timeout_ms;
   call.ask(operation, 0, /*is_recorded=*/false);
@@ -210,17 +221,22 @@ void ProcedureCall::resend(Call& call) {
   }
   stamp_request(call, &request);
   request.predecessor = 0;
-  write_order_ = session_.write_history().next_order();
   send(call);
 }
 
 void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) {
-  if (outcome.code != OutcomeCode::kOk) {
+  if (part >= kFirstProbePart) {
+    if (probe_failure_.code == OutcomeCode::kOk && outcome.code != OutcomeCode::kOk) {
+      probe_failure_ = std::move(outcome);
+    }
+    if (--probes_in_flight_ == 0) {
+      continue_as_first(call, &ProcedureCall::probe_keys);
+    }
+  } else if (outcome.code != OutcomeCode::kOk) {
     take_failure(call, outcome);
   } else if (part == kMigrationPart) {
     continue_as_first(call, &ProcedureCall::resend);
-  } else if (ProcedureResult result;
-             accept_result(call, input_->request, write_order_, outcome, &result)) {
+  } else if (ProcedureResult result; accept_result(call, input_->request, outcome, &result)) {
     take_result(call, result);
   }
 }
@@ -238,20 +254,57 @@ bool ProcedureCall::is_bare_per_key() const {
   return is_per_key(*command.spec) && !commands::is_compare_and_set(*command.spec, command.args);
 }
 
-/// Returns whether the commands may run non-atomically, key by key, if a majority of a partition's
-/// replicas is unreachable.
-bool ProcedureCall::works_without_majority() const {
+bool ProcedureCall::is_bare_read() const {
   const ProcedureRequest& request = input_->request;
-  if (!request.is_transaction) {
-    const ProcedureCommand& command = request.commands.front();
-    return is_bare_per_key() || is_pure_read(*command.spec, command.args);
-  }
-  return !footprint_.is_local && request.watched.empty() && hub_.settings().sloppy_quorum &&
-         input_->quorum.as_configured() &&
-         std::ranges::all_of(request.commands, [](const ProcedureCommand& command) {
+  return !request.is_transaction &&
+         is_pure_read(*request.commands.front().spec, request.commands.front().args);
+}
+
+/// Returns whether the request has only reads and writes that need no leader.
+bool ProcedureCall::is_mergeable() const {
+  return input_->request.watched.empty() &&
+         std::ranges::all_of(input_->request.commands, [](const ProcedureCommand& command) {
            return is_mergeable_write(*command.spec, command.args) ||
                   is_pure_read(*command.spec, command.args);
          });
+}
+
+/// Returns whether every command uses sloppy quorums for all its keys.
+bool ProcedureCall::is_sloppy() const {
+  const StoreGateway& gateway = hub_.gateway();
+  return std::ranges::all_of(input_->request.commands, [&](const ProcedureCommand& command) {
+    bool is_sloppy = true;
+    commands::for_each_key(*command.spec, command.args, [&](size_t index) {
+      is_sloppy =
+          is_sloppy &&
+          gateway.quorums_of(gateway.layout().client_key(command.database, command.args[index]))
+              .is_sloppy(is_on_versions(*command.spec));
+    });
+    return is_sloppy;
+  });
+}
+
+/// Returns the flags that let any replica run a transaction on one key as a single write.
+uint16_t ProcedureCall::leaderless_flags() const {
+  const auto& commands = input_->request.commands;
+  if (!footprint_.is_one_key || commands.empty() ||
+      !(footprint_.is_local || (is_sloppy() && is_mergeable()))) {
+    return 0;
+  }
+  const auto is_versioned = [](const ProcedureCommand& one) { return is_on_versions(*one.spec); };
+  return op_flag::kMergeable | (adds_data(commands.front()) ? op_flag::kAddsFirst : 0) |
+         (std::ranges::all_of(commands, is_versioned) ? op_flag::kVersioned : 0);
+}
+
+/// Returns whether the commands may run key by key if a majority of a partition's replicas is
+/// unreachable.
+bool ProcedureCall::works_without_majority() const {
+  if (input_->request.is_transaction) {
+    return !footprint_.is_one_key && input_->quorum.as_configured() && is_sloppy() &&
+           is_mergeable();
+  }
+  return (is_bare_per_key() && footprint_.keys == 1) ||
+         ((is_bare_per_key() || is_bare_read()) && is_sloppy());
 }
 
 bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
@@ -264,8 +317,7 @@ bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
   if (!works_without_majority() || outcome.code == OutcomeCode::kInterrupted) {
     return false;
   }
-  if (!request.is_transaction &&
-      is_pure_read(*request.commands.front().spec, request.commands.front().args)) {
+  if (is_bare_read()) {
     return outcome.code != OutcomeCode::kOverloaded;
   }
   // NOREPLICAS can also mean that a majority of the replicas is up but W asks for more. A
@@ -283,22 +335,73 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
   // The script that made the leader reply BUSY may be an earlier command in this client's own
   // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
   const bool may_be_behind_own_script = is_busy && input_->request.predecessor != 0;
-  // A read-only command may have failed because the leader changed. Retry it once atomically before
-  // falling back to reading key by key.
+  // A read-only command may have failed because the leader changed. Retry it once, unless it could
+  // then see a later write of its own pipeline.
   const bool may_have_lost_leader =
       (outcome.code == OutcomeCode::kLocksLost || outcome.code == OutcomeCode::kNoQuorumWrite) &&
-      resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome);
+      resend_deadline_ms_ == 0 && is_bare_read() && footprint_.keys > 1 &&
+      (call.slot().procedure.ends_chain || session_.replies().in_flight() == 1);
   if (may_be_behind_own_script || may_have_lost_leader) {
     continue_as_first(call, &ProcedureCall::resend);
   } else if (!is_busy && may_fall_back(outcome)) {
-    hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
-    continue_as_first(call, &ProcedureCall::fall_back);
+    begin_key_by_key(call);
   } else {
     const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
-    fail(call, outcome_error(outcome, writes,
+    Outcome error = outcome;
+    error.has_sloppy_quorum = error.has_sloppy_quorum && is_mergeable();
+    if (!writes && error.code == OutcomeCode::kNoQuorumWrite) {
+      error.code = OutcomeCode::kNoQuorumRead;
+    }
+    fail(call, outcome_error(error, writes,
                              input_->quorum.timeout_ms > hub_.settings().request_timeout_ms
                                  ? input_->quorum.timeout_ms
                                  : hub_.request_timeout_ms()));
+  }
+}
+
+/// Gives up atomicity. A transaction that writes first reads each key with the quorum that its
+/// commands need, so that it is refused as a whole if one of them cannot be served.
+void ProcedureCall::begin_key_by_key(Call& call) {
+  const ProcedureRequest& request = input_->request;
+  const StoreGateway& gateway = hub_.gateway();
+  const bool needs_probes =
+      request.is_transaction && !std::ranges::all_of(request.commands, only_reads);
+  std::set<std::pair<uint8_t, std::string_view>> seen;
+  for (const ProcedureCommand& command :
+       std::span(request.commands).first(needs_probes ? request.commands.size() : 0)) {
+    commands::for_each_key(*command.spec, command.args, [&](size_t index) {
+      if (!seen.emplace(command.database, command.args[index]).second) {
+        return;
+      }
+      Operation& read = probes_.emplace_back();
+      read.key = gateway.layout().client_key(command.database, command.args[index]);
+      const core::QuorumDefaults quorum = gateway.smallest_quorums(read.key);
+      const bool needs_data =
+          !is_on_versions(*command.spec) && !(quorum.is_sloppy() && adds_data(command));
+      read.flags = op_flag::kWithoutValues | (needs_data ? 0 : op_flag::kVersioned);
+      read.quorum.r = std::max(quorum.read, quorum.write);
+    });
+  }
+  continue_as_first(call, &ProcedureCall::probe_keys);
+}
+
+void ProcedureCall::probe_keys(Call& call) {
+  if (probe_failure_.code != OutcomeCode::kOk) {
+    if (probe_failure_.code == OutcomeCode::kNoQuorumRead) {
+      probe_failure_.code = OutcomeCode::kNoReplicas;
+    }
+    return fail(call, outcome_error(probe_failure_, /*is_write=*/true, hub_.request_timeout_ms()));
+  }
+  if (probes_.empty()) {
+    hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
+    return fall_back(call);
+  }
+  const auto count = static_cast<uint32_t>(std::min<size_t>(probes_.size(), kProbesInFlightMax));
+  probes_in_flight_ = count;
+  for (uint32_t i = 0; i < count; ++i) {
+    const Operation read = std::move(probes_.back());
+    probes_.pop_back();
+    call.ask(read, kFirstProbePart + i);
   }
 }
 
@@ -405,12 +508,7 @@ void ProcedureCall::resume_locally(Call& call) {
     return;
   }
   if (Session* const used = local_->session(); used != nullptr) {
-    for (const auto& [partition, write] : used->write_history().forgotten()) {
-      session_.write_history().note_forgotten(write);
-    }
-    for (const WriteHistory::Write& write : used->write_history().writes()) {
-      session_.write_history().note_finished(write_order_, write.database, write.key, write.dot);
-    }
+    session_.write_history().append(used->write_history());
   }
   ProcedureResult result = std::move(local_->result());
   local_.reset();

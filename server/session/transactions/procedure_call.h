@@ -29,6 +29,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
     ProcedureRequest request;
     QuorumSpec quorum;
     bool is_whole_store_counted = false;
+    bool runs_key_by_key = false;  // See QueuePlan::runs_key_by_key.
   };
 
   /// With `is_exclusive`, the connection starts nothing else until this call ends.
@@ -64,6 +65,10 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   std::string_view abort_reason(uint64_t running_ms) override;
 
   bool is_confined() const;
+  bool is_mergeable() const;
+  bool is_sloppy() const;
+  bool is_bare_read() const;
+  uint16_t leaderless_flags() const;
   bool works_without_majority() const;
   bool is_bare_per_key() const;
   bool may_fall_back(const Outcome& outcome) const;
@@ -75,6 +80,8 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   void take_result(Call& call, ProcedureResult& result);
   void continue_as_first(Call& call, Continuation next);
   void resume_locally(Call& call);
+  void begin_key_by_key(Call& call);
+  void probe_keys(Call& call);
 
   Session& session_;
   SessionHub& hub_;
@@ -85,11 +92,15 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   /// constructor returns, so use `key_` instead.
   Footprint footprint_;
   bool is_exclusive_;
-  uint64_t write_order_;
   /// The method with which to continue when number_done() wakes this task.
   Continuation next_ = nullptr;
   std::shared_ptr<Value> encoded_;
   std::vector<KeyName> migrating_;
+  /// The reads that have yet to show that a transaction's keys can be served, the number of those
+  /// in flight, and the first failure.
+  std::vector<Operation> probes_;
+  size_t probes_in_flight_ = 0;
+  Outcome probe_failure_;
   /// The monotonic deadline for retries, or 0 before the first retry.
   uint64_t resend_deadline_ms_ = 0;
   uint64_t client_gone_ms_ = 0;

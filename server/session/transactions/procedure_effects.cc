@@ -36,8 +36,8 @@ Operation procedure_operation(const KeyRef& key, Value encoded) {
   return operation;
 }
 
-bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_order,
-                   Outcome& outcome, ProcedureResult* result) {
+bool accept_result(Call& call, const ProcedureRequest& request, Outcome& outcome,
+                   ProcedureResult* result) {
   outcome.value.own();
   if (!decode_procedure_result(outcome, result) ||
       (result->status == ProcedureResult::Status::kDone &&
@@ -59,9 +59,11 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   if (result->keys.empty()) {
     return true;
   }
-  for (const KeyName& key : result->keys) {
-    call.session().write_history().note_finished(
-        write_order, key.database, key.name, &key == &result->keys.back() ? outcome.dot : Dot{});
+  WriteHistory& history = call.session().write_history();
+  for (const KeyName& name : result->keys) {
+    const KeyRef key = hub.gateway().layout().client_key(name.database, name.name);
+    &name == &result->keys.back() ? history.note_finished(key, outcome)
+                                  : history.note_partition(key);
   }
   if ((hub.gateway().wanted_changes() & notifications::kWantChangedKeys) != 0) {
     changes.all_keys |= (request.wanted_changes & notifications::kWantChangedKeys) == 0;

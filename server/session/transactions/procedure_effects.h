@@ -16,11 +16,10 @@ namespace kindred::session {
 void stamp_request(Call& call, ProcedureRequest* request);
 [[nodiscard]] Operation procedure_operation(const KeyRef& key, Value encoded);
 /// Decodes the leader's response into `result`. If the request committed, this also queues its
-/// keyspace events and cache invalidations, and records its last write for WAIT. If the response is
-/// malformed, writes an error reply and returns false. `write_order` comes from
-/// WriteHistory::next_order().
-[[nodiscard]] bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_order,
-                                 Outcome& outcome, ProcedureResult* result);
+/// keyspace events and cache invalidations, and records its writes for WAIT. If the response is
+/// malformed, writes an error reply and returns false.
+[[nodiscard]] bool accept_result(Call& call, const ProcedureRequest& request, Outcome& outcome,
+                                 ProcedureResult* result);
 
 [[nodiscard]] Value encode_error(std::string_view text);
 /// Sends the client a reply that the partition leader has already encoded. An error reply is also

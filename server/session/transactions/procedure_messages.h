@@ -123,8 +123,9 @@ struct ProcedureResult {
 
   Status status = Status::kDone;
   std::vector<CommandResult> commands;
-  /// If the status is kDone, the keys that were written. The last entry is the key written last,
-  /// which WAIT needs. The others are included only if the request set kWantChangedKeys.
+  /// If the status is kDone, the last entry is the key that was written last. It follows all other
+  /// written keys if the request wants changed keys, and otherwise one for each of their
+  /// partitions.
   std::vector<KeyName> keys;
   std::vector<notifications::KeyEvent> events;
   uint64_t hits = 0;

@@ -123,11 +123,7 @@ void plan_locally(Session& session, QueuePlan* plan) {
       !std::ranges::all_of(plan->commands, is_local)) {
     return;
   }
-  const KeyRef& home = plan->footprint.home;
-  plan->footprint.is_local =
-      plan->footprint.keys != 0 && std::ranges::all_of(plan->commands, [&](const auto& entry) {
-        return uses_only(entry.second, home.database, home.key);
-      });
+  plan->footprint.is_local = plan->footprint.is_one_key;
   plan->runs_key_by_key = !plan->footprint.is_local;
 }
 
@@ -135,6 +131,11 @@ void plan_locally(Session& session, QueuePlan* plan) {
 
 QueuePlan plan_segment(Session& session, size_t start) {
   QueuePlan plan = SegmentPlanner(session, start).plan();
+  const KeyRef& home = plan.footprint.home;
+  plan.footprint.is_one_key = plan.footprint.is_one_partition() &&
+                              std::ranges::all_of(plan.commands, [&](const auto& entry) {
+                                return uses_only(entry.second, home.database, home.key);
+                              });
   plan_locally(session, &plan);
   return plan;
 }

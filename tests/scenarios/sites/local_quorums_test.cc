@@ -94,7 +94,7 @@ TEST_F(LocalQuorums, CapTheNumbersInACommand) {
 }
 
 TEST_F(LocalQuorums, DoNotCountRemoteAcknowledgements) {
-  config_.quorum.is_sloppy = true;
+  config_.quorum.sloppy = SloppyQuorum::kYes;
   start();
   black_hole_link(1, 2);
   black_hole_link(1, 3);
@@ -102,7 +102,7 @@ TEST_F(LocalQuorums, DoNotCountRemoteAcknowledgements) {
 }
 
 TEST_F(LocalQuorums, UseAnotherSiteIfTheirOwnHasTooFewReplicas) {
-  config_.quorum.is_sloppy = true;
+  config_.quorum.sloppy = SloppyQuorum::kYes;
   start({.nodes = {2, 2}});
   kill(2);
   EXPECT_FALSE(run(1, set("undetected")).strict);
@@ -110,13 +110,13 @@ TEST_F(LocalQuorums, UseAnotherSiteIfTheirOwnHasTooFewReplicas) {
   mark_down(2);
   EXPECT_LT(elapsed_ms(1, set("down")), 70U);
   EXPECT_EQ(read(1), "down");
-  config_.quorum.is_sloppy = false;
+  config_.quorum.sloppy = SloppyQuorum::kNo;
   configure(config_);
   EXPECT_EQ(await(submit(1, set("v"))).code, OutcomeCode::kNoReplicas);
 }
 
 TEST_F(LocalQuorums, ForwardToAnotherSiteIfTheOnlyReplicaFails) {
-  config_.quorum.is_sloppy = true;
+  config_.quorum.sloppy = SloppyQuorum::kYes;
   start({.nodes = {2, 1}, .replicas = {1, 1}});
   run(2, set("before"));
   pass_ms(100);

@@ -65,7 +65,7 @@ class RepairBetweenSites : public SiteCluster {
 };
 
 TEST_F(RepairBetweenSites, AMissedWriteIsStoredOnceAndCrossesTheWanOnce) {
-  config_.quorum.is_sloppy = true;
+  config_.quorum.sloppy = SloppyQuorum::kYes;
   start({.nodes = {4, 4}, .replicas = {3, 3}, .round_trip_ms = 150});
   black_hole();
   write_keys(2, 50);

@@ -597,7 +597,7 @@ bool Oracle::may_have_expired(const Write& write, uint64_t now_us) const {
 /// Returns true if an acknowledged write created a version after all deletions and flushes had
 /// ended.
 bool Oracle::must_be_live(uint32_t key, uint32_t site) const {
-  if (key >= plan_.common_keys() || !plan_.is_strict_within_site(key) || plan_.quorum.is_sloppy ||
+  if (key >= plan_.common_keys() || !plan_.is_strict_within_site(key) || plan_.is_sloppy(key) ||
       plan_.keys[key] == KeyClass::kShortLived) {
     return false;
   }
@@ -787,7 +787,7 @@ void Oracle::check_replaced(uint32_t key, const Sibling& sibling, const State& s
   for (const Sibling& other : state.siblings) {
     const Write* later = write_of(other);
     if (later != nullptr && !later->is_put() && later->write_result == WriteResult::kAcked &&
-        precedes(*earlier, *later) && (later->is_strict || !plan_.quorum.is_sloppy)) {
+        precedes(*earlier, *later) && (later->is_strict || !plan_.is_sloppy(key))) {
       return fail("false concurrency: " + name(*earlier) + " beside " + name(*later) +
                   ", which began after it was acknowledged");
     }

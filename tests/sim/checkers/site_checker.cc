@@ -40,7 +40,7 @@ SiteChecker::Done SiteChecker::watch(Number number, const Request& request, Done
   }
   const bool may_use_local_keys =
       plan.is_local(key) || request.operation.modification == Modification::kProcedure;
-  if (plan.quorum.is_sloppy && may_use_local_keys && request.operation.kind == OpKind::kModify &&
+  if (plan.has_sloppy_keys() && may_use_local_keys && request.operation.kind == OpKind::kModify &&
       !request.is_mergeable) {
     return [=, this, was_degraded = is_degraded(site)](Reply&& reply) {
       if (was_degraded || is_degraded(site) || disturbed_us_[site] >= asked_us) {
@@ -78,7 +78,8 @@ bool SiteChecker::is_degraded(uint32_t site) {
 void SiteChecker::check_local_reply(const Reply& reply, OpKind kind, Number number, uint32_t key,
                                     uint64_t asked_us) {
   const OutcomeCode code = reply.outcome.code;
-  if (reply.is_refused || code == OutcomeCode::kTooManySiblings) {
+  if (reply.is_refused || code == OutcomeCode::kTooManySiblings ||
+      (code == OutcomeCode::kWrongType && cluster_.plan().mixes_types(key))) {
     return;
   }
   cluster_.probes().add(cluster_.network().any_cut() ? "local_in_outage" : "local_checked");

@@ -1,12 +1,16 @@
 #include "tests/sim/checkers/workload_checker.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
+#include <set>
+#include <sstream>
 #include <string>
 #include <utility>
 
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
+#include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/sim/world/cluster.h"
 
@@ -227,6 +231,50 @@ void WorkloadChecker::check_ranked(size_t workload, const State& state, uint64_t
   }
 }
 
+void WorkloadChecker::check_merged(size_t workload, uint32_t key, const State& state,
+                                   uint64_t now_ms) {
+  // An element's timestamp can be slightly lower than the dot of its write. A write of unknown
+  // outcome may have waited in the network and at a paused node.
+  constexpr uint64_t kBelowDotMs = 5;
+  const uint64_t late_ms = cluster_.plan().hangs ? 60'000 : 10'000;
+  const uint64_t error_ms = kBelowDotMs + cluster_.oracle().clock_error_ms_max();
+  std::vector<MergeChecker::Change> changes;
+  for (const Merged& write : histories_[workload].merged) {
+    const bool is_known = write.call.is_known();
+    const uint64_t at_ms = is_known ? stamp_unix_ms(write.stamp) : true_ms(write.call.began_us);
+    if (write.key == key) {
+      changes.push_back({write.kind, write.token, is_known,
+                         at_ms - (is_known ? kBelowDotMs : error_ms),
+                         at_ms + (is_known ? 0 : late_ms + error_ms),
+                         cluster_.oracle().write(write.call.write).expire_at_ms,
+                         "write " + std::to_string(write.call.write) + " " + write.token +
+                             " at node " + std::to_string(write.call.node) + ", " +
+                             std::to_string(write.call.began_us / 1000) + " ms"});
+    }
+  }
+  MergeChecker::Left left;
+  left.now_ms = now_ms;
+  std::set<uint8_t> types;
+  const State shown = types::shows_chunks(state, now_ms) ? types::join_chunks(state) : state;
+  const ExpiryTimes shown_expiry(shown);
+  for (const Sibling& sibling : shown.siblings) {
+    if (sibling.type != kTypeExpiryMarker && sibling.type != kTypeChunk) {
+      types.insert(sibling.type);
+    }
+    if (shown_expiry.is_alive(sibling, now_ms)) {
+      left.expire_at_ms = shown_expiry.key_expiry_ms(sibling);
+      std::istringstream words{std::string(types::element_of(sibling).name)};
+      left.tokens.insert(std::istream_iterator<std::string>(words), {});
+    }
+  }
+  left.types = types.size();
+  cluster_.probes().add("merges_judged");
+  if (const std::string defect = MergeChecker::check(std::move(changes), left, error_ms);
+      !defect.empty()) {
+    cluster_.oracle().fail("key " + std::to_string(key) + named(workload) + defect);
+  }
+}
+
 void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& state) {
   const uint64_t now_ms = cluster_.members().front()->now().cluster_ms;
   for (size_t i = 0; i < histories_.size(); ++i) {
@@ -240,6 +288,9 @@ void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& stat
     }
     if (workload.kind == Workload::Kind::kBank) {
       return histories_[i].bank.found(key - first_key, state);
+    }
+    if (workload.kind == Workload::Kind::kMerges) {
+      return check_merged(i, key - first_key, state, now_ms);
     }
     if (workload.kind == Workload::Kind::kCaches) {
       return;  // Its clients check their own keys.
@@ -289,12 +340,14 @@ std::string WorkloadChecker::violation_in(size_t workload) {
   const uint64_t error_ms = cluster_.oracle().clock_error_ms_max();
   if (plan.workloads[workload].kind == Workload::Kind::kCart) {
     const bool is_local = plan.is_local(plan.workloads[workload].first_key);
-    return histories_[workload].cart.check(plan.quorum.is_sloppy || is_local, cluster_.oracle());
+    return histories_[workload].cart.check(
+        plan.is_sloppy(plan.workloads[workload].first_key) || is_local, cluster_.oracle());
   }
   if (plan.workloads[workload].kind == Workload::Kind::kTokens) {
     return histories_[workload].tokens.check(error_ms);
   }
-  const bool is_sure = plan.is_strict(plan.workloads[workload].first_key) && !plan.quorum.is_sloppy;
+  const bool is_sure = plan.is_strict(plan.workloads[workload].first_key) &&
+                       !plan.is_sloppy(plan.workloads[workload].first_key);
   const bool has_order =
       plan.workloads[workload].keys == 1 && plan.workloads[workload].type != kTypeSet;
   const QueueChecker& queue = histories_[workload].queue;

@@ -10,6 +10,7 @@
 #include "tests/sim/checkers/bank_checker.h"
 #include "tests/sim/checkers/cart_checker.h"
 #include "tests/sim/checkers/linearizability.h"
+#include "tests/sim/checkers/merge_checker.h"
 #include "tests/sim/checkers/queue_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
 #include "tests/sim/checkers/session_checker.h"
@@ -47,6 +48,18 @@ class WorkloadChecker {
   /// Records a PFADD.
   void counted(size_t workload, std::string_view visitor, bool is_known);
 
+  /// A write of the `merges` workload that took effect, or may have.
+  struct Merged {
+    uint32_t key = 0;
+    MergeChecker::Kind kind = MergeChecker::Kind::kSet;
+    std::string token;
+    Call call;
+    Stamp stamp = 0;  // It is known only if the write was acknowledged.
+  };
+  void merged(size_t workload, Merged write) {
+    histories_[workload].merged.push_back(std::move(write));
+  }
+
   CartChecker& cart(size_t workload) { return histories_[workload].cart; }
   QueueChecker& queue(size_t workload) { return histories_[workload].queue; }
   SerialChecker& serial(size_t workload) { return histories_[workload].serial; }
@@ -80,6 +93,7 @@ class WorkloadChecker {
     std::vector<std::vector<std::string>> ranked;
     types::HyperLogLog counted;  // The visitors of acknowledged PFADDs.
     types::HyperLogLog may_be_counted;
+    std::vector<Merged> merged;
     CartChecker cart;
     QueueChecker queue;
     SerialChecker serial;
@@ -94,6 +108,7 @@ class WorkloadChecker {
   void check_counter(size_t workload, const Call& call);
   void check_ranked(size_t workload, const State& state, uint64_t now_ms);
   void check_counted(size_t workload, const State& state, uint64_t now_ms);
+  void check_merged(size_t workload, uint32_t key, const State& state, uint64_t now_ms);
   void check_end_of_counter(size_t workload);
   /// Describes a violation in the final state of a cart or queue, or returns an empty string.
   std::string violation_in(size_t workload);

@@ -102,7 +102,8 @@ class CacheClient final : public WorkloadClient {
       cluster_.oracle().fail("a cache returned a wrong value: " + owned.describe_mismatch(value));
     }
     // Without a leader, one read may see an unfinished eviction that the next one misses.
-    const bool are_reads_monotonic = !plan().quorum.is_sloppy && !plan().is_local(owned.key()) &&
+    const bool are_reads_monotonic = !plan().is_sloppy(owned.key()) &&
+                                     !plan().is_local(owned.key()) &&
                                      plan().read_quorum(owned.key()) > 1;
     if (value.empty() && are_reads_monotonic) {
       owned.write("");  // The evicted value must never return.

@@ -305,11 +305,11 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
   const bool hints_expire_at_once =
       plan.hint_ttl_ms <=
       2 * static_cast<uint64_t>(plan.clock_skew_ms_max) + plan.request_timeout_ms;
-  if (plan.quorum.is_sloppy && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
+  if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
     copies.needed = std::min<uint32_t>(copies.needed, plan.size_of(plan.quorum.write, key));
   }
   copies.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
-  if (plan.quorum.is_sloppy && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
+  if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
     copies.durable_needed =
         std::min<uint32_t>(copies.durable_needed, plan.size_of(plan.quorum.write, key));
   }
@@ -367,7 +367,8 @@ void Client::read(uint32_t key, bool is_get) {
   Operation& operation = request.operation;
   operation.kind = OpKind::kRead;
   operation.key = cluster_.keys()[key];
-  operation.flags = op_flag::kWantState | op_flag::kWantResolved;
+  operation.flags =
+      op_flag::kWantState | op_flag::kWantResolved | (is_get ? 0 : op_flag::kVersioned);
   ReadCheck check;
   if (!is_get && prng_.one_in(4)) {
     operation.quorum.r = 1;

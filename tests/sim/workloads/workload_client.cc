@@ -40,6 +40,8 @@ ClientMaker* maker_of(Workload::Kind kind) {
       return make_bank_client;
     case Workload::Kind::kCaches:
       return make_cache_client;
+    case Workload::Kind::kMerges:
+      return make_merge_client;
     case Workload::Kind::kVisitors:
       break;
   }
@@ -170,10 +172,11 @@ bool WorkloadClient::avoids(const SimNode& node) const {
   return plan.sites.will_lose(plan.sites.of(node.number())) &&
          std::ranges::any_of(workloads_, [&](size_t workload) {
            const Workload::Kind kind = plan.workloads[workload].kind;
-           return (kind == Workload::Kind::kCart || kind == Workload::Kind::kQueue ||
-                   kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors ||
-                   kind == Workload::Kind::kTokens) &&
-                  plan.is_local(key_of(workload, 0));
+           return kind == Workload::Kind::kMerges ||
+                  ((kind == Workload::Kind::kCart || kind == Workload::Kind::kQueue ||
+                    kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors ||
+                    kind == Workload::Kind::kTokens) &&
+                   plan.is_local(key_of(workload, 0)));
          });
 }
 
@@ -224,7 +227,8 @@ void WorkloadClient::send(size_t workload, Request request, Call call,
 /// the one in progress and its own.
 void WorkloadClient::check_served(const Call& call, const Reply& reply, WriteResult write_result) {
   const Plan& plan = cluster_.plan();
-  if (!plan.is_fault_free) {
+  if (!plan.is_fault_free || (reply.outcome.code == OutcomeCode::kWrongType &&
+                              plan.mixes_types(cluster_.oracle().write(call.write).key))) {
     return;
   }
   const uint64_t took_us = cluster_.queue().now_us() - call.began_us;

@@ -83,7 +83,7 @@ class WorkloadClient {
 using ClientMaker = std::unique_ptr<WorkloadClient>(Workload::Kind kind, SimCluster& cluster,
                                                     WorkloadChecker& judge, uint32_t number);
 ClientMaker make_bank_client, make_board_client, make_cache_client, make_cart_client,
-    make_counter_client, make_lock_client, make_queue_client, make_serial_client,
+    make_counter_client, make_lock_client, make_merge_client, make_queue_client, make_serial_client,
     make_session_client, make_token_client, make_transfer_client, make_visitor_client;
 
 /// Decodes the items in the reply to a collection command.

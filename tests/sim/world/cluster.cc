@@ -200,6 +200,18 @@ void SimCluster::ask(Number number, Request request, std::function<void(Reply&&)
   if (plan_.has_sites()) {
     done = site_checker_.watch(number, request, std::move(done));
   }
+  const Operation& operation = request.operation;
+  if (const uint32_t key = key_index(operation.key);
+      !plan_.has_sites() && !plan_.quorum.is_sloppy() && !operation.is_versioned() &&
+      operation.quorum.as_configured() && plan_.is_strict(key)) {
+    // The checkers exempt sloppy replies from their order, so make sure that there are none.
+    done = [this, key, done = std::move(done)](Reply&& reply) {
+      if (!reply.is_lost && reply.outcome.code == OutcomeCode::kOk && !reply.outcome.strict) {
+        oracle().fail("a Redis command used a sloppy quorum on key " + std::to_string(key));
+      }
+      done(std::move(reply));
+    };
+  }
   target.ask(++last_token_, std::move(request), with_client_timeout<Reply&&>(std::move(done), [] {
     Reply lost;
     lost.is_lost = true;
@@ -231,7 +243,7 @@ void SimCluster::count_replicas(uint32_t key, uint32_t dot, uint64_t since_us,
     bool is_durable = false;
     Disk& disk = node->disk();
     for (uint32_t place = 0; place < disk.size(); ++place) {
-      const bool counts = place == key || (disk.key_of(place) == key && plan_.quorum.is_sloppy);
+      const bool counts = place == key || (disk.key_of(place) == key && plan_.is_sloppy(key));
       is_held = is_held || (counts && knows(disk.at(place).visible.seen_writes, dot));
       is_durable = is_durable || (counts && knows(disk.synced(place).seen_writes, dot));
       is_held = is_held || disk.at(place).visible.logs(key, dot);

@@ -263,7 +263,7 @@ bool Faults::loss_allowed() {
   }
   // A sloppy quorum can include fallback nodes, so a bootstrapped replica may still lack writes
   // that exist only as hints.
-  if (cluster_.plan().quorum.is_sloppy && cluster_.has_lost()) {
+  if (cluster_.plan().has_sloppy_keys() && cluster_.has_lost()) {
     return false;
   }
   refresh_loss();

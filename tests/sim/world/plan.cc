@@ -98,10 +98,10 @@ void choose_faults(Plan& plan, Prng& prng) {
 
 /// Sometimes enables sloppy quorums, with more than N nodes and often several of them down.
 void choose_sloppy(Plan& plan, Prng& prng) {
-  plan.quorum.is_sloppy = plan.quorum.write == 2 && prng.one_in(3);
-  if (!plan.quorum.is_sloppy) {
+  if (plan.quorum.write != 2 || !prng.one_in(3)) {
     return;
   }
+  plan.quorum.sloppy = SloppyQuorum::kYes;
   plan.nodes = static_cast<uint32_t>(prng.between(4, 6));
   plan.shards.resize(plan.nodes, 1);
   plan.hint_ttl_ms = prng.one_in(2) ? prng.between(500, 3'000) : plan.hint_ttl_ms;
@@ -118,7 +118,7 @@ void choose_sloppy(Plan& plan, Prng& prng) {
 /// Sometimes gives keys their own keyspace settings: other quorums, no registers, or a resolver. W
 /// stays at least 2, because a write on only one replica is lost with that replica.
 void choose_rules(Plan& plan, Prng& prng) {
-  const bool is_usual = plan.quorum.read == 2 && plan.quorum.write == 2 && !plan.quorum.is_sloppy;
+  const bool is_usual = plan.quorum.read == 2 && plan.quorum.write == 2 && !plan.quorum.is_sloppy();
   if (!is_usual || !prng.one_in(3)) {
     return;
   }
@@ -163,6 +163,8 @@ uint8_t choose_type(Workload::Kind kind, Prng& prng) {
     case Workload::Kind::kSessions:
     case Workload::Kind::kTokens:
       return kTypeHash;
+    case Workload::Kind::kMerges:
+      return kTypeSet;
     case Workload::Kind::kCart:
       return prng.one_in(2) ? kTypeHash : kTypeSet;
     case Workload::Kind::kQueue:
@@ -206,6 +208,34 @@ bool Plan::tolerates_loss() const {
     }
   }
   return nodes > 2 && sites.change == SiteChange::kNone;
+}
+
+bool Plan::has_sloppy_keys() const {
+  for (uint32_t key = 0; key < keys.size(); ++key) {
+    if (is_sloppy(key)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+bool Plan::mixes_types(uint32_t key) const {
+  return std::ranges::any_of(workloads, [key](const Workload& workload) {
+    return workload.kind == Workload::Kind::kMerges && key == workload.first_key + kMergeKeys - 1;
+  });
+}
+
+void choose_default_sloppiness(Plan& plan) {
+  Plan changed = plan;
+  changed.quorum.sloppy = SloppyQuorum::kVersioned;
+  // The rest of a strict plan may rely on strict quorums, unless its quorums are the usual ones.
+  const bool is_usual = plan.quorum.write == 2 && plan.rules.empty() && !plan.has_sites();
+  const bool is_allowed = plan.quorum.is_sloppy() || is_usual || !changed.has_sloppy_keys();
+  const bool needs_merges =
+      std::ranges::count(plan.workloads, Workload::Kind::kMerges, &Workload::kind) != 0;
+  if (is_allowed && !needs_merges && Prng(plan.seed * 2 + 0xdefa).one_in(2)) {
+    plan = std::move(changed);
+  }
 }
 
 void remove_faults(Plan& plan) {
@@ -341,7 +371,7 @@ std::string describe(const Plan& plan) {
   return sites + number("nodes", plan.nodes) +
          number("founding", static_cast<uint64_t>(plan.formation)) + number("Q", plan.partitions) +
          number("R", plan.quorum.read) + number("W", plan.quorum.write) +
-         number("sloppy", plan.quorum.is_sloppy ? 1 : 0) +
+         number("sloppy", static_cast<uint64_t>(plan.quorum.sloppy)) +
          number("durability", static_cast<uint64_t>(plan.durability)) +
          number("keys", plan.keys.size()) + number("clients", plan.clients) +
          number("timeout_ms", plan.request_timeout_ms) + number("drop", plan.drop_chance) +
@@ -395,9 +425,21 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
                   is_bank ? kBankStrings : kListKey,
                   plan.splits_strings ? KeyClass::kElements : KeyClass::kContested);
       // Only sloppy quorums permit the leaderless fallback, so three nodes get them too.
-      plan.quorum.is_sloppy =
-          plan.quorum.is_sloppy || (plan.quorum.write == 2 && plan.rules.empty() && prng.one_in(4));
+      if (!plan.quorum.is_sloppy() && plan.quorum.write == 2 && plan.rules.empty() &&
+          prng.one_in(4)) {
+        plan.quorum.sloppy = SloppyQuorum::kYes;
+      }
       may_migrate = may_migrate && is_bank;  // the simulated router has no blocked clients
+      break;
+    }
+    if (kind == Workload::Kind::kMerges) {
+      add(plan, kind, kMergeKeys, prng);
+      plan.splits_strings = plan.keys.size() == kMergeKeys;
+      if (plan.quorum.write == 2 && plan.rules.empty()) {
+        plan.quorum.sloppy = SloppyQuorum::kYes;
+        plan.net_partition_every_ms = plan.is_fault_free ? 0 : 1'500;
+      }
+      may_migrate = false;
       break;
     }
     if (kind == Workload::Kind::kSessions) {
@@ -416,7 +458,7 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
       // With sloppy quorums, both sides of a network partition may set and delete the key. A SET
       // with W below a majority is not ordered with the increments either.
       const bool is_plain = kind == Workload::Kind::kResetCounter &&
-                            (plan.quorum.is_sloppy || 2U * plan.quorum.write <= plan.replicas);
+                            (plan.quorum.is_sloppy() || 2U * plan.quorum.write <= plan.replicas);
       add(plan, is_plain ? Workload::Kind::kCounter : kind, 1, prng);
     }
   }

@@ -11,6 +11,8 @@
 
 namespace kindred::sim {
 
+inline constexpr uint32_t kMergeKeys = 4;
+
 /// The commands that clients use on a key, which determine the invariants that can be checked.
 enum class KeyClass : uint8_t {
   kMixed,       // The commands of both kVersions and kRegister, and SET NX
@@ -45,6 +47,7 @@ struct Workload {
     kSessions,  // strings and hash fields that each have one writer, who mixes all kinds of command
     kTokens,    // a hash whose fields have short TTLs
     kCaches,    // strings and hashes that each have one writer, and exceed maxmemory
+    kMerges,    // strings and collections that all sides of a network partition write
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;
@@ -226,6 +229,15 @@ struct Plan {
   }
   /// Returns true if every acknowledged write survives when one node loses its data.
   bool tolerates_loss() const;
+  /// Returns true if some requests on the key use sloppy quorums.
+  bool is_sloppy(uint32_t key) const {
+    return core::with_keyspace(quorum, rules.empty() ? nullptr : &rules[key])
+        .is_sloppy(keys[key] == KeyClass::kVersions || keys[key] == KeyClass::kMixed ||
+                   keys[key] == KeyClass::kExpiry);
+  }
+  bool has_sloppy_keys() const;
+  /// Returns true if clients write values of several types to the key.
+  bool mixes_types(uint32_t key) const;
   bool has_registers(uint32_t key) const { return rules.empty() || rules[key].has_registers; }
   std::string_view resolver(uint32_t key) const {
     return rules.empty() ? kResolverLww : std::string_view(rules[key].resolver);
@@ -275,8 +287,10 @@ void add_caches(Plan& plan);
 void add_ring_changes(Plan& plan);
 /// Removes all faults and long delays, so that every request must succeed promptly.
 void remove_faults(Plan& plan);
-/// Spreads the cluster over several sites. Call it last. It uses a separate random stream.
+/// Spreads the cluster over several sites. It uses a separate random stream.
 void add_sites(Plan& plan);
+/// Often switches to the product's default, `sloppy-quorum versioned`. Call it last.
+void choose_default_sloppiness(Plan& plan);
 [[nodiscard]] std::string describe(const Plan& plan);
 
 }  // namespace kindred::sim

@@ -38,7 +38,7 @@ void choose_site_shape(Plan& plan, Prng& prng) {
 void choose_scopes(Plan& plan, Prng& prng) {
   plan.quorum = {.read = kMajorityQuorum,
                  .write = kMajorityQuorum,
-                 .is_sloppy = prng.one_in(2),
+                 .sloppy = prng.one_in(2) ? SloppyQuorum::kYes : SloppyQuorum::kNo,
                  .scope = prng.one_in(4) ? QuorumScope::kGlobal : QuorumScope::kLocal};
   if (plan.key_locations == 1 && prng.one_in(4)) {
     plan.rules.resize(plan.keys.size());
@@ -52,7 +52,7 @@ void choose_scopes(Plan& plan, Prng& prng) {
   for (Workload& workload : plan.workloads) {
     // A SET or DEL that needs no leader is not ordered with the increments.
     if (workload.kind == Workload::Kind::kResetCounter &&
-        (plan.quorum.is_sloppy || plan.is_local(workload.first_key))) {
+        (plan.quorum.is_sloppy() || plan.is_local(workload.first_key))) {
       workload.kind = Workload::Kind::kCounter;
     }
   }
@@ -101,8 +101,8 @@ void choose_site_change(Plan& plan, Prng& prng) {
     plan.nodes -= plan.spare_nodes;
     plan.replicas -= sites.replicas_min;
   } else if (sites.change == SiteChange::kLoss && !plan.workloads.empty()) {
-    plan.quorum.is_sloppy =
-        false;  // Otherwise the lost site could acknowledge any write by itself.
+    // Otherwise the lost site could acknowledge any write by itself.
+    plan.quorum.sloppy = SloppyQuorum::kNo;
   }
 }
 

@@ -285,7 +285,7 @@ TEST(Overload, IsRefusedPromptly) {
 // Without the cluster time, the node would compute expiry times from its own clock.
 TEST(Forward, IsRefusedUntilTheClockIsSynchronized) {
   core::ShardConfig sloppy = Node::default_config();
-  sloppy.quorum.is_sloppy = true;
+  sloppy.quorum.sloppy = SloppyQuorum::kYes;
   Node node({1, 2, 3}, sloppy);
   node.shard().set_knows_time(false);
   Operation operation = Node::set("v");

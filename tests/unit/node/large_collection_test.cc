@@ -107,7 +107,7 @@ class LargeCollectionWithoutMajorityTest : public ::testing::Test {
 
   static core::ShardConfig sloppy() {
     core::ShardConfig config = Node::default_config();
-    config.quorum.is_sloppy = true;
+    config.quorum.sloppy = SloppyQuorum::kYes;
     return config;
   }
 

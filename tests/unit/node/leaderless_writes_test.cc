@@ -27,8 +27,8 @@ bool goes_on(uint8_t type, What what, std::vector<std::string_view> arguments,
   request.what = what;
   request.arguments = std::move(arguments);
   request.cursor = cursor;
-  return coordinator::LeaderlessWrites::may_run_leaderless(
-      node_test::Node::modify(Modification::kElements, 0, encode_request(request)));
+  return leaderless_mode(node_test::Node::modify(
+             Modification::kElements, 0, encode_request(request))) != LeaderlessMode::kRefused;
 }
 
 TEST(LeaderlessWrites, AllowUnconditionalWrites) {
@@ -48,7 +48,7 @@ TEST(LeaderlessWrites, AllowUnconditionalWrites) {
 TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   using node_test::Node;
   core::ShardConfig config = Node::default_config();
-  config.quorum.is_sloppy = true;
+  config.quorum.sloppy = SloppyQuorum::kYes;
   Node node({1, 2, 3}, config);
   // These reads finish in order, so the next two requests reuse their table slots in reverse.
   node.submit(Node::read());

@@ -5,7 +5,7 @@ namespace {
 
 core::ShardConfig sloppy_config(uint8_t read = 2, uint8_t write = 2) {
   core::ShardConfig config = Node::default_config();
-  config.quorum.is_sloppy = true;
+  config.quorum.sloppy = SloppyQuorum::kYes;
   config.quorum.read = read;
   config.quorum.write = write;
   return config;

@@ -98,29 +98,31 @@ TEST(AuthenticationTest, CountsWrongPasswordsUpToTheLimit) {
   EXPECT_TRUE(auth.is_login_delayed());
 }
 
-TEST(WriteHistoryTest, IgnoresAnEarlierCommandThatFinishesLater) {
-  WriteHistory last;
-  const uint64_t earlier = last.next_order();
-  last.note_finished(last.next_order(), 0, "later", Dot{});
-  last.note_finished(earlier, 0, "earlier", Dot{});
-  EXPECT_EQ(last.writes().back().key, "later");
-}
-
 TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
-  const colocation::KeyLayout layout(record::kKeyCodec);
   WriteHistory history;
-  history.set_keeps_earlier(true, layout);
   const auto token = [](uint32_t part) { return TokenParts{{}, 0, part}; };
-  for (uint32_t part = 0; part <= WriteHistory::kWritesMax; ++part) {
-    history.note_submitted({.key = "k"}, token(part));
+  const auto written = [](Stamp stamp) {
+    Outcome outcome;
+    outcome.dot = {stamp, 1};
+    return outcome;
+  };
+  Operation write;
+  write.key.key = "k";
+  for (uint32_t part = 0; part <= WriteHistory::kFirstWritesMax; ++part) {
+    history.note_submitted(write, token(part));
   }
-  history.note_outcome(token(2), Dot{20, 1});
-  history.note_outcome(token(1), Dot{10, 1});
-  history.note_outcome(token(2), Dot{});  // A read has reused the token.
-  ASSERT_EQ(history.writes().size(), WriteHistory::kWritesMax);
-  EXPECT_EQ(history.forgotten().size(), 1U);
+  history.note_outcome(token(2), written(20));
+  history.note_outcome(token(1), written(10));
+  history.note_outcome(token(2), Outcome());  // A read has reused the token.
+  ASSERT_EQ(history.writes().size(), WriteHistory::kFirstWritesMax);
+  EXPECT_EQ(history.watermarks().size(), 1U);
   EXPECT_EQ(history.writes()[0].dot.stamp, 10U);
   EXPECT_EQ(history.writes()[1].dot.stamp, 20U);
+  EXPECT_FALSE(history.has_sloppy_writes());
+  Outcome sloppy = written(5);
+  sloppy.strict = false;
+  history.note_outcome(token(0), sloppy);
+  EXPECT_TRUE(history.has_sloppy_writes());
 }
 
 TEST(PubSubDeliveryTest, ReachesChannelSubscribersBeforePatternSubscribers) {

@@ -111,7 +111,7 @@ TEST_F(ScriptsTest, OnlyTransactionsOfReadsAndMergeableWritesRunWithoutAMajority
     EXPECT_FALSE(falls_back(command)) << command;
   }
   EXPECT_FALSE(falls_back("SET b 1", OutcomeCode::kNoQuorumWrite));
-  worker_.settings().sloppy_quorum = false;
+  worker_.settings().sloppy_quorum = SloppyQuorum::kNo;
   EXPECT_FALSE(falls_back("SET b 1"));
 }
 

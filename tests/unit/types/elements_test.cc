@@ -200,7 +200,7 @@ TEST(Elements, TooManyAreRefusedAndNothingChanges) {
   EXPECT_EQ(a.shown(kNowMs, kTypeSet), "7= 8=");
 }
 
-TEST(Elements, TheLowerTypeWinsAConflict) {
+TEST(Elements, TheNewerTypeWinsAConflict) {
   KeyReplica a(1);
   KeyReplica b(2);
   a.write(kTypeSet, What::kPut, {"member"});
@@ -210,7 +210,7 @@ TEST(Elements, TheLowerTypeWinsAConflict) {
   EXPECT_EQ(collection_of(a.state, kNowMs)->type, kTypeHash);
   EXPECT_EQ(a.write(kTypeSet, What::kPut, {"x"}).code, OutcomeCode::kWrongType);
   a.write(kTypeHash, What::kRemove, {"f"});
-  EXPECT_EQ(collection_of(a.state, kNowMs)->type, kTypeSet);
+  EXPECT_FALSE(collection_of(a.state, kNowMs));
 }
 
 TEST(Elements, CanAllBeReplaced) {

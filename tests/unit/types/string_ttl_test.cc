@@ -1,6 +1,11 @@
 #include <gtest/gtest.h>
 
+#include <string>
+
+#include "replication/types/collections/elements.h"
+#include "replication/types/element_request.h"
 #include "replication/types/execution/staged_key.h"
+#include "replication/types/zset/sorted_set.h"
 
 namespace kindred::types {
 namespace {
@@ -47,8 +52,9 @@ class ConcurrentTtl : public testing::Test {
 
   StagedKey east_;
   StagedKey west_;
+  uint64_t now_ms_ = 1000;
+  bool is_hint_ = false;
 
- private:
   void run(StagedKey& key, const Operation& operation) {
     const Resolve resolve;
     StagingContext context;
@@ -56,11 +62,11 @@ class ConcurrentTtl : public testing::Test {
     context.resolve = &resolve;
     context.actor = &key == &east_ ? 1 : &key == &west_ ? 2 : 3;
     context.stamp_above = stamp_at_ms(now_ms_);
-    context.merges_ttl = true;
+    context.merges = true;
+    context.limits.is_hint = is_hint_;
+    context.coverage = ReadCoverage::kPart;
     ASSERT_TRUE(key.run(operation, context).applied);
   }
-
-  uint64_t now_ms_ = 1000;
 };
 
 TEST_F(ConcurrentTtl, DoesNotRestoreADeletedKey) {
@@ -113,6 +119,119 @@ TEST_F(ConcurrentTtl, ReplicasThatMergedInDifferentOrdersConverge) {
   EXPECT_NE(digest(with_ttl), digest(without_ttl));
   EXPECT_FALSE(includes(without_ttl, with_ttl));
   EXPECT_EQ(merge(without_ttl, with_ttl), with_ttl);
+}
+
+TEST_F(ConcurrentTtl, DoesNotEndAValueThatWasWrittenAfterIt) {
+  expire(west_, kSoonMs);
+  now_ms_ = kLateMs;
+  modify(east_, Modification::kIncrement);
+  expect_merged("2", 0);
+}
+
+TEST_F(ConcurrentTtl, ALargeStringMergesLikeASmallOne) {
+  const std::string large(100'000, 'x');
+  set(east_, large);
+  west_ = east_;
+  set(west_, "earlier");
+  Operation append;
+  append.kind = OpKind::kModify;
+  append.modification = Modification::kAppend;
+  append.value = Value::copied("y");
+  run(east_, append);
+  expire(west_, kLateMs);
+  expect_merged(large + "y", kLateMs);
+}
+
+/// Two replicas start with a set that has the member "a".
+class ConcurrentCollections : public ConcurrentTtl {
+ protected:
+  ConcurrentCollections() {
+    modify(east_, Modification::kDelete);
+    add(east_, "a");
+    west_ = east_;
+  }
+
+  void write(StagedKey& key, const ElementRequest& request) {
+    Operation operation;
+    operation.kind = OpKind::kModify;
+    operation.modification = Modification::kElements;
+    operation.value = Value::copied(encode_request(request));
+    run(key, operation);
+  }
+  void add(StagedKey& key, std::string_view member) {
+    write(key, {.what = ElementRequest::What::kPut, .type = kTypeSet, .arguments = {member}});
+  }
+  std::string members() const {
+    const State both = merged();
+    std::string names;
+    for (const Element& element : Elements(both, kTypeSet, now_ms_).all()) {
+      names += element.name;
+    }
+    return names;
+  }
+};
+
+TEST_F(ConcurrentCollections, ARenewalBeatsAnOlderTtlThatHasRunOut) {
+  expire(west_, kSoonMs);
+  now_ms_ = kSoonMs + 1000;
+  add(east_, "b");
+  expire(east_, kLateMs);
+  EXPECT_EQ(members(), "ab");
+  now_ms_ = kLateMs;
+  EXPECT_EQ(members(), "");
+}
+
+TEST_F(ConcurrentCollections, ANewTtlDoesNotRestoreWhatItsWriterSawExpire) {
+  expire(west_, kSoonMs);
+  now_ms_ = kSoonMs + 1000;
+  add(west_, "b");
+  expire(west_, kLateMs);
+  EXPECT_EQ(members(), "b");
+}
+
+TEST_F(ConcurrentCollections, AnOlderTtlDoesNotApplyAfterADeletion) {
+  expire(west_, kSoonMs);
+  modify(east_, Modification::kDelete);
+  add(east_, "b");
+  now_ms_ = kLateMs;
+  EXPECT_EQ(members(), "b");
+}
+
+TEST_F(ConcurrentCollections, AnElementThatSurvivesADeletionKeepsItsTtl) {
+  add(west_, "b");
+  expire(west_, kSoonMs);
+  modify(east_, Modification::kDelete);
+  EXPECT_EQ(members(), "b");
+  now_ms_ = kLateMs;
+  EXPECT_EQ(members(), "");
+}
+
+TEST_F(ConcurrentCollections, AFieldFromANodeWithoutTheKeyTakesItsType) {
+  using What = ElementRequest::What;
+  west_ = {};
+  is_hint_ = true;
+  write(west_, {.what = What::kPutVersion, .type = kTypeString, .arguments = {"b", "2.5"}});
+  is_hint_ = false;
+  EXPECT_EQ(members(), "ab");
+  for (const uint8_t type : {kTypeHash, kTypeSortedSet}) {
+    const std::string value = type == kTypeHash ? "2.5" : score_bytes(2.5);
+    State known;
+    known.siblings.push_back(new_element(type, {"a", value}));
+    known.siblings.back().dot = {1, 1};
+    const State both = merge(known, west_.head());
+    EXPECT_EQ(Elements(both, type, now_ms_).find("b").value_or(Element()).value, value);
+    EXPECT_EQ(both.siblings.size(), 2U);
+  }
+}
+
+TEST_F(ConcurrentCollections, TheNewestTypeWinsForGood) {
+  set(west_, "string");
+  add(east_, "b");
+  EXPECT_EQ(members(), "b");
+  EXPECT_EQ(strings_in(merged()), 0U);
+  modify(west_, Modification::kDelete);
+  write(west_, {.what = ElementRequest::What::kPush, .type = kTypeList, .arguments = {"job"}});
+  EXPECT_EQ(key_size(merged()), (KeySize{4, 1, kTypeList}));
 }
 
 }  // namespace
