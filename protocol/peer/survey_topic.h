@@ -12,6 +12,7 @@ enum class SurveyTopic : uint8_t {
   kHistory,     // RING HISTORY
   kSlowLog,     // RING SLOWLOG
   kLoad,        // RING HOTKEYS, RING HOTPARTITIONS and RING BIGKEYS
+  kLibraries,   // The confirmation of FUNCTION LOAD, RESTORE, DELETE and FLUSH
 };
 
 }  // namespace kindred::peer

@@ -472,6 +472,9 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_databases(writer, cluster);
   visit_site_fields(cluster, SiteFieldWriter{writer});
   write_settings(writer, cluster);
+  if (cluster.last_swap != 0) {
+    writer.u64(cluster.last_swap);
+  }
   writer.u64(hash64(*out));
 }
 
@@ -494,6 +497,7 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   read_fields(reader, cluster);
   if (version != kClusterFormatWithoutSettings) {
     read_settings(reader, cluster);
+    cluster->last_swap = reader.remaining() != 0 ? reader.u64() : 0;
   }
   if (!reader.complete()) {
     return ClusterBytes::kDamaged;

@@ -65,6 +65,11 @@ CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind) {
   return {kind, digest};
 }
 
+bool has_changes(const Catalog& catalog, const CatalogUpdate& listed) {
+  const CatalogUpdate& own = catalog.section(listed.kind).contents;
+  return !would_change(missing_entries(listed, own), own);
+}
+
 CatalogSync::Messages CatalogSync::push(NodeId peer, const CatalogUpdate& update, uint64_t now_us) {
   Messages messages;
   CatalogUpdate part{update.kind, update.flushed};
@@ -115,7 +120,7 @@ CatalogSync::Messages CatalogSync::answer_inventory(const Catalog& catalog, Node
   });
   Messages messages =
       would_change(missing, theirs.listed) ? push(peer, missing, now_us) : Messages();
-  if (!theirs.is_reply && would_change(missing_entries(theirs.listed, own), own)) {
+  if (!theirs.is_reply && !has_changes(catalog, theirs.listed)) {
     messages.emplace_back(inventory_of(catalog, own.kind, /*is_reply=*/true));
   }
   return messages;

@@ -11,6 +11,9 @@ namespace kindred::catalog {
 /// Returns a hash that is equal on two nodes if neither has anything to send to the other.
 [[nodiscard]] CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind);
 
+/// Returns whether the catalog has all the changes in `listed`, or later ones.
+[[nodiscard]] bool has_changes(const Catalog& catalog, const CatalogUpdate& listed);
+
 /// The protocol that keeps the nodes' catalogs equal. A change is pushed to the live peers once,
 /// and periodic comparisons repair whatever was lost. The methods return the messages to send to
 /// `peer`. Not thread-safe.

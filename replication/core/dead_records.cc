@@ -24,8 +24,12 @@ Stamp DeadRecords::of_key(const KeyRef& key) const {
 }
 
 DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {
-  DatabaseSet changed =
-      groups_.differences(before.groups_) | groups_.differences(before.other_groups_);
+  return groups_.differences(before.groups_) | groups_.differences(before.other_groups_) |
+         flushed_since(before);
+}
+
+DatabaseSet DeadRecords::flushed_since(const DeadRecords& before) const {
+  DatabaseSet changed;
   for (unsigned id = 0; id < kDatabases; ++id) {
     if (stamps_[id] != before.stamps_[id]) {
       changed.set(id);

@@ -19,6 +19,8 @@ class DeadRecords {
   Stamp up_to(const KeyRef& key) const { return are_all_alike_ ? stamps_[0] : of_key(key); }
   /// Returns the databases that may contain more obsolete data than they did under `before`.
   DatabaseSet changed_since(const DeadRecords& before) const;
+  /// Returns those of them that were flushed.
+  DatabaseSet flushed_since(const DeadRecords& before) const;
 
  private:
   Stamp of_key(const KeyRef& key) const;

@@ -198,6 +198,8 @@ struct ClusterConfig {
   /// The peer protocol version that all members support.
   ProtocolVersion protocol_version = kSupportedProtocols.newest;
   std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
+  /// The random id of the last SWAPDB, or 0. It makes the proposals of two equal commands differ.
+  uint64_t last_swap = 0;
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
   /// Returns whether the members may use the messages and stored formats that `version` added.

@@ -571,13 +571,14 @@ void Membership::refresh_self(ClusterConfig* next) const {
   }
 }
 
-void Membership::request_flush(FlushToken token, LocalTime now, DatabaseSet databases) {
+void Membership::request_flush(FlushToken token, LocalTime now, DatabaseSet databases,
+                               bool has_local_quorums) {
   if (!is_running_member()) {
     ports_.flush_done(
         token, "LOADING this node is not a member of a cluster yet; run the command on a member");
     return;
   }
-  flusher_.begin(token, databases, now);
+  flusher_.begin(token, databases, has_local_quorums, now);
 }
 
 void Membership::stamp_collected(StampToken token, Stamp highest, LocalTime now) {

@@ -11,7 +11,7 @@ constexpr uint32_t kSweepPageBytesMax = 4U << 20;
 
 }  // namespace
 
-void Sweep::start(DatabaseSet databases) {
+void Sweep::start(DatabaseSet databases, DatabaseSet flushed) {
   partitions_.clear();
   request_ = 0;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
@@ -19,10 +19,15 @@ void Sweep::start(DatabaseSet databases) {
     // Also restart any recount that an earlier sweep left unfinished.
     const DatabaseSet to_recount =
         databases | (replica.sweep ? replica.sweep->recounted_databases : DatabaseSet());
+    DatabaseSet empty = replica.sweep ? replica.sweep->empty_databases : DatabaseSet();
+    replica.count.for_each([&](DatabaseId database, core::LiveCount& count) {
+      empty[database] = empty[database] && count.live(core_.now_ms) == 0;
+    });
     replica.sweep.reset();
     if (replica.state != core::ReplicaState::kNone) {
       replica.count.reset(to_recount);
       replica.sweep.emplace().recounted_databases = to_recount;
+      replica.sweep->empty_databases = empty | flushed;
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }

@@ -14,8 +14,9 @@ class Sweep {
  public:
   explicit Sweep(core::ShardCore& core) : core_(core) {}
 
-  /// Sweeps all local replicas after a flush, and recounts the keys of these databases.
-  void start(DatabaseSet databases);
+  /// Sweeps all local replicas after a flush or a key migration, and recounts the keys of
+  /// `databases`. `flushed` holds those of them that have just been emptied.
+  void start(DatabaseSet databases, DatabaseSet flushed);
   /// Sweeps one replica that was found to hold flushed records, without recounting it.
   void add(uint16_t partition);
   /// Sweeps and recounts one replica whose count was wrong or whose keys partly moved to another

@@ -85,7 +85,7 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
     core_.clock.observe(stamp_unix_ms(core_.topology.cluster().flush_stamp),
                         core_.topology.cluster().flush_stamp);
     const DatabaseSet databases = core_.topology.dead().changed_since(dead_before);
-    sweep_.start(databases);
+    sweep_.start(databases, core_.topology.dead().flushed_since(dead_before));
     expiry_.on_flush(databases, now);
     core_.replicas.size_ranking().drop_databases(databases);
     core_.replicas.size_ranking().expect_scan();  // All trees are about to be rebuilt.
@@ -105,6 +105,16 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
   waits_.on_new_cluster();
   evictor_.reconfigure();
   reaper_.round_lookup().request_unknown(now);
+}
+
+std::vector<uint8_t> Shard::scan_quorums(DatabaseId database) const {
+  const std::string within = full_pattern(database, "*");
+  std::vector<uint8_t> needed(core_.replicas.size());
+  for (size_t partition = 0; partition < needed.size(); ++partition) {
+    needed[partition] =
+        coordinator::scan_quorum(core_.topology, static_cast<uint16_t>(partition), within).needed;
+  }
+  return needed;
 }
 
 /// Creates the replicas of newly split partitions, and schedules recounting the keys of both the

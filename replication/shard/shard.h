@@ -285,6 +285,8 @@ class Shard {
   /// Returns what this shard counts towards `maxmemory`. It takes O(partitions).
   uint64_t live_bytes(Now now) { return core_.replicas.live_data(now.cluster_ms).bytes; }
   core::LocalReplicas& replicas() { return core_.replicas; }
+  /// Returns, for each partition, how many replicas a scan of the whole database must read.
+  std::vector<uint8_t> scan_quorums(DatabaseId database) const;
   const core::HintTracker& hints() const { return core_.hints; }
   /// Returns what each remote site has not acknowledged of this shard's writes.
   core::SiteBacklogs site_backlogs() const;

@@ -1,5 +1,6 @@
 #include "server/node/catalog_service.h"
 
+#include <algorithm>
 #include <optional>
 
 #include "protocol/scripts/catalog_bytes.h"
@@ -9,6 +10,10 @@
 namespace kindred::node {
 
 namespace {
+
+/// How long a change of the libraries waits for the live members. This is enough to send the
+/// largest change, and to find out that a silent member is down.
+constexpr uint64_t kConfirmationTimeoutMs = 30'000;
 
 const char* catalog_file(catalog::CatalogKind kind) {
   return kind == catalog::CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
@@ -76,11 +81,62 @@ void CatalogService::send(NodeId to, catalog::CatalogSync::Messages messages) {
   }
 }
 
-void CatalogService::replicate(const catalog::CatalogUpdate& update, Done done) {
+void CatalogService::replicate(const catalog::CatalogUpdate& update) {
   for (const NodeId peer : channel_.live_peers()) {
     send(peer, sync_.push(peer, update, io::Loop::mono_us()));
   }
-  save(update.kind, std::move(done));
+  save(update.kind, ignore_result);
+}
+
+void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
+                                         ClusterQueries& queries, Done done) {
+  replicate(update);
+  // A command that repeats another node's change has no entries, but must wait for that change.
+  catalog::CatalogInventory wanted{.listed = update};
+  if (update.entries.empty()) {
+    wanted.listed = store_->with_lock(
+        [&](const catalog::Catalog& catalog) { return catalog.section(update.kind).contents; });
+  }
+  for (auto& [name, entry] : wanted.listed.entries) {
+    entry.source = nullptr;
+  }
+  std::string request;
+  record::ByteWriter writer(&request);
+  scripts::write_catalog_message(writer, wanted);
+  queries.survey(
+      peer::SurveyTopic::kLibraries, std::move(request),
+      [this, reply = std::move(done)](const session::SurveyResult& result) {
+        reply(confirmation_error(result));
+      },
+      kConfirmationTimeoutMs);
+}
+
+void CatalogService::confirm_libraries(std::string_view request, Surveys::Respond respond) {
+  record::ByteReader reader(request);
+  const catalog::CatalogMessage message = scripts::read_catalog_message(reader);
+  const auto* wanted = std::get_if<catalog::CatalogInventory>(&message);
+  if (reader.complete() && wanted != nullptr &&
+      store_->with_lock([wanted](const catalog::Catalog& catalog) {
+        return catalog::has_changes(catalog, wanted->listed);
+      })) {
+    save(catalog::CatalogKind::kLibraries, std::move(respond));
+  }
+}
+
+/// Each answer is the error of that member's save, or empty.
+std::string CatalogService::confirmation_error(const session::SurveyResult& result) const {
+  const size_t members = result.answers.size() + result.missing.size();
+  const auto saved = static_cast<size_t>(std::ranges::count_if(
+      result.answers, [](const session::SurveyAnswer& answer) { return answer.bytes.empty(); }));
+  const auto has_answered = [&](NodeId peer) {
+    return std::ranges::count(result.answers, peer, &session::SurveyAnswer::node) != 0;
+  };
+  if (saved > members / 2 && std::ranges::all_of(channel_.live_peers(), has_answered)) {
+    return {};
+  }
+  return "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
+         std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
+         ", it may still take effect; check RING MEMBERS and the nodes' logs";
 }
 
 void CatalogService::compare_with(NodeId peer) {

@@ -4,11 +4,13 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "protocol/peer/control/peer_messages.h"
 #include "replication/catalog/catalog_sync.h"
 #include "server/log/log.h"
+#include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/disk/node_directory.h"
 #include "server/node/task_runner.h"
@@ -38,8 +40,14 @@ class CatalogService {
   /// Returns the contents for a section's file. May be called from any thread.
   std::string file_contents(catalog::CatalogKind kind) const;
 
-  /// Sends a local change to the live peers and saves it. `done` receives the result of the save.
-  void replicate(const catalog::CatalogUpdate& update, Done done = ignore_result);
+  /// Sends a local change to the live peers and saves it.
+  void replicate(const catalog::CatalogUpdate& update);
+  /// Replicates a change of the libraries. `done` receives an error reply unless every live member
+  /// has applied the change and a majority of the members has saved it.
+  void replicate_libraries(const catalog::CatalogUpdate& update, ClusterQueries& queries,
+                           Done done);
+  /// Answers the survey of replicate_libraries() if this node has the change, once it is saved.
+  void confirm_libraries(std::string_view request, Surveys::Respond respond);
   /// Starts a comparison, after which both nodes have each other's changes.
   void compare_with(NodeId peer);
   /// Starts a comparison with a member that has come back up.
@@ -50,6 +58,7 @@ class CatalogService {
  private:
   static void ignore_result(const std::string& /*error*/) {}
   uint64_t version(catalog::CatalogKind kind) const;
+  std::string confirmation_error(const session::SurveyResult& result) const;
   void merge(const catalog::CatalogUpdate& update);
   void save(catalog::CatalogKind kind, Done done);
   void send(NodeId to, catalog::CatalogSync::Messages messages);

@@ -163,6 +163,8 @@ void Node::make_components() {
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
   queries_.emplace(context_, channel_, views_, *backups_);
+  queries_->serve(peer::SurveyTopic::kLibraries,
+                  std::bind_front(&CatalogService::confirm_libraries, &*catalog_));
   local_reporter_.emplace(context_, *queries_,
                           LocalReporter::Sources{version_, started_us_, membership_.state(),
                                                  health_, *backups_, channel_});

@@ -67,13 +67,10 @@ void WorkerService::publish_changes(notifications::Changes changes) {
 void WorkerService::replicate_libraries(ClientToken token,
                                         std::shared_ptr<const catalog::CatalogUpdate> update) {
   on_main([=, this] {
-    node_.catalog.replicate(*update, [this, token](const std::string& error) {
-      workers_.reply_status(
-          requester(token),
-          error.empty()
-              ? ""
-              : "ERR the change was applied, but this node could not save it to disk: " + error);
-    });
+    node_.catalog.replicate_libraries(*update, node_.queries,
+                                      [this, token](const std::string& error) {
+                                        workers_.reply_status(requester(token), error);
+                                      });
   });
 }
 

@@ -38,9 +38,9 @@ uint64_t max_bulk_length(const resp::Reply* reply) {
 }
 
 bool is_transient_error(std::string_view error) {
-  constexpr std::string_view kErrors[] = {"TRYAGAIN ",   "NOREPLICAS ",  "NOQUORUM ",
-                                          "LOADING ",    "BUSY ",        "CLUSTERDOWN ",
-                                          "MASTERDOWN ", "NOMASTERLINK "};
+  constexpr std::string_view kErrors[] = {"TRYAGAIN ",   "NOREPLICAS ",   "NOQUORUM ",
+                                          "LOADING ",    "BUSY ",         "CLUSTERDOWN ",
+                                          "MASTERDOWN ", "NOMASTERLINK ", "NOMAJORITY "};
   return std::ranges::any_of(kErrors,
                              [error](std::string_view known) { return error.starts_with(known); });
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <utility>
 #include "replication/keyspace/full_key.h"
 
@@ -13,18 +14,15 @@ constexpr std::string_view kKeysPerPage = "1000";
 /// The number of pipelined DUMP commands. It is small because the source buffers their replies.
 constexpr size_t kKeysAtOnce = 32;
 
-/// The commands that query a key's expiry. Redis before 7.0 has only PTTL.
-constexpr std::string_view kExpireTimeCommand = "PEXPIRETIME";
-constexpr std::string_view kTtlCommand = "PTTL";
-
 /// Dumps keys [first, end) of a SCAN page in one pipeline. Returns false if the connection fails.
+/// `clock` is set if the source has only PTTL, as Redis has before 7.0.
 bool read_some(client::Connection& source, const resp::Reply& keys, size_t first, size_t end,
-               std::string_view expiry_command, Progress& progress,
+               const std::optional<ServerClock>& clock, Progress& progress,
                const std::function<void(Command)>& take) {
   for (size_t i = first; i < end; ++i) {
     const std::string_view key = keys.elements[i].text;
     source.append({"DUMP", key});
-    source.append({expiry_command, key});
+    source.append({clock ? "PTTL" : "PEXPIRETIME", key});
   }
   for (size_t i = first; i < end; ++i) {
     const client::Reply payload = source.read();
@@ -43,7 +41,7 @@ bool read_some(client::Connection& source, const resp::Reply& keys, size_t first
       progress.failed(key, (payload->type != resp::ReplyType::kBulk ? payload : expiry)->text);
       continue;
     }
-    const uint64_t now_ms = expiry_command == kExpireTimeCommand ? 0 : unix_ms();
+    const uint64_t now_ms = clock ? clock->now_ms() : 0;
     const uint64_t expire_at_ms =
         expiry->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(expiry->integer);
     take(restore_command(std::string(key), std::move(payload->text), expire_at_ms));
@@ -54,12 +52,15 @@ bool read_some(client::Connection& source, const resp::Reply& keys, size_t first
 bool read_database(client::Connection& source, const std::string& pattern, Progress& progress,
                    const std::function<void(Command)>& take,
                    const std::function<bool()>& on_batch_done) {
-  const client::Reply time = source.call({kExpireTimeCommand, ""});
+  const client::Reply time = source.call({"PEXPIRETIME", ""});
   if (time == nullptr) {
     return false;
   }
-  const std::string_view expiry_command =
-      time->type == resp::ReplyType::kInteger ? kExpireTimeCommand : kTtlCommand;
+  const bool needs_clock = time->type != resp::ReplyType::kInteger;
+  const auto clock = needs_clock ? ServerClock::read(source, progress) : std::nullopt;
+  if (needs_clock && !clock) {
+    return false;
+  }
   std::string cursor = "0";
   do {
     const client::Reply page =
@@ -76,8 +77,7 @@ bool read_database(client::Connection& source, const std::string& pattern, Progr
     const resp::Reply& keys = page->elements[1];
     for (size_t first = 0; first < keys.elements.size(); first += kKeysAtOnce) {
       const size_t end = std::min(keys.elements.size(), first + kKeysAtOnce);
-      if (!read_some(source, keys, first, end, expiry_command, progress, take) ||
-          !on_batch_done()) {
+      if (!read_some(source, keys, first, end, clock, progress, take) || !on_batch_done()) {
         return false;
       }
     }
@@ -111,10 +111,29 @@ std::string select_database(client::Connection& source, uint64_t database, uint6
 
 }  // namespace
 
-uint64_t unix_ms() {
-  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                   std::chrono::system_clock::now().time_since_epoch())
-                                   .count());
+uint64_t time_ms(const client::Reply& time) {
+  if (time == nullptr || time->elements.size() != 2) {
+    return 0;
+  }
+  return std::strtoull(time->elements[0].text.c_str(), nullptr, 10) * 1000 +
+         std::strtoull(time->elements[1].text.c_str(), nullptr, 10) / 1000;
+}
+
+std::optional<ServerClock> ServerClock::read(client::Connection& server, Progress& progress) {
+  const client::Reply time = server.call({"TIME"});
+  ServerClock clock;
+  clock.read_ms_ = time_ms(time);
+  if (clock.read_ms_ == 0) {
+    progress.failed("the server must answer TIME, which tells when keys expire: " +
+                    (time != nullptr ? time->text : server.error()));
+    return std::nullopt;
+  }
+  return clock;
+}
+
+uint64_t ServerClock::now_ms() const {
+  const auto elapsed = std::chrono::steady_clock::now() - read_at_;
+  return read_ms_ + static_cast<uint64_t>(elapsed / std::chrono::milliseconds(1));
 }
 
 Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms) {
@@ -145,8 +164,7 @@ SourceDatabases list_source_databases(client::Connection& source, const Selectio
     }
     const client::Reply size = source.call({"DBSIZE"});
     const bool is_known = size != nullptr && size->type == resp::ReplyType::kInteger;
-    // Include the database even if DBSIZE is 0, because a Kindred node reports too few keys while
-    // it is rebuilding its key counts.
+    // Include the database even if DBSIZE is 0, because Kindred counts a replica that may lag.
     contents.databases.push_back(database);
     contents.keys += is_known ? static_cast<uint64_t>(size->integer) : 0;
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -49,6 +50,22 @@ struct SourceDatabases {
                              const std::function<void(Command)>& take,
                              const std::function<bool()>& on_batch_done);
 
-[[nodiscard]] uint64_t unix_ms();
+/// Converts a reply of TIME to Unix milliseconds. Returns 0 for null or any other reply.
+[[nodiscard]] uint64_t time_ms(const client::Reply& time);
+
+/// A server's clock, which is read once and then advanced by this machine's monotonic clock. It
+/// decides about expiry, because this machine's own time may be wrong.
+class ServerClock {
+ public:
+  /// Returns nullopt, and reports the failure to `progress`, if the server does not answer TIME.
+  [[nodiscard]] static std::optional<ServerClock> read(client::Connection& server,
+                                                       Progress& progress);
+  /// Returns the server's Unix time.
+  uint64_t now_ms() const;
+
+ private:
+  uint64_t read_ms_ = 0;
+  std::chrono::steady_clock::time_point read_at_ = std::chrono::steady_clock::now();
+};
 
 }  // namespace kindred::transfer

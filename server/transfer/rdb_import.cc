@@ -54,7 +54,8 @@ struct Survey {
 
 class Import {
  public:
-  Import(std::FILE* file, const ImportOptions& options) : file_(file), options_(options) {}
+  Import(std::FILE* file, const ImportOptions& options, ServerClock clock)
+      : file_(file), options_(options), clock_(clock) {}
 
   /// Validates the entire file and counts the keys to import.
   Survey survey(const Bookmark::ResumePoint& from) {
@@ -130,7 +131,7 @@ class Import {
 
   /// Sends one key unless it is expired or too large. Returns false if the connection fails.
   bool take(rdb::FileKey* key, CommandSender& sender, Progress& progress) {
-    if (key->expire_at_ms != 0 && key->expire_at_ms <= unix_ms()) {
+    if (key->expire_at_ms != 0 && key->expire_at_ms <= clock_.now_ms()) {
       ++expired_;
       return true;
     }
@@ -147,6 +148,7 @@ class Import {
 
   std::FILE* file_;
   const ImportOptions& options_;
+  const ServerClock clock_;
   uint64_t expired_ = 0;
   uint64_t functions_ = 0;
   bool is_interrupted_ = false;
@@ -190,7 +192,12 @@ std::string identity_of(std::FILE* file, const ImportOptions& options, client::C
 
 bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& options,
                 client::Connection& target, Progress& progress) {
-  Import import(file, options);
+  const std::optional<ServerClock> clock = ServerClock::read(target, progress);
+  if (!clock) {
+    progress.finish();
+    return false;
+  }
+  Import import(file, options, *clock);
   std::optional<Bookmark> bookmark;
   Bookmark::ResumePoint from;
   Survey survey;

@@ -56,7 +56,7 @@ bool RestoreTarget::has_datacenter(const std::string& name) {
   return info != nullptr && info->text.find(":name=" + name + ",") != std::string_view::npos;
 }
 
-// DBSIZE would be cheaper, but it reports too few keys while a node rebuilds its counts.
+// DBSIZE would be cheaper, but it counts one replica of each partition, which may lag.
 bool RestoreTarget::has_keys() {
   bool found = false;
   for (unsigned database = 0; database < kDatabases && !found; ++database) {
@@ -80,12 +80,7 @@ bool RestoreTarget::has_keys() {
 }
 
 uint64_t RestoreTarget::now_ms() {
-  const client::Reply time = call({"TIME"});
-  if (time == nullptr || time->elements.size() != 2) {
-    return 0;
-  }
-  return std::strtoull(time->elements[0].text.c_str(), nullptr, 10) * 1000 +
-         std::strtoull(time->elements[1].text.c_str(), nullptr, 10) / 1000;
+  return time_ms(call({"TIME"}));
 }
 
 std::string RestoreTarget::unfinished_restore() {

@@ -1,5 +1,6 @@
 """Keys of a redis-server moved to a node and back: DUMP and RESTORE, MIGRATE, kindred-ctl."""
 
+import glob
 import pathlib
 import random
 import re
@@ -106,9 +107,9 @@ class DataTransferTest(unittest.TestCase):
         self.assertEqual(digests(other), digests(self.redis))
         self.assertEqual(expiry_times(other), expiry_times(self.redis))
 
-    def transfer(self, *arguments, stdin=None):
-        done = subprocess.run([ctl_program(), *map(str, arguments)], input=stdin, capture_output=True, timeout=120,
-                              check=False)
+    def transfer(self, *arguments, stdin=None, prefix=()):
+        done = subprocess.run([*prefix, ctl_program(), *map(str, arguments)], input=stdin, capture_output=True,
+                              timeout=120, check=False)
         return done.returncode, done.stdout, done.stderr.decode()
 
     def fill_in_all_encodings(self, count):
@@ -266,6 +267,17 @@ class DataTransferTest(unittest.TestCase):
         code, _, printed = self.transfer("import", f"127.0.0.1:{self.port}", "--match", "1:*", stdin=file.read_bytes())
         self.assertEqual(code, 0, printed)
         self.assertEqual(self.node.dbsize(), 700)
+
+    def test_the_clock_of_the_tool_does_not_matter(self):
+        [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        fast = ["env", f"LD_PRELOAD={library}:libc.so.6:libstdc++.so.6", "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME=+1d"]
+        self.redis.set("k", "v", ex=1000)
+        self.redis.execute_command("ACL", "SETUSER", "default", "-pexpiretime")  # As before Redis 7.0.
+        for source in (("import", self.saved_file()), ("copy", f"127.0.0.1:{self.redis_port}")):
+            code, _, printed = self.transfer(*source, f"127.0.0.1:{self.port}", prefix=fast)
+            self.assertEqual(code, 0, printed)
+            self.assertIn(self.node.ttl("k"), range(500, 1002))
+            self.node.delete("k")
 
     def test_oversized_keys_are_reported_and_the_rest_transferred(self):
         self.node.config_set("proto-max-bulk-len", BULK_BYTES_MAX)

@@ -27,9 +27,16 @@ class DatabasesTest(unittest.TestCase):
         client = self.client(0, 0)
         client.set("k", "v")
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            for _ in range(10):
-                list(pool.map(client.swapdb, (0, 0), (1, 1)))
+            for node in range(12):
+                list(pool.map(lambda asked: asked.swapdb(0, 1), (client, self.client(node % 3, 0))))
                 self.assertEqual(client.get("k"), "v")
+
+    def test_keys_that_are_being_recounted_are_not_missed(self):
+        client = self.client(0, 1)
+        client.mset({f"k{number}": number for number in range(2000)})
+        self.wait_for_sizes({1: 2000})
+        client.execute_command("KEYSPACE", "SET", "k1*", "N", 2)
+        self.assertEqual({client.dbsize() for _ in range(50)}, {2000})
 
     def test_databases_stay_separate_across_flushes_and_restarts(self):
         for database in (0, 1, 15):

@@ -34,6 +34,14 @@ class LocalQuorumTest(unittest.TestCase):
                 pipeline.set("k", "overwritten").set("k", i).get("k")
             self.assertEqual([int(value) for value in pipeline.execute()[2::3]], list(range(50)))
 
+    def test_every_site_has_a_library_change_when_it_is_acknowledged(self):
+        for size in (0, 1_000_000):  # A large library travels in chunks, which other messages overtake.
+            code = f"#!lua name=lib\nredis.register_function('f', function() return {size} end)" + " " * size
+            self.east.function_load(code, replace=True)
+            self.assertEqual(self.west.fcall("f", 0), size)
+        self.east.function_delete("lib")
+        self.assertEqual(self.west.function_list(), [])
+
     def test_wait_covers_all_earlier_writes(self):
         keys = [f"k{i}" for i in range(300)]
         self.east.eval("redis.call('set', KEYS[1], 1) redis.call('set', KEYS[2], 1)", 2, "a", "b")

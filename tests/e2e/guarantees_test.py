@@ -123,9 +123,9 @@ class Majority(MajorityTests, FiveNodesCase):
     def test_whole_store(self):
         (key,) = self.keys(1)
         self.first.set(key, 1)
-        self.assert_refused(self.first.keys)
-        self.assertTrue(self.first.flushdb())
-        self.assertIsNone(self.first.get(key))
+        for command in (["KEYS", "*"], ["DBSIZE"], ["FLUSHDB"], ["FLUSHALL"], ["SWAPDB", 0, 1]):
+            self.assert_refused(self.first.execute_command, *command)
+        self.assertEqual(self.first.get(key), "1")
 
     def test_every_partition_of_a_transaction_needs_a_majority(self):
         (near,) = self.keys(1)
@@ -184,7 +184,11 @@ class Minority(AvailableTests, FiveNodesCase):
 
     def test_whole_store(self):
         self.assert_refused(self.first.keys)
-        self.assertRaisesRegex(redis.ResponseError, "^NOMAJORITY", self.first.flushall)
+        self.assert_refused(self.first.dbsize)
+        for command in (["FLUSHALL"], ["FUNCTION", "FLUSH"], ["FUNCTION", "DELETE", "lib"],
+                        ["FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() end)"]):
+            self.assertRaisesRegex(redis.ResponseError, "^NOMAJORITY", self.first.execute_command, *command)
+        self.assertEqual(self.first.function_list(), [])
 
     def test_a_side_without_any_replica_does_not_report_a_key_as_missing(self):
         (key,) = self.placement.keys("far", 1, lambda replicas: set(replicas) == set(self.large))

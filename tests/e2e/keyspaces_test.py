@@ -64,6 +64,10 @@ class KeyspacesTest(unittest.TestCase):
             self.assertIn(node.get("draft:1"), ("1", "2"))
             with self.assertRaisesRegex(redis.ResponseError, "CONFLICT the key has 2 versions"):
                 node.incr("draft:1")
+            for command in (("RENAME", "draft:1", "new"), ("RENAMENX", "draft:1", "new"), ("MOVE", "draft:1", 1)):
+                self.assertRaisesRegex(redis.ResponseError, "^CONFLICT", node.execute_command, *command)
+            self.assertEqual((node.exists("new"), client(cluster.nodes[2], db=1).exists("draft:1")), (0, 0))
+            self.assertEqual(len(node.execute_command("DGET", "draft:1")[1]), 2)
             self.assertEqual(node.incr("other"), 1)
             with self.assertRaisesRegex(redis.ResponseError, "unknown resolver 'nosuch'"):
                 node.execute_command("KEYSPACE", "SET", "a*", "RESOLVER", "nosuch")

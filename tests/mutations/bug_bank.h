@@ -42,6 +42,9 @@
   X(list_ordered_by_node, "list elements are ordered by the writing node instead of by time")      \
   X(newest_hyperloglog_counts, "concurrent HyperLogLog versions are not merged")                   \
   X(flush_wraps_at_sixteen, "FLUSHDB also empties every sixteenth database")                       \
+  X(flush_misses_a_quorum, "a flush succeeds although the nodes that are down are a quorum")       \
+  X(swaps_look_alike, "two simultaneous SWAPDBs are taken for one")                                \
+  X(watch_misses_undone_change, "WATCH misses an element that was added and removed")              \
   X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                          \
   X(old_location_visible, "a migrated key stays visible at its old location")                      \
   X(deleted_key_expires_too, "a key deleted just before its expiry is reported as expired")        \

@@ -108,12 +108,8 @@ TEST_F(Databases, TheConfigurationListsDatabasesOnlyIfTheyDiffer) {
   EXPECT_EQ(listed(), kDatabases);
   flush(kAllDatabases);
   EXPECT_EQ(listed(), 0U);
-  const membership::ClusterConfig seen = cluster_config;
-  for (int tries = 0; tries < 2; ++tries) {
-    EXPECT_EQ(membership::swap_databases(0, 3, seen, &cluster_config), "");
-    EXPECT_EQ(cluster_config.database_numbered(0), 3);
-  }
-  EXPECT_NE(membership::swap_databases(0, 4, seen, &cluster_config), "");
+  EXPECT_EQ(membership::DatabaseSwap(0, 3, 1)(&cluster_config), "");
+  EXPECT_EQ(cluster_config.database_numbered(0), 3);
   ASSERT_EQ(membership::begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config),
             "");
   EXPECT_EQ(listed(), kDatabases);

@@ -148,8 +148,8 @@ bool Scanner::ask_next(Scan& scan) {
     } else if (const auto entries = core_.logs->pending(scan.partition);
                entries && !range.is_local) {
       core_.logs->wait(entries, [this, range](bool is_decided, Now now) {
-        // With several sites this may be the only source, and its log may hold an acknowledged key.
-        if (!is_decided && !core_.config.quorum.is_sloppy && core_.topology.sites().has_remote()) {
+        // This may be the only source whose log holds an acknowledged key.
+        if (!is_decided && !core_.config.quorum.is_sloppy) {
           return on_range_read(range.id, /*ok=*/false, {}, /*done=*/false, now);
         }
         core_.ports.read_range(range, range.id);

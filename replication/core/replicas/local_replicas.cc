@@ -86,6 +86,28 @@ LiveData LocalReplicas::live_data(uint64_t now_ms) {
   return sum;
 }
 
+std::optional<uint64_t> LocalReplicas::count_live_keys(DatabaseId database,
+                                                       std::span<const uint16_t> partitions,
+                                                       uint64_t now_ms) {
+  uint64_t keys = 0;
+  for (const uint16_t partition : partitions) {
+    if (partition >= size()) {
+      return std::nullopt;
+    }
+    if (!topology_.is_mine(partition)) {
+      continue;
+    }
+    LocalReplica& replica = at(partition);
+    const bool is_recounting = replica.sweep && replica.sweep->recounted_databases[database] &&
+                               !replica.sweep->empty_databases[database];
+    if (!serves(partition) || !replica.is_counted || is_recounting) {
+      return std::nullopt;
+    }
+    keys += replica.count.has(database) ? replica.count.of(database).live(now_ms) : 0;
+  }
+  return keys;
+}
+
 uint32_t LocalReplicas::uncounted() const {
   return static_cast<uint32_t>(std::ranges::count(replicas_, false, &LocalReplica::is_counted));
 }

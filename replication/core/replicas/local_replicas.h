@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <numeric>
 #include <optional>
+#include <span>
 #include <string>
 #include <unordered_set>
 #include <utility>
@@ -45,6 +46,8 @@ enum class ReplicaState : uint8_t {
 struct SweepProgress {
   /// The databases whose key counts were reset when the sweep started.
   DatabaseSet recounted_databases = {};
+  /// Those of them that were empty at that point. The counts of the others are too low.
+  DatabaseSet empty_databases = {};
   bool has_begun = false;
   uint16_t slot = 0;  // `slot`, `hash` and `key` identify the last record that was swept.
   uint64_t hash = 0;
@@ -164,6 +167,10 @@ class LocalReplicas {
   uint32_t uncounted() const;
   /// Sums up the replicas that are assigned to this node.
   LiveData live_data(uint64_t now_ms);
+  /// Counts a database's live keys in those of `partitions` that belong to this shard. Returns
+  /// nullopt if one of these replicas is incomplete, does not serve requests or is being counted.
+  std::optional<uint64_t> count_live_keys(DatabaseId database, std::span<const uint16_t> partitions,
+                                          uint64_t now_ms);
   SizeRanking& size_ranking() { return size_ranking_; }
   /// Prefetches the memory that note_change() will access.
   void expect_change(const KeyRef& key) const {

@@ -34,7 +34,8 @@ void drop_needless_list(ClusterConfig* next) {
 }
 
 /// Gives all partitions a new epoch (version number). Replicas reject requests with an older epoch,
-/// so a node that missed this configuration change cannot reach a quorum.
+/// so a node that missed this configuration change can reach a quorum only among others that did.
+/// DatabaseChange::check_reach() rules that out.
 void renew_all_epochs(ClusterConfig* next) {
   next->epochs.assign(next->ring.partition_count(), next->epoch);
 }
@@ -61,21 +62,69 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
   drop_needless_list(next);
 }
 
-std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
-                           ClusterConfig* next) {
-  const DatabaseId first = seen.database_numbered(one);
-  const DatabaseId second = seen.database_numbered(other);
-  const std::pair numbers(next->database(first).number, next->database(second).number);
-  if (numbers != std::pair(one, other) && numbers != std::pair(other, one)) {
-    return "TRYAGAIN a concurrent SWAPDB changed one of these databases; check their contents "
-           "before you retry";
+std::string DatabaseSwap::operator()(ClusterConfig* next) {
+  if (next->last_swap == id_) {
+    return {};
   }
+  // Unless this node has seen the outcome of its last proposal, a later swap may hide that it won.
+  if (tried_epoch_ != 0 && next->epoch - tried_epoch_ > 1 && next->last_swap != swap_before_) {
+    return "NOQUORUM SWAPDB ran at the same time as another one, and may have been applied; check "
+           "the databases before you retry";
+  }
+  tried_epoch_ = next->epoch;
+  swap_before_ = std::exchange(next->last_swap, id_);
   list_databases(next);
-  next->databases[first].number = other;
-  next->databases[second].number = one;
+  std::swap(next->databases[next->database_numbered(one_)].number,
+            next->databases[next->database_numbered(other_)].number);
   drop_needless_list(next);
   renew_all_epochs(next);
   return {};
+}
+
+std::string DatabaseChange::check_reach(const ClusterConfig& config,
+                                        const std::set<NodeId>& reached, bool is_applied) const {
+  const auto is_missed = [&](NodeId node) { return !reached.contains(node); };
+  const auto is_majority_missed = [&](std::span<const NodeId> nodes) {
+    return std::ranges::count_if(nodes, is_missed) > std::ssize(nodes) / 2;
+  };
+  const auto is_affected = [this](std::string_view pattern) {
+    return has_database(databases, database_of(pattern));
+  };
+  const bool may_be_local =
+      has_local_quorums || std::ranges::any_of(config.keyspaces, [&](const Keyspace& keyspace) {
+        return keyspace.scope == QuorumScope::kLocal && is_affected(keyspace.pattern);
+      });
+  const auto sites = may_be_local ? datacenters_of(config.members) : std::vector<std::string>();
+  const auto can_serve_alone = [&](std::span<const NodeId> replicas) {
+    return is_majority_missed(replicas) || std::ranges::any_of(sites, [&](const std::string& site) {
+             return is_majority_missed(nodes_in(config, site, replicas));
+           });
+  };
+  bool is_cut_off = false;
+  for (uint32_t index = 0; index < config.ring.partition_count() && !is_cut_off; ++index) {
+    const auto partition = static_cast<PartitionIndex>(index);
+    const uint32_t layer = index / config.ring.slot_partitions();
+    const Move* move = config.find_move(partition);
+    is_cut_off = (layer == 0 || is_affected(config.layer_at(layer).pattern)) &&
+                 (can_serve_alone(config.ring.owners(partition)) ||
+                  (move != nullptr && can_serve_alone(move->new_replicas)));
+  }
+  if (!is_cut_off) {
+    return {};
+  }
+  std::string names;
+  for (const Member& member : config.members) {
+    if (is_missed(member.id)) {
+      names.append(names.empty() ? "" : " ").append(member.name);
+    }
+  }
+  const std::string cause = "the members that are down (" + names + ") form a quorum for some keys";
+  return is_applied
+             ? "NOQUORUM " + command + " was applied, but " + cause +
+                   " and may serve their old values until they reconnect"
+             : "NOREPLICAS " + command + " was refused and nothing was applied, because " + cause +
+                   " and could go on serving them; start or reconnect these members, or "
+                   "remove them with RING REMOVE";
 }
 
 std::string begin_key_migration(const Keyspaces& wanted, NodeId driver, ClusterConfig* next) {

@@ -19,9 +19,11 @@ FlushCoordinator::FlushCoordinator(LocalMember self, const Liveness& liveness,
       ports_(ports),
       timeout_us_(uint64_t{timeout_ms} * 1000),
       submit_(std::move(submit)),
-      flushes_(ports) {}
+      flushes_(self, ports) {}
 
-void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, LocalTime now) {
+void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, bool has_local_quorums,
+                             LocalTime now) {
+  const std::string command = databases == kAllDatabases ? "FLUSHALL" : "FLUSHDB";
   std::vector<NodeId> live = {self_.id()};
   for (const MemberView& member : liveness_.views()) {
     if (member.is_up) {
@@ -29,12 +31,13 @@ void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, LocalTime 
     }
   }
   if (!census_.has_majority()) {
-    ports_.flush_done(token, census_.refusal(flush_command_name(databases), "nothing was flushed"));
+    ports_.flush_done(token, census_.refusal(command, "nothing was flushed"));
     return;
   }
   const FlushId id = ports_.random();
   const uint64_t deadline_us = deadline_after(now);
-  if (!flushes_.begin(id, token, databases, std::move(live), deadline_us)) {
+  if (!flushes_.begin(id, token, {command, databases, has_local_quorums}, std::move(live),
+                      deadline_us)) {
     ports_.flush_done(
         token, "TRYAGAIN too many flushes are in progress, nothing was flushed; retry shortly");
     return;

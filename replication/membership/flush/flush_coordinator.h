@@ -30,7 +30,7 @@ class FlushCoordinator {
                    SubmitChange submit);
 
   /// Starts a flush on a member. MembershipPorts::flush_done() reports the outcome.
-  void begin(FlushToken token, DatabaseSet databases, LocalTime now);
+  void begin(FlushToken token, DatabaseSet databases, bool has_local_quorums, LocalTime now);
   /// The caller must check that the sender of these messages is a member.
   void receive(const Address& from, const StampQuery& query);
   void receive(const StampAnswer& answer, LocalTime now);

@@ -2,19 +2,20 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "replication/causal/dot.h"
 
 namespace kindred::membership {
 
-bool Flushes::begin(FlushId id, FlushToken token, DatabaseSet databases,
+bool Flushes::begin(FlushId id, FlushToken token, DatabaseChange change,
                     std::vector<NodeId> members, uint64_t deadline_us) {
   if (states_.size() >= kFlushesMax || states_.contains(id)) {
     return false;
   }
   State& state = states_[id];
   state.token = token;
-  state.databases = databases;
+  state.change = std::move(change);
   state.deadline_us = deadline_us;
   state.members.insert(members.begin(), members.end());
   state.awaited = state.members;
@@ -40,18 +41,21 @@ std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at) {
   if (!state.awaited.empty()) {
     return std::nullopt;
   }
+  std::string error = state.change.check_reach(self_.config(), state.members, /*is_applied=*/false);
   if (state.clock_most_ms - state.clock_least_ms > kClockSkewMsMax) {
-    ports_.flush_done(state.token,
-                      "ERR " + flush_command_name(state.databases) +
-                          " refused: the members' clocks or write timestamps are more than a day "
-                          "apart, nothing was flushed; correct the clocks and retry");
+    error = "ERR " + state.change.command +
+            " refused: the members' clocks or write timestamps are more than a day apart, nothing "
+            "was flushed; correct the clocks and retry";
+  }
+  if (!error.empty()) {
+    ports_.flush_done(state.token, error);
     states_.erase(at);
     return std::nullopt;
   }
   state.phase = Phase::kCommitting;
   // One millisecond past the fastest clock is above any timestamp that a member has issued.
   return Collected{at->first, std::max(state.highest + 1, stamp_at_ms(state.clock_most_ms + 1)),
-                   state.databases};
+                   state.change.databases};
 }
 
 std::vector<NodeId> Flushes::committed(FlushId id, std::string_view error) {
@@ -76,7 +80,13 @@ void Flushes::acknowledged(FlushId id, NodeId member) {
       at->second.awaited.erase(member) == 0 || !at->second.awaited.empty()) {
     return;
   }
-  ports_.flush_done(at->second.token, {});
+  finish(at);
+}
+
+void Flushes::finish(States::iterator at) {
+  const State& state = at->second;
+  ports_.flush_done(state.token,
+                    state.change.check_reach(self_.config(), state.members, /*is_applied=*/true));
   states_.erase(at);
 }
 
@@ -88,8 +98,7 @@ std::vector<Flushes::Collected> Flushes::member_down(NodeId member) {
     state.members.erase(member);
     if (state.awaited.erase(member) != 0 && state.awaited.empty()) {
       if (state.phase == Phase::kAwaiting) {
-        ports_.flush_done(state.token, {});
-        states_.erase(at);
+        finish(at);
       } else if (const auto each = end_collection(at)) {
         collected.push_back(*each);
       }
@@ -117,7 +126,7 @@ Flushes::States::iterator Flushes::fail(States::iterator at) {
   const State& state = at->second;
   const std::string needed = std::to_string(state.members.size());
   const std::string seen = std::to_string(state.members.size() - state.awaited.size());
-  const std::string command = flush_command_name(state.databases);
+  const std::string& command = state.change.command;
   std::string error;
   if (state.phase == Phase::kCollecting) {
     error = "NOREPLICAS " + command + " needs all " + needed + " live members, answered=" + seen +

@@ -8,14 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/membership/changes/key_edits.h"
+#include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
 namespace kindred::membership {
-
-/// Returns the name of the command that flushes `databases`, for error messages.
-inline std::string flush_command_name(DatabaseSet databases) {
-  return databases == kAllDatabases ? "FLUSHALL" : "FLUSHDB";
-}
 
 using FlushId = uint64_t;
 
@@ -23,7 +20,7 @@ using FlushId = uint64_t;
 /// a timestamp to the cluster configuration; values written up to that time count as deleted.
 /// First, each live member reports its highest write timestamp. Then a higher timestamp is
 /// committed, and each live member confirms that it has applied it. Members that are down learn of
-/// the flush when they return.
+/// the flush when they return, so they must be too few to serve any key.
 /// FlushCoordinator sends the messages and performs the commit. Not thread-safe.
 class Flushes {
  public:
@@ -34,7 +31,7 @@ class Flushes {
   static constexpr uint64_t kClockSkewMsMax = 24ULL * 3600 * 1000;
 
   /// `ports` receives the outcome of each flush, and must outlive this object.
-  explicit Flushes(MembershipPorts& ports) : ports_(ports) {}
+  Flushes(LocalMember self, MembershipPorts& ports) : self_(self), ports_(ports) {}
 
   /// A flush for which all live members have reported their highest write timestamps. The resulting
   /// `flush_stamp` can now be committed to the cluster configuration.
@@ -46,7 +43,7 @@ class Flushes {
 
   /// Starts a flush with a new `id`. `members` lists the live members, including this node. Returns
   /// false if too many flushes are running.
-  [[nodiscard]] bool begin(FlushId id, FlushToken token, DatabaseSet databases,
+  [[nodiscard]] bool begin(FlushId id, FlushToken token, DatabaseChange change,
                            std::vector<NodeId> members, uint64_t deadline_us);
   /// Records a member's highest timestamp. After the last reply, returns the timestamp to commit,
   /// unless the flush has failed.
@@ -65,7 +62,7 @@ class Flushes {
   enum class Phase : uint8_t { kCollecting, kCommitting, kAwaiting };
   struct State {
     FlushToken token = 0;
-    DatabaseSet databases = kAllDatabases;
+    DatabaseChange change;
     Phase phase = Phase::kCollecting;
     std::set<NodeId> members;
     std::set<NodeId> awaited;
@@ -77,8 +74,10 @@ class Flushes {
   using States = std::map<FlushId, State>;
 
   std::optional<Collected> end_collection(States::iterator at);
+  void finish(States::iterator at);
   States::iterator fail(States::iterator at);
 
+  LocalMember self_;
   MembershipPorts& ports_;
   States states_;
 };

@@ -14,12 +14,22 @@ uint64_t field_expiry_term(uint64_t next_expiry_ms, uint64_t now_ms) {
   return next_expiry_ms <= now_ms ? next_expiry_ms : 0;
 }
 
+/// Makes the fingerprint change when something is added and removed again, which leaves a trace
+/// only in the context. The rest of the context is left out, because pruning and gaps make it
+/// differ between replicas that have seen the same writes.
+uint64_t last_write_term(const State& state) {
+  return digest_of({state.highest_stamp(), 0});
+}
+
 }  // namespace
 
 uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   if (chunk_header(state) != nullptr) {
     // Use the ordinary version that clients see, so that WATCH does not notice a split.
     State joined = join_chunks(state, /*with_value=*/false);
+    if (state.highest_stamp() == chunked_version(state).dot.stamp) {
+      joined.context.clear();
+    }
     joined.floor = last_client_write(state);
     std::ranges::find(joined.siblings, chunked_version(state).dot, &Sibling::dot)->dot =
         joined.floor;
@@ -44,7 +54,7 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
       seen.siblings.emplace_back().dot = sibling.last_change();
     }
   }
-  return digest(seen) + (hashes_all ? passed_ms : 0);
+  return digest(seen) + last_write_term(state) + (hashes_all ? passed_ms : 0);
 }
 
 uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
@@ -52,7 +62,7 @@ uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
   if (all.type() == kTypeChunk || !summary.has_live_sibling(now_ms)) {
     return version_fingerprint(summary, now_ms);
   }
-  return digest_of_many({}, all.head().floor, all.sum_of_dots()) +
+  return digest_of_many({}, all.head().floor, all.sum_of_dots()) + last_write_term(summary) +
          all.expiry_times().last_passed_expiry_ms(now_ms) +
          field_expiry_term(all.field_expiries().first_ms, now_ms);
 }

@@ -1,3 +1,4 @@
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -32,6 +33,8 @@ class CopyTo : public Stages {
   explicit CopyTo(CopyTarget target) : target_(target) {}
 
  protected:
+  /// Calls `copy` if the source, which is a string, may be copied.
+  virtual void check_string(Call& call, const std::function<void(Call&)>& copy) { copy(call); }
   virtual void source_missing(Call& call) = 0;
   virtual void copied(Call& call) = 0;
 
@@ -73,8 +76,10 @@ class CopyTo : public Stages {
     }
     expire_at_ms_ = found->expire_at_ms;
     if (found->type == kTypeString) {
-      return write_target(call, target_.only_if_absent ? Modification::kSet : Modification::kNone,
-                          read.value);
+      return check_string(call, [this, value = read.value](Call& later) {
+        write_target(later, target_.only_if_absent ? Modification::kSet : Modification::kNone,
+                     value);
+      });
     }
     make_value(
         call, read.value.size(),
@@ -117,6 +122,13 @@ class Rename final : public CopyTo {
   explicit Rename(CopyTarget target) : CopyTo(target), returns_number_(target.only_if_absent) {}
 
  private:
+  /// Deleting the source would destroy the siblings that the copy lacks. An empty SETRANGE writes
+  /// nothing, but fails if the keyspace leaves those siblings for the application to resolve.
+  void check_string(Call& call, const std::function<void(Call&)>& copy) override {
+    Operation probe = operation(call, OpKind::kModify, 1);
+    types::pack_change(types::string_change::SetRange{}, &probe);
+    submit_or_fail(call, probe, [copy](Call& later, const Outcome&) { copy(later); });
+  }
   void source_missing(Call& call) override {
     call.spec().id == CommandId::kMove ? call.reply().integer(0)
                                        : call.error(error_text::kNoSuchKey);

@@ -64,6 +64,9 @@ void run_function_load(Call& call) {
 }
 
 void run_function_delete(Call& call) {
+  if (reject_without_majority(call)) {
+    return;
+  }
   auto update = call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
     return catalog.delete_library(call.arg(2), stamp_of(call));
   });
@@ -80,7 +83,7 @@ void run_function_flush(Call& call) {
   } else if (call.arg_count() == 3 && !is_word(call.arg(2), "sync") &&
              !is_word(call.arg(2), "async")) {
     call.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  } else {
+  } else if (!reject_without_majority(call)) {
     replicate_libraries(call,
                         call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
                           return catalog.flush_libraries(stamp_of(call));

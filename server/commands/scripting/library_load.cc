@@ -1,5 +1,6 @@
 #include "server/commands/scripting/library_load.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/commands/common/node_requests.h"
@@ -16,6 +17,18 @@ using Pause = scripting::ScriptRunner::Pause;
 constexpr int kLoadTimeSlicesMax = 500;
 
 }  // namespace
+
+bool reject_without_majority(Call& call) {
+  const std::vector<session::MemberStatus> members = call.service().member_statuses();
+  const auto up = std::ranges::count(members, true, &session::MemberStatus::up);
+  if (up > std::ssize(members) / 2) {
+    return false;
+  }
+  call.error("NOMAJORITY a change of the libraries needs a majority of the " +
+             std::to_string(members.size()) + " members, up=" + std::to_string(up) +
+             ", nothing was applied; check RING MEMBERS");
+  return true;
+}
 
 void replicate_libraries(Call& call, catalog::CatalogUpdate update) {
   const auto shared = std::make_shared<const catalog::CatalogUpdate>(std::move(update));
@@ -99,6 +112,9 @@ std::string LoadLibraries::name_for_error(const std::string& name) const {
 }
 
 void LoadLibraries::add(Call& call) {
+  if (reject_without_majority(call)) {
+    return;
+  }
   catalog::Catalog::Change change = scripts_.catalog().with_lock([&](catalog::Catalog& catalog) {
     return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
   });

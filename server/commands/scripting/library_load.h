@@ -42,6 +42,9 @@ class LoadLibraries final : public session::Task {
   int time_slices_ = 0;  // The number of time slices that this library has used.
 };
 
+/// Replies with an error and returns true if too few members are up to change the libraries.
+[[nodiscard]] bool reject_without_majority(Call& call);
+
 /// Persists and replicates a change of the libraries, and then replies OK.
 void replicate_libraries(Call& call, catalog::CatalogUpdate update);
 

@@ -33,7 +33,13 @@ void ClusterQueries::count_keys(worker::Requester requester, DatabaseId database
   start_timer();
   const uint32_t partitions =
       channel_.cluster_config() != nullptr ? channel_.cluster_config()->ring.partition_count() : 0;
-  key_counts_.begin(requester, database, partitions, context_.config->request_timeout_ms,
+  worker::ShardDriver* driver = context_.workers.main().driver();
+  std::vector<uint8_t> quorums;
+  if (driver != nullptr) {
+    quorums = driver->shard().scan_quorums(database);
+  }
+  quorums.resize(partitions, 1);  // The shard may not have heard of new partitions yet.
+  key_counts_.begin(requester, database, std::move(quorums), context_.config->request_timeout_ms,
                     io::Loop::mono_us());
 }
 
@@ -73,7 +79,9 @@ void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint1
   context_.workers.gather<std::optional<uint64_t>>(
       [database, partitions](worker::Worker& worker, const auto& answer) {
         worker::ShardDriver* driver = worker.driver();
-        answer(driver != nullptr ? driver->count_live_keys(database, partitions) : std::nullopt);
+        answer(driver != nullptr ? driver->shard().replicas().count_live_keys(
+                                       database, partitions, worker.state().now.cluster_ms)
+                                 : std::nullopt);
       },
       [done](const std::vector<std::optional<uint64_t>>& counts) {
         uint64_t sum = 0;

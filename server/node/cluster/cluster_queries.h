@@ -44,7 +44,6 @@ class ClusterQueries final : private KeyCountPorts {
     return views_.reachable_replicas(partition);
   }
   bool is_node_reachable(NodeId node) override { return channel_.is_node_reachable(node); }
-  std::vector<NodeId> bootstrapped_nodes() override { return views_.live_members().preferred; }
   void ask_count(NodeId holder, uint64_t query, DatabaseId database,
                  std::vector<uint16_t> partitions) override;
   void counted(worker::Requester requester, uint64_t keys) override {

@@ -8,9 +8,10 @@
 namespace kindred::node {
 
 namespace {
-constexpr std::string_view kNoLiveReplica = "NOREPLICAS read needs R=1 replicas, up=0";
+constexpr std::string_view kNoLiveReplica =
+    "NOREPLICAS DBSIZE needs a read quorum of every partition; check RING MEMBERS";
 constexpr std::string_view kStillCounting =
-    "LOADING Kindred is counting its keys after a restart; retry when copies_counting in INFO is 0";
+    "LOADING the replicas of some keys are still being copied or counted; retry later";
 }  // namespace
 
 void KeyCounts::Count::restart_timeout(uint64_t now_us) {
@@ -18,8 +19,8 @@ void KeyCounts::Count::restart_timeout(uint64_t now_us) {
   deadline_us = now_us + uint64_t{timeout_ms} * 1000;
 }
 
-void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
-                      uint32_t timeout_ms, uint64_t now_us) {
+void KeyCounts::begin(worker::Requester requester, DatabaseId database,
+                      std::vector<uint8_t> quorums, uint32_t timeout_ms, uint64_t now_us) {
   const auto at = counts_.try_emplace(++last_number_).first;
   Count& count = at->second;
   count.requester = requester;
@@ -27,7 +28,8 @@ void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t
   count.timeout_ms = timeout_ms;
   count.began_us = now_us;
   count.restart_timeout(now_us);
-  std::vector<uint16_t> all(partition_count);
+  count.quorums = std::move(quorums);
+  std::vector<uint16_t> all(count.quorums.size());
   std::iota(all.begin(), all.end(), uint16_t{0});
   if (!ask(count, all)) {
     fail(at, kNoLiveReplica);
@@ -37,19 +39,16 @@ void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t
 NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
   std::vector<NodeId> owners = ports_.reachable_replicas(partition);
   std::erase_if(owners, [&](NodeId owner) { return count.unresponsive.contains(owner); });
-  if (!owners.empty() && count.counting.contains(owners.front())) {
-    // A node that is still copying its data is no substitute, because its count is too low.
-    std::vector<NodeId> substitutes = ports_.bootstrapped_nodes();
-    std::erase_if(substitutes, [&](NodeId node) { return count.counting.contains(node); });
-    if (const auto found = std::ranges::find_first_of(owners, substitutes); found != owners.end()) {
-      return *found;
-    }
+  if (owners.empty() || owners.size() < count.quorums[partition]) {
+    return 0;
   }
-  return owners.empty() ? 0 : owners.front();
+  const auto counted =
+      std::ranges::find_if(owners, [&](NodeId owner) { return !count.counting.contains(owner); });
+  return counted != owners.end() ? *counted : owners.front();
 }
 
-/// Requests counts for `partitions`. Returns false and sends nothing if a partition has no replica
-/// left to ask.
+/// Requests counts for `partitions`. Returns false and sends nothing if a partition has too few
+/// responsive replicas.
 bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
   std::map<NodeId, std::vector<uint16_t>> by_holder;
   for (const uint16_t partition : partitions) {
@@ -74,9 +73,9 @@ void KeyCounts::answered(uint64_t query_id, std::optional<uint64_t> keys) {
     if (query.empty()) {
       continue;
     }
+    count.unresponsive.erase(query.mapped().holder);
     if (!keys) {
       count.counting.insert(query.mapped().holder);
-      count.unresponsive.erase(query.mapped().holder);
       std::ranges::copy(query.mapped().partitions, std::back_inserter(count.postponed));
     }
     count.keys += keys.value_or(0);

@@ -22,8 +22,6 @@ class KeyCountPorts {
   /// Returns the partition's live replicas in order of preference.
   virtual std::vector<NodeId> reachable_replicas(uint16_t partition) = 0;
   virtual bool is_node_reachable(NodeId node) = 0;
-  /// Returns the live nodes that have all their data.
-  virtual std::vector<NodeId> bootstrapped_nodes() = 0;
   /// Asks a node to count its live keys in `partitions`. The reply, if any, goes to
   /// KeyCounts::answered().
   virtual void ask_count(NodeId holder, uint64_t query_id, DatabaseId database,
@@ -42,9 +40,11 @@ class KeyCounts {
   /// `ports` must outlive this object.
   explicit KeyCounts(KeyCountPorts& ports) : ports_(ports) {}
 
-  void begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
+  /// `quorums` holds, for each partition, how many of its replicas must be reachable. With fewer,
+  /// the others could be accepting writes, so the count fails as a scan would.
+  void begin(worker::Requester requester, DatabaseId database, std::vector<uint8_t> quorums,
              uint32_t timeout_ms, uint64_t now_us);
-  /// `keys` is nullopt if the node is still counting after a restart. The next tick() then asks
+  /// `keys` is nullopt if the node is still copying or counting its keys. The next tick() then asks
   /// another replica, or the same one again, for up to kCountingWaitUs in total.
   void answered(uint64_t query_id, std::optional<uint64_t> keys);
   static constexpr uint64_t kCountingWaitUs = 60'000'000;
@@ -60,6 +60,7 @@ class KeyCounts {
   struct Count {
     worker::Requester requester;
     DatabaseId database = 0;
+    std::vector<uint8_t> quorums;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
     /// The time at which unanswered queries are redirected to other replicas.

@@ -43,7 +43,13 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
  private:
   void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
-  void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
+  /// Calls `then` once all live members use version `epoch`, if they are enough for a SWAPDB of
+  /// these databases, and otherwise sends an error to the client. `epoch` is 0 before the swap.
+  void confirm_swap(worker::Requester requester, uint8_t one, uint8_t other, uint64_t epoch,
+                    const std::function<void()>& then);
+  uint64_t request_deadline_us() const;
+  void await_epoch(uint64_t epoch, uint64_t deadline_us,
+                   const std::function<void(bool is_known)>& done);
   void repeat_epoch_checks();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it

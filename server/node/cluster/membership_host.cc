@@ -137,7 +137,8 @@ void MembershipHost::flush(worker::Requester requester, DatabaseSet databases) {
       register_change([this, requester](std::string_view error, uint64_t) {
         context_.workers.reply_status(requester, error);
       });
-  membership_.request_flush(token, local_time(), databases);
+  membership_.request_flush(token, local_time(), databases,
+                            context_.config->quorum_scope == QuorumScope::kLocal);
   after_step();
 }
 

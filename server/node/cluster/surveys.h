@@ -16,8 +16,8 @@ namespace kindred::node {
 class Surveys {
  public:
   using Respond = std::function<void(std::string answer)>;
-  /// Calls `respond` on the main thread, now or later, unless the request is malformed. `request`
-  /// is valid only during the call. A request may arrive more than once.
+  /// Calls `respond` on the main thread, now or later, or not at all if the request is malformed or
+  /// should be repeated. `request` is valid only during the call, and may arrive more than once.
   using Handler = std::function<void(std::string_view request, Respond respond)>;
   using Done = std::function<void(session::SurveyResult result)>;
 

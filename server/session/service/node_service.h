@@ -144,7 +144,7 @@ class NodeService {
   /// Saves a SCRIPT LOAD or SCRIPT FLUSH in the background, and sends it to the other nodes.
   virtual void replicate_scripts(const catalog::CatalogUpdate& update) = 0;
   /// Replicates a local change of the function libraries to the other nodes. status_done() is
-  /// called once this node has persisted the change.
+  /// called once the live members have applied the change and a majority has saved it.
   virtual void replicate_libraries(ClientToken token,
                                    std::shared_ptr<const catalog::CatalogUpdate> update) = 0;
   /// SHUTDOWN: starts an orderly stop of the process.

@@ -281,21 +281,6 @@ void ShardDriver::note_progress(uint64_t key_hash) {
   }
 }
 
-std::optional<uint64_t> ShardDriver::count_live_keys(DatabaseId database,
-                                                     const std::vector<uint16_t>& partitions) {
-  uint64_t keys = 0;
-  for (const uint16_t partition : partitions) {
-    if (partition < shard_.replicas().size()) {
-      if (!shard_.replicas().at(partition).is_counted) {
-        return std::nullopt;
-      }
-      core::ReplicaKeyCounts& counts = shard_.replicas().at(partition).count;
-      keys += counts.has(database) ? counts.of(database).live(worker_.now.cluster_ms) : 0;
-    }
-  }
-  return keys;
-}
-
 // Large records (docs/design/large-values.md).
 
 void ShardDriver::receive_large(NodeId from, const peer::Frame& frame,

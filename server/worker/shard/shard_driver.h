@@ -90,10 +90,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   /// once, from inside the shard, so it must not call back into the shard.
   using RepairAnswer = std::function<void(const RepairReport&)>;
   void repair(uint16_t partition, RepairAnswer answer);
-  /// Counts the live keys in this shard's replicas of `partitions`. Returns nullopt if one of them
-  /// is still being counted after a restart.
-  std::optional<uint64_t> count_live_keys(DatabaseId database,
-                                          const std::vector<uint16_t>& partitions);
 
   /// Returns the key-to-partition mapping of the shard's cluster configuration.
   const KeyPartitions& partitions() const { return messages_.partitions(); }

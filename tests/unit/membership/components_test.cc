@@ -147,7 +147,7 @@ TEST_F(MembershipComponents, FlushCoordinatorRefusesToFlushWithoutAMajority) {
   ClusterClock cluster_clock;
   const VoterCensus census(self_, liveness_);
   FlushCoordinator flusher(self_, liveness_, census, cluster_clock, ports_, 1000, nullptr);
-  flusher.begin(7, kAllDatabases, {});
+  flusher.begin(7, kAllDatabases, false, {});
   EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
 }
 

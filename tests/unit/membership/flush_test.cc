@@ -2,7 +2,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <functional>
 
+#include "replication/membership/changes/key_edits.h"
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
@@ -101,6 +103,16 @@ TEST_F(ThreeNodeFlushTest, NeedsAMajority) {
   EXPECT_EQ(stamp_of(0), 0u);
 }
 
+TEST_F(ThreeNodeFlushTest, SimultaneousSwapsBothTakeEffect) {
+  found();
+  const auto first = world_.request_edit(0, membership::DatabaseSwap(0, 1, 10));
+  const auto second = world_.request_edit(1, membership::DatabaseSwap(0, 1, 20));
+  EXPECT_EQ(world_.change_outcome(0, first), "ok");
+  EXPECT_EQ(world_.change_outcome(1, second), "ok");
+  world_.run_ms(1'000);
+  EXPECT_EQ(world_.driver(2).installed->database_numbered(0), 0);
+}
+
 TEST_F(ThreeNodeFlushTest, HangInTheFirstPhaseAppliesNothing) {
   found();
   world_.hang(1, true);
@@ -148,6 +160,58 @@ TEST_F(ThreeNodeFlushTest, TimestampFarAheadFromAMemberIsRejected) {
   world_.run_ms(1'000);
   EXPECT_EQ(stamp_of(0), 0u);
   EXPECT_EQ(world_.machine(0).metrics().rejected_messages, 1u);
+}
+
+/// Flushes a database of five nodes, after or while the last `down` of them crash.
+struct FiveNodeFlush {
+  std::size_t down = 1;
+  uint32_t replicas = 3;
+  Keyspaces keyspaces = {};
+  bool has_two_sites = false;
+  bool has_local_quorums = false;
+  bool crashes_late = false;
+
+  std::string run(DatabaseId database = 0) const {
+    World world(43);
+    const std::vector<std::size_t> all = {0, 1, 2, 3, 4};
+    for (const std::size_t node : all) {
+      membership::MembershipConfig& config = world.config(world.add(all));
+      config.replicas = replicas;
+      config.keyspaces = keyspaces;
+      config.datacenter = !has_two_sites ? "" : node < 3 ? "east" : "west";
+    }
+    std::ranges::for_each(all, std::bind_front(&World::start, &world));
+    EXPECT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 5'000));
+    world.run_ms(1'000);
+    const auto stamp = [&] { return world.driver(0).installed->flush_stamp; };
+    world.step(0, [&](membership::Membership& machine, membership::LocalTime now) {
+      machine.request_flush(1, now, only_database(database), has_local_quorums);
+    });
+    world.run_until([&] { return !crashes_late || stamp() != 0; }, 1'000);
+    for (std::size_t node = all.size() - down; node < all.size(); ++node) {
+      world.crash(node);
+    }
+    world.run_ms(2'000);
+    const std::string error = world.driver(0).flushes_done.at(1);
+    EXPECT_EQ(stamp() == 0, error.starts_with("NOREPLICAS")) << error;
+    return error.substr(0, error.find(' '));
+  }
+};
+
+TEST(Flush, FailsIfTheMembersThatAreDownCouldServeAKey) {
+  EXPECT_EQ(FiveNodeFlush().run(), "");
+  EXPECT_EQ(FiveNodeFlush{.down = 2}.run(), "NOREPLICAS");
+  EXPECT_EQ((FiveNodeFlush{.down = 2, .crashes_late = true}.run()), "NOQUORUM");
+  EXPECT_EQ(FiveNodeFlush{.replicas = 2}.run(), "");
+
+  const FiveNodeFlush single{.keyspaces = {{.pattern = full_pattern(1, "k*"), .replicas = 1}}};
+  EXPECT_EQ(single.run(0), "");
+  EXPECT_EQ(single.run(1), "NOREPLICAS");
+
+  FiveNodeFlush sites{.down = 2, .replicas = 5, .has_two_sites = true};
+  EXPECT_EQ(sites.run(), "");
+  sites.has_local_quorums = true;
+  EXPECT_EQ(sites.run(), "NOREPLICAS");
 }
 
 TEST(Flush, WorksAloneAndNotBeforeFormation) {

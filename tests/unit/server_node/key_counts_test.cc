@@ -4,6 +4,7 @@
 
 #include <map>
 #include <optional>
+#include <utility>
 
 // Tests which nodes DBSIZE queries and how it handles unresponsive ones.
 
@@ -31,7 +32,6 @@ class Ports final : public node::KeyCountPorts {
     return in_reach;
   }
   bool is_node_reachable(NodeId node) override { return !down.contains(node); }
-  std::vector<NodeId> bootstrapped_nodes() override { return bootstrapped; }
   void ask_count(NodeId holder, uint64_t query_id, DatabaseId,
                  std::vector<uint16_t> partitions) override {
     asked.push_back({holder, query_id, std::move(partitions)});
@@ -41,7 +41,6 @@ class Ports final : public node::KeyCountPorts {
 
   std::map<uint16_t, std::vector<NodeId>> owners;
   std::set<NodeId> down;
-  std::vector<NodeId> bootstrapped = {1, 2, 3};
   std::vector<Asked> asked;
   std::optional<uint64_t> total;
   std::string error;
@@ -51,7 +50,9 @@ class KeyCountsTest : public testing::Test {
  protected:
   KeyCountsTest() { ports_.owners = {{0, {1, 2}}, {1, {1, 2}}, {2, {2, 3}}}; }
 
-  void begin() { counts_.begin({0, 7}, 0, 3, kTimeoutMs, 0); }
+  void begin(uint8_t quorum = 1) {
+    counts_.begin({0, 7}, 0, {quorum, quorum, quorum}, kTimeoutMs, 0);
+  }
 
   Ports ports_;
   node::KeyCounts counts_{ports_};
@@ -69,7 +70,7 @@ TEST_F(KeyCountsTest, AnotherReplicaAnswersForANodeThatIsStillCounting) {
 }
 
 TEST_F(KeyCountsTest, TheOnlyCompleteReplicaIsAwaitedForALimitedTime) {
-  ports_.bootstrapped = {1};
+  ports_.owners[0] = ports_.owners[1] = {1};
   begin();
   counts_.answered(ports_.asked[0].query_id, std::nullopt);
   counts_.answered(ports_.asked[1].query_id, 5);
@@ -133,7 +134,20 @@ TEST_F(KeyCountsTest, LosingTheLastReplicaFailsImmediately) {
   begin();
   ports_.down = {2};
   counts_.tick(1);
-  EXPECT_EQ(ports_.error, "NOREPLICAS read needs R=1 replicas, up=0");
+  EXPECT_TRUE(ports_.error.starts_with("NOREPLICAS "));
+}
+
+TEST_F(KeyCountsTest, AMinorityFailsEvenBeforeTheOthersAreKnownToBeDown) {
+  ports_.owners = {{0, {1, 2, 3}}, {1, {2, 3, 1}}, {2, {3, 1, 2}}};
+  begin(2);
+  counts_.answered(ports_.asked[0].query_id, 10);
+  counts_.tick(kTimeoutUs);
+  EXPECT_EQ(ports_.asked.size(), 3U);
+  ports_.down = {2, 3};
+  counts_.tick(kTimeoutUs + 1);
+  EXPECT_TRUE(std::exchange(ports_.error, "").starts_with("NOREPLICAS "));
+  begin(2);
+  EXPECT_TRUE(ports_.error.starts_with("NOREPLICAS "));
 }
 
 TEST_F(KeyCountsTest, ATimeoutIsAnError) {
@@ -150,7 +164,7 @@ TEST_F(KeyCountsTest, ATimeoutIsAnError) {
 TEST_F(KeyCountsTest, AnUnreachablePartitionFailsImmediately) {
   ports_.down = {2, 3};
   begin();
-  EXPECT_EQ(ports_.error, "NOREPLICAS read needs R=1 replicas, up=0");
+  EXPECT_TRUE(ports_.error.starts_with("NOREPLICAS "));
   EXPECT_TRUE(counts_.idle());
 }
 

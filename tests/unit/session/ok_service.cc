@@ -228,7 +228,7 @@ void OkService::flush(ClientToken token, DatabaseSet databases) {
 
 void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
   auto next = std::make_shared<membership::ClusterConfig>(*cluster_);
-  std::string error = kindred::membership::swap_databases(one, other, *cluster_, next.get());
+  std::string error = membership::DatabaseSwap(one, other, next->last_swap + 2)(next.get());
   cluster_ = std::move(next);
   hub_.refresh();
   client_.status_done(token, std::move(error));

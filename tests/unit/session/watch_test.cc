@@ -80,6 +80,24 @@ WATCH none
 MULTI
 PING
 EXEC
+WATCH queue
+>RPUSH queue x
+>RPOP queue
+MULTI
+PING
+EXEC
+SADD members a
+WATCH members
+>SADD members x
+>SREM members x
+MULTI
+PING
+EXEC
+WATCH members
+>SREM members x
+MULTI
+SCARD members
+EXEC
 WATCH k
 >SET k again
 MULTI

@@ -23,6 +23,30 @@ TEST(VersionFingerprint, ChangesWithEveryWriteThatIsSeen) {
       << "made and deleted in between";
 }
 
+TEST(VersionFingerprint, ChangesIfAnElementIsAddedAndRemovedButNotByPruning) {
+  const auto write = [](State* state, const Dot& dot, Siblings left) {
+    ElementsWrite elements;
+    elements.left = std::move(left);
+    apply_elements(*state, dot, std::move(elements));
+  };
+  const Sibling member{
+      .dot = {}, .value = Value::copied("x"), .type = kTypeSet, .is_register = true};
+  for (const Siblings& first : {Siblings(), Siblings{member}}) {
+    State state;
+    write(&state, {10, 1}, first);
+    const State watched = state;
+    Siblings more = state.siblings;
+    more.push_back(member);
+    write(&state, {20, 2}, more);
+    write(&state, {30, 3}, watched.siblings);
+    const uint64_t changed = version_fingerprint(state, kNowMs);
+    EXPECT_NE(changed, version_fingerprint(watched, kNowMs));
+    const ActorId in_use[] = {3};
+    ASSERT_TRUE(prune(state, in_use));
+    EXPECT_EQ(version_fingerprint(state, kNowMs), changed);
+  }
+}
+
 TEST(VersionFingerprint, ChangesIfAValueExpires) {
   const State state = live("v", kExpiresMs);
   EXPECT_NE(version_fingerprint(state, kNowMs), version_fingerprint(state, kExpiresMs));
