@@ -176,6 +176,16 @@ class Engine {
 
   virtual EngineStats stats() = 0;
 
+  // Reads one of the engine's files from the disk, past all caches, and verifies its checksums. It
+  // takes the first file after `*number` among those whose numbers leave the remainder `share` when
+  // divided by `shares`. It sets `*number` and `*bytes`, the file's size, which is 0 if no file is
+  // left. Only built-in engines with checksums of their own implement this.
+  virtual Status verify_file(std::uint32_t /*share*/, std::uint32_t /*shares*/,
+                             std::uint64_t* /*number*/, std::uint64_t* bytes) {
+    *bytes = 0;
+    return Status();
+  }
+
   // Writes a consistent, synced snapshot into `dir`, which must not exist yet. Its parent must
   // exist. The snapshot can be opened by this engine and contains every apply() that returned
   // before the call.

@@ -233,6 +233,11 @@ class BufferedEngine final : public Engine {
     return stats;
   }
 
+  Status verify_file(std::uint32_t share, std::uint32_t shares, std::uint64_t* number,
+                     std::uint64_t* bytes) override {
+    return engine_->verify_file(share, shares, number, bytes);
+  }
+
   Status prepare_checkpoint() override { return flush_all(); }
   Status checkpoint(const std::string& dir) override {
     return checkpoint_and_notify(dir, [] {});

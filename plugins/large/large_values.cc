@@ -198,6 +198,11 @@ class LargeValuesEngine final : public Engine {
     return checkpoint_and_notify(dir, [] {});
   }
 
+  Status verify_file(std::uint32_t share, std::uint32_t shares, std::uint64_t* number,
+                     std::uint64_t* bytes) override {
+    return engine_->verify_file(share, shares, number, bytes);
+  }
+
   Status prepare_checkpoint() override { return engine_->prepare_checkpoint(); }
 
   // Blocks file deletion until the checkpoint has linked all the files that it references.

@@ -1,7 +1,9 @@
 #include "plugins/rocksdb/rocksdb_engine.h"
 
 #include <rocksdb/db.h>
+#include <rocksdb/sst_file_reader.h>
 #include <rocksdb/sst_file_writer.h>
+#include <rocksdb/table.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
@@ -84,6 +86,17 @@ rocksdb::Status find_hidden_error(rocksdb::DB& db, rocksdb::ReadOptions options,
     probe->Next();
   }
   return probe->status();
+}
+
+rocksdb::Status verify_table(const std::string& path, bool is_direct) {
+  rocksdb::BlockBasedTableOptions table;
+  table.no_block_cache = true;
+  rocksdb::Options options;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  options.use_direct_reads = is_direct;
+  rocksdb::SstFileReader reader(options);
+  const rocksdb::Status status = reader.Open(path);
+  return status.ok() ? reader.VerifyChecksum() : status;
 }
 
 struct PinnedSlice {
@@ -253,6 +266,32 @@ class RocksdbEngine : public Engine {
       stats.others.emplace_back(name, property((std::string("rocksdb.") + name).c_str()));
     }
     return stats;
+  }
+
+  // A scan cannot do this, because it takes blocks from the cache and skips overwritten data.
+  Status verify_file(std::uint32_t share, std::uint32_t shares, std::uint64_t* number,
+                     std::uint64_t* bytes) override {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    if (const std::shared_lock lock(gate_); db_ != nullptr) {
+      db_->GetLiveFilesMetaData(&files);
+    }
+    std::erase_if(files, [&](const auto& file) {
+      return file.file_number <= *number || file.file_number % shares != share;
+    });
+    const auto next = std::ranges::min_element(files, {}, &rocksdb::LiveFileMetaData::file_number);
+    *bytes = next == files.end() ? 0 : next->size;
+    if (next == files.end()) {
+      return Status();
+    }
+    *number = next->file_number;
+    const std::string path = dir_ + next->name;
+    rocksdb::Status status = verify_table(path, /*is_direct=*/true);
+    if (!status.ok() && !status.IsCorruption()) {
+      status = verify_table(path, /*is_direct=*/false);  // Some file systems lack direct I/O.
+    }
+    // A compaction may have deleted the file meanwhile.
+    return status.ok() || options_.env->FileExists(path).IsNotFound() ? Status()
+                                                                      : to_status(status);
   }
 
   Status checkpoint(const std::string& dir) override {

@@ -43,7 +43,9 @@ inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
                                                 MessageKind::kDifferenceFetch,
                                                 MessageKind::kDifferenceReply,
                                                 MessageKind::kRelayReceipt,
-                                                MessageKind::kAccessReport};
+                                                MessageKind::kAccessReport,
+                                                MessageKind::kScrubRequest,
+                                                MessageKind::kScrubReply};
 static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
 
 struct ListShape {
@@ -264,7 +266,7 @@ void data_fields(auto& io, MaybeConst<Wake> auto& message) {
 void data_fields(auto& io, MaybeConst<DifferenceFetch> auto& message) {
   io.fixed(message.id);
   io.varint(message.epoch);
-  io.choice(message.part, DifferenceStep::kInvite);
+  io.choice(message.part, DifferenceStep::kList);
   io.fixed(message.page);
   io.varint(message.dead_up_to);
   io.key(message.key);
@@ -275,10 +277,22 @@ void data_fields(auto& io, MaybeConst<DifferenceFetch> auto& message) {
 void data_fields(auto& io, MaybeConst<DifferenceReply> auto& message) {
   io.fixed(message.id);
   io.field(message.rounds);
-  io.choice(message.status, FetchStatus::kNoHint);
+  io.choice(message.status, FetchStatus::kDamaged);
   io.fixed(message.page, message.type, message.digest);
   io.sized(message.verdicts);
   io.payload(message.record);
+}
+
+void data_fields(auto& io, MaybeConst<ScrubRequest> auto& message) {
+  io.fixed(message.id);
+  io.partition(message.partition);
+}
+
+void data_fields(auto& io, MaybeConst<ScrubReply> auto& message) {
+  io.fixed(message.id);
+  io.flags(message.is_done, message.ok);
+  io.varint(message.keys_repaired);
+  io.varint(message.keys_damaged);
 }
 
 }  // namespace kindred::peer

@@ -31,6 +31,8 @@ enum class MessageKind : uint8_t {
   kDifferenceReply = 33,
   kRelayReceipt = 40,
   kAccessReport = 41,
+  kScrubRequest = 46,
+  kScrubReply = 47,
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;

@@ -136,7 +136,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
 }
 
 bool load_outcome(record::ByteReader& body, Outcome* outcome) {
-  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kInterrupted);
+  outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kDamaged);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
   outcome->unmet = read_enum(body, QuorumPart::kResponses, QuorumPart::kDurable);

@@ -26,6 +26,9 @@ inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
 /// A part of a large string (docs/design/large-strings.md).
 inline constexpr uint8_t kTypeChunk = 7;
+/// A version without a value that stands for a record of which no readable copy is left. Commands
+/// on the key fail until it is overwritten or deleted (docs/design/disks.md).
+inline constexpr uint8_t kTypeLost = 0xfc;
 /// The stored description of a large collection's pages (see StoredCollection). It never leaves its
 /// node.
 inline constexpr uint8_t kTypeHead = 0xfe;
@@ -116,6 +119,10 @@ inline bool has_elements(const State& state) {
     }
   }
   return false;
+}
+
+inline bool has_lost_version(const State& state) {
+  return std::ranges::count(state.siblings, kTypeLost, &Sibling::type) != 0;
 }
 
 /// Returns the header of a string that is stored in chunks, or null. The header is the string's
@@ -214,6 +221,10 @@ void strip_values(State& state);
 [[nodiscard]] bool includes(const State& held, const State& incoming);
 /// Returns true if `held` covers every write that `incoming` covers.
 [[nodiscard]] bool includes_context(const CausalContext& held, const CausalContext& incoming);
+/// Like includes_context(), but also compares the floors. It ignores the siblings.
+inline bool has_seen_all(const State& held, const State& incoming) {
+  return held.floor >= incoming.floor && includes_context(held.context, incoming.context);
+}
 
 /// A 64-bit hash of a state's version metadata, used to compare replicas without sending values.
 /// Equal states have equal digests.

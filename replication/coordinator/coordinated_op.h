@@ -350,9 +350,9 @@ struct CoordinatedOp {
   // The following fields belong to `RequestRouter`.
   /// The nodes to which the request has already been routed.
   boost::container::small_vector<NodeId, 3> tried;
-  /// True if a node refused the request only because its cluster configuration differs, so that a
-  /// retry may succeed.
-  bool was_refused_by_epoch = false;
+  /// True if a node refused the request only because its cluster configuration differs, or because
+  /// it is repairing the key.
+  bool may_succeed_later = false;
   /// The time at which the request was last forwarded or the wait for the peer was extended.
   uint64_t forwarded_us = 0;
   uint64_t held_us = 0;  // The time at which the request entered the stage kHeld.
@@ -392,7 +392,7 @@ struct CoordinatedOp {
     written = false;
     has_replied = false;
     tried.clear();
-    was_refused_by_epoch = false;
+    may_succeed_later = false;
     forget_answers();
     read.wants_full_states = false;
     read.caught_up.clear();

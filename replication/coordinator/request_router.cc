@@ -181,7 +181,7 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
   }
   requests_.pipelines().take_back(op);
   NodeId to = next_candidate(op, op.scope);
-  if (to == 0 && op.was_refused_by_epoch) {
+  if (to == 0 && op.may_succeed_later) {
     return delay(op, now);
   }
   if (to == 0 && may_use_other_sites(core_, op)) {
@@ -237,9 +237,14 @@ bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
 void RequestRouter::leave(CoordinatedOp& op, Now now) {
   const bool stays = op.fallback_for != 0 || op.kind == OpKind::kReadLocal ||
                      op.kind == OpKind::kExplain || op.kind == OpKind::kWaitForReplicas;
+  const core::DamagedKeys& damage = core_.store.damage();
+  if (!op.written && damage.is_lost(op.key.hash())) {
+    return requests_.fail(op, OutcomeCode::kDamaged, 0, 0, now);
+  }
   if (stays || op.written) {
     return requests_.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
+  op.may_succeed_later = op.may_succeed_later || damage.is_repairing(op.key.hash());
   op.tried.push_back(core_.self);
   route_again(op, now);
 }
@@ -251,7 +256,7 @@ void RequestRouter::delay(CoordinatedOp& op, Now now) {
   requests_.pipelines().take_back(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
   op.tried.clear();
-  op.was_refused_by_epoch = false;
+  op.may_succeed_later = false;
   requests_.wake_at(op, now.mono_us + core::kEpochRetryUs);
 }
 
@@ -376,7 +381,7 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
       return delay(*op, now);
     case ForwardStatus::kBehind:
       // The peer's cluster configuration is outdated. Try another replica, which may be up to date.
-      op->was_refused_by_epoch = true;
+      op->may_succeed_later = true;
       [[fallthrough]];
     case ForwardStatus::kRefused:
       return route(*op, op->operation, now);

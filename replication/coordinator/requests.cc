@@ -61,16 +61,17 @@ void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& ou
   }
 }
 
-void Requests::refuse(const Origin& origin) {
+void Requests::refuse(const Origin& origin, ForwardStatus status) {
   core_.ports.send(origin.forwarding_node,
-                   ForwardReply{.id = origin.forwarded_id, .status = ForwardStatus::kRefused});
+                   ForwardReply{.id = origin.forwarded_id, .status = status});
 }
 
 void Requests::refuse(CoordinatedOp& op) {
   KINDRED_ASSERT(!op.written, "A refused request has had no effect, so it may run elsewhere.");
   const Origin origin = claim_reply(op);
+  const auto status = op.may_succeed_later ? ForwardStatus::kBehind : ForwardStatus::kRefused;
   free(op);
-  refuse(origin);
+  refuse(origin, status);
 }
 
 void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {

@@ -57,7 +57,7 @@ class Requests {
   /// it.
   void answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& outcome);
   /// Tells the forwarding node that the request was not executed and may be sent elsewhere.
-  void refuse(const Origin& origin);
+  void refuse(const Origin& origin, ForwardStatus status = ForwardStatus::kRefused);
   /// Frees a forwarded request and refuses it.
   void refuse(CoordinatedOp& op);
   /// Frees the request and answers it.

@@ -34,7 +34,7 @@ enum class IdKind : uint8_t {
   kExpiry = 20,
   kKeyCheck = 21,
   kCatchUp = 22,
-  kPageWork = 23,
+  kScrub = 23,
   kEviction = 24,
 };
 

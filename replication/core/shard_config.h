@@ -40,6 +40,8 @@ struct ShardConfig {
   /// The age after which a hint may be dropped without reaching its target.
   uint64_t hint_ttl_ms = 10'800'000;
   uint64_t tombstone_grace_ms = 86'400'000;  // The minimum age at which a tombstone is removed.
+  /// The time within which all stored data is verified once, or 0 to do so only on request.
+  uint64_t scrub_period_ms = 0;
   size_t tree_bytes_max = 64U << 20;  // The memory limit for Merkle trees, shared by all shards.
   /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
   uint32_t clock_error_ms = 10;

@@ -1,9 +1,33 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <string>
 #include "replication/ports/operation.h"
 
 namespace kindred::core {
+
+/// The progress and the findings of the search for damaged data (docs/design/disks.md).
+struct ScrubStatus {
+  uint64_t replicas = 0;
+  uint64_t verified = 0;      // The replicas that were verified within the last period.
+  uint64_t damaged_keys = 0;  // The keys that are known to be damaged.
+  uint64_t lost_keys = 0;     // Those among them of which no replica has a good copy.
+  std::string lost_key = {};  // The start of the name of one lost key.
+
+  void add(const ScrubStatus& other) {
+    replicas += other.replicas;
+    verified += other.verified;
+    damaged_keys += other.damaged_keys;
+    lost_keys += other.lost_keys;
+    lost_key = std::max(lost_key, other.lost_key);
+  }
+  uint64_t percent() const { return replicas == 0 ? 100 : verified * 100 / replicas; }
+
+  static void fields(auto& io, auto& self) {
+    io(self.replicas, self.verified, self.damaged_keys, self.lost_keys, self.lost_key);
+  }
+};
 
 /// The counters of one shard. INFO reports their sums over all shards.
 struct ShardMetrics {
@@ -44,6 +68,10 @@ struct ShardMetrics {
   uint64_t conflicts_hidden = 0;
   uint64_t stale_reads = 0;  // Reads that found differences between replicas.
   uint64_t quarantined_records = 0;
+  uint64_t damaged_pages = 0;      // Stored pages that were found missing or invalid.
+  uint64_t damage_repairs = 0;     // Damaged keys that were repaired.
+  uint64_t scrubbed_replicas = 0;  // Completed verifications of all data of a replica.
+  uint64_t failed_scrubs = 0;      // Verifications that ended because of read errors.
   uint64_t damaged_records_received = 0;
   uint64_t storage_failures = 0;
   uint64_t bootstrapped_replicas = 0;

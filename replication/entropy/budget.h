@@ -17,8 +17,9 @@ enum class BackgroundWork : uint8_t {
   kRebuilds,  // Merkle tree rebuilds.
   kSweeps,    // Removal of flushed records.
   kReaping,   // Tombstone removal.
+  kScrubs,    // The search for damaged data, and its repair.
 };
-inline constexpr size_t kBackgroundWorks = 7;
+inline constexpr size_t kBackgroundWorks = 8;
 
 struct BudgetLimits {
   uint64_t bytes_per_s_max = 64ULL << 20;

@@ -252,6 +252,39 @@ bool ElementTree::visit_dots_in(const Subtree& subtree, const Dot& first, const 
   });
 }
 
+/// `keys` are the keys that belong in the subtree.
+void ElementTree::inspect_in(const Subtree& subtree, const KeyInterval& keys,
+                             Inspection* inspection) const {
+  const KeyInterval& range = inspection->range;
+  if (subtree.count == 0 || !inspection->next.empty() ||
+      !(keys.contains(range.first) || range.contains(keys.first))) {
+    return;
+  }
+  if (inspection->bytes >= inspection->bytes_max && keys.first > range.first) {
+    inspection->next = keys.first;
+    return;
+  }
+  const SharedPage page = subtree.unsaved != nullptr
+                              ? subtree.unsaved
+                              : snapshot_->inspect(subtree, inspection->trusts_cache);
+  if (page == nullptr) {
+    return inspection->gaps.push_back({keys, subtree.count, subtree.sum, subtree.oldest});
+  }
+  inspection->bytes += page->memory_bytes();
+  for (size_t i = 0; inspection->visit && i < page->offsets.size(); ++i) {
+    if (range.contains(page->entry(i).key)) {
+      inspection->visit(element_in(*page, i));
+    }
+  }
+  const std::vector<Subtree>& children = page->children;
+  for (size_t i = 0; i < children.size(); ++i) {
+    inspect_in(children[i],
+               {i == 0 ? keys.first : children[i].separator,
+                i + 1 == children.size() ? keys.end : children[i + 1].separator},
+               inspection);
+  }
+}
+
 /// Returns the subtree's page for modification, after copying it if it is saved or shared.
 Page& ElementTree::modify(Subtree& subtree) {
   if (subtree.unsaved == nullptr) {

@@ -29,6 +29,35 @@ struct PageSave {
   std::vector<PageWrites::Write> writes;
 };
 
+/// The sort keys from `first` (inclusive) to `end` (exclusive). An empty `end` means no limit.
+struct KeyInterval {
+  std::string first;
+  std::string end;
+
+  bool contains(std::string_view key) const { return key >= first && (end.empty() || key < end); }
+};
+
+/// A subtree whose page is damaged, as its parent describes it.
+struct Gap {
+  KeyInterval keys;
+  uint64_t count = 0;
+  uint64_t sum = 0;
+  Dot oldest;
+};
+
+/// The parameters and the results of ElementTree::inspect().
+struct Inspection {
+  KeyInterval range = {};
+  bool trusts_cache = true;     // See FileSnapshot::inspect().
+  size_t bytes_max = SIZE_MAX;  // No further page is begun once `bytes` has reached this.
+  /// Optional. It receives the readable elements of the range in key order.
+  std::function<void(Sibling&& element)> visit = {};
+
+  std::vector<Gap> gaps = {};  // The damaged subtrees that overlap the range.
+  size_t bytes = 0;            // The size of the pages that were read.
+  std::string next = {};       // The key at which to continue, or empty if the range is complete.
+};
+
 /// A counted B+ tree of elements whose pages are read from storage on demand. Elements are ordered
 /// by a sort key, which is compared as unsigned bytes. Elements with equal keys share one leaf,
 /// newest first, so there should be few of them. Access by key or by rank takes O(log N).
@@ -74,6 +103,10 @@ class ElementTree {
   /// elements. For other dots it may read the entire tree.
   void visit_dots(const Dot& first, const Dot& last, const Visitor& visitor) const;
 
+  /// Reads a range from storage, and continues after damaged pages. It needs a thread that may
+  /// block, and leaves the caches as they are.
+  void inspect(Inspection* inspection) const { inspect_in(root_, {}, inspection); }
+
   /// Inserts an element whose dot is not in the tree.
   void insert(std::string_view key, const Sibling& element);
   /// Removes an element, which must be in the tree.
@@ -108,6 +141,7 @@ class ElementTree {
   Sibling element_in(const Page& leaf, size_t index) const;
   bool visit_dots_in(const Subtree& subtree, const Dot& first, const Dot& last,
                      const Visitor& visitor) const;
+  void inspect_in(const Subtree& subtree, const KeyInterval& keys, Inspection* inspection) const;
   Page& modify(Subtree& subtree);
   std::vector<Subtree> insert_into(Subtree& subtree, const LeafEntry& entry, Edges edges);
   std::vector<Subtree> insert_into_leaf(Subtree& subtree, const LeafEntry& entry, Edges edges);

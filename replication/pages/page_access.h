@@ -14,8 +14,8 @@ enum class PageStatus : uint8_t {
   /// The work needs the disk or takes too long for an event loop. Repeat it with run_blocking() on
   /// a background thread.
   kWouldBlock,
-  /// A page is missing or invalid. That proves corruption only if storage still holds the version
-  /// from which the collection was opened; see Collection::has_same_origin().
+  /// A page is missing or invalid. That need not be damage, because a snapshot of a write that
+  /// failed also lacks its pages.
   kCorrupt,
   kFailed,  // The storage engine reported an error.
 };

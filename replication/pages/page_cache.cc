@@ -24,6 +24,22 @@ SharedPage FileSnapshot::load(const Subtree& subtree) const {
   return cache_->load(*this, subtree);
 }
 
+SharedPage FileSnapshot::inspect(const Subtree& subtree, bool trusts_cache) const {
+  Value bytes;
+  const PageStatus status = may_block() ? cache_->reader_.read_once(file_, subtree.number, &bytes)
+                                        : PageStatus::kWouldBlock;
+  if (status != PageStatus::kOk && status != PageStatus::kCorrupt) {
+    throw PageFault{status};
+  }
+  if (SharedPage page = status == PageStatus::kOk ? Page::decode(bytes, subtree) : nullptr) {
+    return page;
+  }
+  const std::lock_guard lock(cache_->mutex_);
+  // A page that a later save has overwritten is not damaged.
+  return trusts_cache || overwritten_.contains(subtree.number) ? cache_->find(*this, subtree)
+                                                               : nullptr;
+}
+
 void PageCache::set_capacity(size_t bytes_max) {
   const std::lock_guard lock(mutex_);
   bytes_max_ = bytes_max;

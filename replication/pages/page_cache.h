@@ -31,6 +31,10 @@ class FileSnapshot {
   PageCache& cache() const { return *cache_; }
   /// Returns a saved page from memory or from storage. Throws PageFault.
   [[nodiscard]] SharedPage load(const Subtree& subtree) const;
+  /// Reads a saved page from storage without caching it. If it is damaged there, the result is
+  /// null, or the cached page if there is one and `trusts_cache` is true. Throws PageFault for an
+  /// I/O error, and on a thread that may not block.
+  [[nodiscard]] SharedPage inspect(const Subtree& subtree, bool trusts_cache) const;
 
  private:
   friend class PageCache;

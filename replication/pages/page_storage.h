@@ -23,6 +23,10 @@ class PageReader {
   /// its checksum, and kWouldBlock only if `may_wait` is false. It need not see pending writes.
   [[nodiscard]] virtual PageStatus read_page(FileId file, PageNumber number, bool may_wait,
                                              Value* bytes) = 0;
+  /// Like a read_page() that may wait, but adds nothing to the engine's caches.
+  [[nodiscard]] virtual PageStatus read_once(FileId file, PageNumber number, Value* bytes) {
+    return read_page(file, number, /*may_wait=*/true, bytes);
+  }
 };
 
 /// The page changes that must be stored atomically with a collection's new head record.

@@ -142,9 +142,10 @@ enum class FetchStatus : uint8_t {
   kNotOwner,
   kFailed,
   kOverloaded,
-  kStale,   // The sender has an older cluster configuration than the receiver.
-  kBehind,  // The receiver has an older cluster configuration than the sender.
-  kNoHint,  // The fallback node has no hint for the key.
+  kStale,    // The sender has an older cluster configuration than the receiver.
+  kBehind,   // The receiver has an older cluster configuration than the sender.
+  kNoHint,   // The fallback node has no hint for the key.
+  kDamaged,  // The key's record is corrupt. Only a DifferenceReply has this status.
 };
 
 struct FetchReply {
@@ -170,6 +171,8 @@ struct RangeEntry {
   KeySize full_size = {};
   /// The pages that the stored record refers to, or 0. It is never transmitted.
   pages::FileId file = 0;
+  /// The stored record, if `record` is a summary. It is never transmitted.
+  std::string_view head = {};
 
   bool is_omitted() const { return record == kRecordOmitted; }
 };
@@ -200,7 +203,9 @@ enum class ForwardStatus : uint8_t {
   kRefused,   // The receiver cannot coordinate the request, so the sender should try another node.
   kOverloaded,  // The request did not run because the receiver is overloaded.
   kStale,       // The request did not run because the sender's configuration is older.
-  kBehind,      // The request did not run because the receiver's configuration is older.
+  /// The request did not run because the receiver's configuration is older, or because it is
+  /// repairing the key. A later attempt may succeed.
+  kBehind,
 };
 
 struct ForwardReply {
@@ -378,6 +383,10 @@ enum class DifferenceStep : uint8_t {
   kEnd,       // Releases the snapshot. There is no reply.
   /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
   kInvite,
+  /// Asks for the readable elements in a range of primary keys, to replace a damaged page. The
+  /// query holds the two bounds, or nothing if only the version metadata is wanted. The verdicts
+  /// are one byte that is 1 if part of the range is damaged, and the key at which to continue.
+  kList,
 };
 
 /// A request from a replica that is synchronising a large collection with the receiver
@@ -421,10 +430,26 @@ struct AccessReport {
   std::span<const KeyUse> uses = {};
 };
 
-using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply,
-                             FetchRange, FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch,
-                             KeyDigestsReply, RoundCall, RoundReply, LeaderMessage, Await, Wake,
-                             DifferenceFetch, DifferenceReply, RelayReceipt, AccessReport>;
+/// Asks a replica to verify its stored data and repair any damage (docs/design/disks.md). The
+/// sender repeats the request until the replica has finished.
+struct ScrubRequest {
+  MessageId id = 0;
+  uint16_t partition = 0;
+};
+
+struct ScrubReply {
+  MessageId id = 0;
+  bool is_done = false;  // The other fields are set only if this is true.
+  bool ok = false;       // True if all data was read.
+  uint64_t keys_repaired = 0;
+  uint64_t keys_damaged = 0;  // The keys that are still damaged.
+};
+
+using Message =
+    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply, FetchRange,
+                 FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
+                 RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply,
+                 RelayReceipt, AccessReport, ScrubRequest, ScrubReply>;
 
 /// Returns the route of a relayed message, or null.
 inline const RelayRoute* route_of(const Message& message) {

@@ -268,6 +268,7 @@ enum class OutcomeCode : uint8_t {
   kRequestTooLarge,  // The request would exceed `request-memory-limit`. Nothing was applied.
   /// Leader changes interrupted every execution that a request is allowed. Nothing was applied.
   kInterrupted,
+  kDamaged,  // No replica has a readable copy of the data. Nothing was applied.
 };
 
 /// The three counts that a quorum can require: responses from any nodes (R or W), responses from

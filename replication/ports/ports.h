@@ -31,6 +31,16 @@ struct RepairReport {
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;
   uint64_t bytes = 0;
+  uint64_t keys_damaged = 0;  // The damaged keys that could not be repaired, once for each replica.
+};
+
+/// A position among those files of the storage engine whose numbers leave the remainder `share`
+/// when divided by `shares`.
+struct FileCursor {
+  uint32_t share = 0;
+  uint32_t shares = 1;
+  uint64_t last = 0;   // The number of the file that was verified last.
+  uint64_t bytes = 0;  // The size of that file, or 0 if no file was left.
 };
 
 enum class LoadStatus : uint8_t {
@@ -117,6 +127,14 @@ class ShardPorts {
   /// the same call into the shard records this data loss, so it must survive any crash that the
   /// quarantine survives.
   virtual void quarantine(const KeyRef& key) = 0;
+  /// Verifies the engine's own checksums in the next file after `cursor`, on a background thread.
+  /// `then` runs on the shard's thread, and `ok` is false if the file could not be read. The driver
+  /// deals with a corrupt file. Returns false, and does nothing, if it has no such files.
+  [[nodiscard]] virtual bool verify_file(
+      const FileCursor& /*cursor*/,
+      const std::function<void(bool ok, const FileCursor& next, Now now)>& /*then*/) {
+    return false;
+  }
 
   virtual void send(NodeId to, const Message& message) = 0;
   /// Passes a two-phase commit message to Shard::deliver() on the local shard that handles the

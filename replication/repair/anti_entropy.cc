@@ -46,15 +46,16 @@ void AntiEntropy::start_cycle(Now now) {
   resume(now);
 }
 
-void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
+void AntiEntropy::repair(uint16_t partition, RepairToken token, const RepairReport& report,
+                         Now now) {
   Repair asked;
-  asked.done = [this, token](const RepairReport& report) {
-    core_.ports.reply_repair(token, report);
-  };
+  asked.done = [this, token](const RepairReport& sum) { core_.ports.reply_repair(token, sum); };
   asked.begun_before = begun_;
-  asked.report.ok = core_.topology.has_cluster() && partition < core_.replicas.size() &&
-                    core_.topology.is_mine(partition) && core_.replicas.serves(partition);
-  if (asked.report.ok) {
+  const bool serves = core_.topology.has_cluster() && partition < core_.replicas.size() &&
+                      core_.topology.is_mine(partition) && core_.replicas.serves(partition);
+  asked.report = report;
+  asked.report.ok = report.ok && serves;
+  if (serves) {
     for (const NodeId peer : core_.topology.owners(partition)) {
       if (peer != core_.self) {
         asked.pairs.push_back({partition, peer});

@@ -22,7 +22,8 @@ class AntiEntropy {
   /// Starts a cycle, unless the previous one is still running.
   void start_cycle(Now now);
   /// Implements Shard::repair() by comparing the partition with all its other replicas.
-  void repair(uint16_t partition, RepairToken token, Now now);
+  /// The results are added to `report`.
+  void repair(uint16_t partition, RepairToken token, const RepairReport& report, Now now);
   /// Runs one exchange as soon as possible. `done` may be empty, and may be called within this
   /// call.
   void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done,

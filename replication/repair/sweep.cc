@@ -94,8 +94,8 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now
     return true;
   }
   State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return true;  // Skip the corrupt record. The next read of the key quarantines it.
+  if (entry.record.empty() || !core_.ports.decode(entry.key, entry.record, &state)) {
+    return true;  // Leave the corrupt record to DamageRepair.
   }
   core_.topology.drop_flushed(entry.key, state);
   if (!state.never_written()) {

@@ -42,11 +42,17 @@ void TreeKeeper::tick(Now now) {
   if (partition_ == kNone || is_check_) {
     // A rebuild preempts a running verification.
     const bool is_found = core_.replicas.may_need_tree_rebuild && find_tree_to_rebuild();
+    if (const auto due = partition_ == kNone ? scrubber_.begin(now) : std::nullopt) {
+      core_.replicas.at(*due).tree.begin_check();
+      is_check_ = is_scrub_ = true;
+      begin(*due);
+    }
     if (!is_found && partition_ == kNone && has_unchecked_) {
       find_unchecked();
     }
   }
-  if (partition_ != kNone && request_ == 0 && (!is_check_ || now.mono_us >= paused_until_us_)) {
+  if (partition_ != kNone && request_ == 0 &&
+      (is_scrub_ ? !scrubber_.is_busy() : !is_check_ || now.mono_us >= paused_until_us_)) {
     read(now);
   }
 }
@@ -109,6 +115,7 @@ bool TreeKeeper::find_tree_to_rebuild() {
     next_ = p + 1;
     if (is_check_ && partition_ != kNone) {
       core_.replicas.at(static_cast<uint16_t>(partition_)).tree.abandon_build();
+      abandon_scan();
     }
     begin_rebuild(replica);
     is_check_ = false;
@@ -142,17 +149,16 @@ void TreeKeeper::count_key(core::LocalReplica& replica, const KeyRef& key,
 void TreeKeeper::read(Now now) {
   core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
-    partition_ = kNone;  // The tree was invalidated again, or the replica was removed.
-    return;
+    return abandon_scan();  // The tree was invalidated again, or the replica was removed.
   }
-  if (!is_counting_ && !core_.budget.may_begin(entropy::BackgroundWork::kRebuilds, now.mono_us)) {
+  if (!is_counting_ && !core_.budget.may_begin(work(), now.mono_us)) {
     return;  // The next tick tries again.
   }
   const uint64_t id = core::counted_id(core_.config.shard_index, core::IdKind::kTree, ++counter_);
   FetchRange range = cursor_.range(static_cast<uint16_t>(partition_), id);
   range.entries_max = is_counting_ ? kCountPageEntriesMax : kBuildPageEntriesMax;
   range.bytes_max = kBuildPageBytesMax;
-  range.values_wanted = is_counting_;  // The values then count towards `bytes_max`.
+  range.values_wanted = is_counting_ || is_scrub_;  // The values then count towards `bytes_max`.
   request_ = range.id;
   requested_us_ = now.mono_us;
   tree.building()->begin_page();
@@ -168,28 +174,36 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
   core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(partition_));
   core::ReplicaTree& tree = replica.tree;
   if (tree.building() == nullptr) {
+    return abandon_scan();
+  }
+  if (!ok && is_scrub_ && scrubber_.note_failure()) {
+    tree.abandon_build();
     partition_ = kNone;
-    return;
+    is_check_ = is_scrub_ = false;
+    return scrubber_.end_scan(now);
   }
   if (!ok) {
     return;  // The next tick retries the read.
   }
   for (const RangeEntry& entry : entries) {
     if (!is_counting_) {
-      core_.budget.spend(entropy::BackgroundWork::kRebuilds,
-                         entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
+      core_.budget.spend(work(), entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
     State state;
-    if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      core_.store.quarantine(entry.key);  // This also aborts the rebuild.
-      partition_ = kNone;
-      return;
+    if (entry.record.empty() || !core_.ports.decode(entry.key, entry.record, &state)) {
+      continue;  // Leave the corrupt record to DamageRepair.
     }
     core_.topology.drop_flushed(entry.key, state);
     const core::KeyStats stats = core::key_stats(entry, state);
     const entropy::KeyPosition position{entry.key.slot, entry.key.hash};
     if (!tree.building()->is_replaced(position)) {
       core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
+      if (has_lost_version(state)) {
+        core_.store.damage().set_lost(entry.key);
+      }
+    }
+    if (is_scrub_) {
+      scrubber_.take(entry, tree.building()->is_replaced(position));
     }
     core_.field_expiries.note_change(entry.key, {}, stats, now.cluster_ms);
     tree.building()->add(position, stats.digest);
@@ -199,21 +213,28 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
   }
   if (done) {
     tree.building()->end_last_page();
-    return finish_scan();
+    return finish_scan(now);
   }
   if (!entries.empty()) {
     const KeyRef& last = entries.back().key;
     cursor_.seek_after(last);
     tree.building()->end_page({last.slot, last.hash});
   }
-  if (is_check_) {
+  if (is_check_ && !is_scrub_) {
     paused_until_us_ = now.mono_us + kCheckPauseFactor * (now.mono_us - requested_us_);
-  } else if (!is_counting_) {
+  } else if (!is_counting_ && !(is_scrub_ && scrubber_.is_busy())) {
     read(now);
   }
 }
 
-void TreeKeeper::finish_scan() {
+void TreeKeeper::abandon_scan() {
+  partition_ = kNone;
+  if (std::exchange(is_scrub_, false)) {
+    scrubber_.abandon();
+  }
+}
+
+void TreeKeeper::finish_scan(Now now) {
   const auto partition = static_cast<uint16_t>(partition_);
   core::LocalReplica& replica = core_.replicas.at(partition);
   core::ReplicaTree& tree = replica.tree;
@@ -226,10 +247,13 @@ void TreeKeeper::finish_scan() {
     return tree.finish_build();
   }
   is_check_ = false;
-  ++core_.metrics.verified_replicas;
+  core_.metrics.verified_replicas += tree.is_unchecked() ? 1 : 0;
   if (!tree.finish_check()) {
     ++core_.metrics.corrected_replicas;
     sweep_.recount_keys(partition);
+  }
+  if (std::exchange(is_scrub_, false)) {
+    scrubber_.end_scan(now);
   }
 }
 

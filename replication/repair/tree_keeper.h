@@ -7,6 +7,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_cursor.h"
+#include "replication/repair/scrubber.h"
 #include "replication/repair/sweep.h"
 
 namespace kindred::repair {
@@ -14,12 +15,14 @@ namespace kindred::repair {
 /// Maintains the Merkle trees of a shard's replicas. It shrinks trees that are too deep, and
 /// rebuilds those that are too shallow or possibly wrong, one at a time within the background
 /// budget. When otherwise idle, it slowly verifies the trees that were loaded from disk at startup.
+/// A scrub is such a verification, which also passes the records to the Scrubber.
 ///
 /// It also counts the keys of the replicas that the startup did not read. Commands such as DBSIZE
 /// wait for those scans, so the budget does not limit them. See docs/design/startup.md.
 class TreeKeeper {
  public:
-  TreeKeeper(core::ShardCore& core, Sweep& sweep) : core_(core), sweep_(sweep) {}
+  TreeKeeper(core::ShardCore& core, Sweep& sweep, Scrubber& scrubber)
+      : core_(core), sweep_(sweep), scrubber_(scrubber) {}
 
   /// Creates an empty tree for each of the shard's partitions that lacks one.
   void on_new_cluster();
@@ -51,17 +54,22 @@ class TreeKeeper {
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
 
+  entropy::BackgroundWork work() const {
+    return is_scrub_ ? entropy::BackgroundWork::kScrubs : entropy::BackgroundWork::kRebuilds;
+  }
   bool find_tree_to_rebuild();
   void find_unchecked();
   void begin(uint32_t partition);
   void read(Now now);
-  void finish_scan();
+  void finish_scan(Now now);
+  void abandon_scan();
   void begin_rebuild(core::LocalReplica& replica);
   void count_key(core::LocalReplica& replica, const KeyRef& key, const core::KeyStats& stats,
                  Now now);
 
   core::ShardCore& core_;
   Sweep& sweep_;
+  Scrubber& scrubber_;
   uint32_t partition_ = kNone;  // The partition being scanned.
   uint32_t next_ = 0;           // The partition at which the search for work resumes.
   uint64_t counter_ = 0;
@@ -71,6 +79,7 @@ class TreeKeeper {
   bool is_counting_ = false;
   std::vector<std::function<void()>> count_waiters_;
   bool is_check_ = false;      // Whether the current scan is a verification instead of a rebuild.
+  bool is_scrub_ = false;      // Whether that verification is a scrub.
   uint64_t requested_us_ = 0;  // The time at which the current batch of records was requested.
   uint64_t paused_until_us_ = 0;
   uint64_t next_refill_us_ = 0;

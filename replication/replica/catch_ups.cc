@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/pages/varints.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::replica {
@@ -23,7 +24,8 @@ constexpr size_t kLongCatchUpsMax = 3;
 
 }  // namespace
 
-void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then) {
+void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then,
+                   std::string query) {
   const auto [found, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
   Run& run = found->second;
   std::vector<Callback>& list = is_new ? run.waiting : run.next;
@@ -34,8 +36,19 @@ void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback 
     run.key.assign(key);
     run.peer = peer;
     run.kind = kind;
+    run.query = std::move(query);
     begin(run, now);
   }
+}
+
+void CatchUps::list(const KeyRef& key, NodeId peer, const pages::KeyInterval* range, Now now,
+                    Callback then) {
+  std::string query;
+  if (range != nullptr) {
+    pages::put_sized(&query, range->first);
+    pages::put_sized(&query, range->end);
+  }
+  add(key, peer, Kind::kList, now, std::move(then), std::move(query));
 }
 
 void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Callback then) {
@@ -77,8 +90,7 @@ bool CatchUps::may_merge(const Run& run) const {
 
 bool CatchUps::has_seen(const KeyRef& key, const State& head) {
   core::LocalKeyState held;
-  return core_.store.peek(key, &held) && held.state.floor >= head.floor &&
-         includes_context(held.state.context, head.context);
+  return core_.store.peek(key, &held) && has_seen_all(held.state, head);
 }
 
 void CatchUps::begin(Run& run, Now now) {
@@ -88,7 +100,7 @@ void CatchUps::begin(Run& run, Now now) {
   run.page = 0;
   run.heard_us = now.mono_us;
   run.record = Value();
-  if (run.kind == Kind::kInvite) {
+  if (run.kind == Kind::kInvite || run.kind == Kind::kList) {
     ask(run, now);
   } else if (core_.storage.accepts_writes()) {
     load(run, now, &CatchUps::begin_walk);
@@ -118,9 +130,9 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalK
 void CatchUps::begin_walk(Run& run, core::LocalKeyState& held, Now now) {
   run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
-  run.walk.emplace(held.large != nullptr ? *held.large : types::Collection(kTypeHash),
+  run.own = run.kind == Kind::kReplace ? nullptr : held.large;
+  run.walk.emplace(run.own != nullptr ? *run.own : types::Collection(kTypeHash),
                    core_.config.difference_limits);
-  run.own = held.large;
   advance_walk(run, nullptr, now);
 }
 
@@ -171,12 +183,13 @@ bool CatchUps::try_become_long(Run& run) {
 
 void CatchUps::ask(Run& run, Now now) {
   const KeyRef key = key_of(run);
-  DifferenceFetch fetch{
-      run.id,   core_.topology.epoch(key.partition),
-      key,      run.kind == Kind::kInvite ? DifferenceStep::kInvite : DifferenceStep::kPage,
-      run.page, core_.topology.dead().up_to(key)};
+  const DifferenceStep step = run.kind == Kind::kInvite ? DifferenceStep::kInvite
+                              : run.kind == Kind::kList ? DifferenceStep::kList
+                                                        : DifferenceStep::kPage;
+  DifferenceFetch fetch{run.id,   core_.topology.epoch(key.partition), key, step,
+                        run.page, core_.topology.dead().up_to(key)};
   fetch.query = run.query;
-  if (run.kind != Kind::kInvite && !run.walk->own().head().never_written()) {
+  if (step == DifferenceStep::kPage && !run.walk->own().head().never_written()) {
     fetch.known = core_.ports.encode(key, run.walk->own().head());
   }
   run.phase = Run::Phase::kAsking;
@@ -215,8 +228,10 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
   if (reply.status == FetchStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
-  if (reply.status == FetchStatus::kFailed || reply.status == FetchStatus::kNotOwner) {
-    return end(*run, /*ok=*/false, now);
+  run->result.is_damaged = reply.status == FetchStatus::kDamaged;
+  if (reply.status == FetchStatus::kFailed || reply.status == FetchStatus::kNotOwner ||
+      run->result.is_damaged) {
+    return end(*run, /*ok=*/run->result.is_damaged && run->kind == Kind::kList, now);
   }
   if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
     return pause(*run, now);
@@ -225,6 +240,9 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
     return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
   }
   core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
+  if (run->kind == Kind::kList) {
+    return take_listing(*run, reply, now);
+  }
   const bool is_same_snapshot = run->page == 0 || reply.digest == run->digest;
   if (!is_same_snapshot || !may_merge(*run) || reply.rounds.clean < run->preconditions.round) {
     return pause(*run, now);
@@ -272,6 +290,24 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   advance_walk(run, std::make_shared<const types::DifferencePage>(std::move(page)), now);
 }
 
+void CatchUps::take_listing(Run& run, const DifferenceReply& reply, Now now) {
+  const KeyRef key = key_of(run);
+  CaughtUp& result = run.result;
+  if (!core_.ports.decode(key, reply.record, &result.head)) {
+    ++core_.metrics.damaged_records_received;
+    return end(run, /*ok=*/false, now);
+  }
+  result.head.own();
+  result.listed = std::exchange(result.head.siblings, {});
+  result.counts = reply.status == FetchStatus::kOk;
+  result.is_damaged = reply.verdicts.starts_with('\1');
+  result.next = reply.verdicts.empty() ? "" : reply.verdicts.substr(1);
+  if (reply.rounds.clean < core_.round_marks.required_round(key)) {
+    result = {};  // The peer has missed a tombstone cleanup, so its data may have been deleted.
+  }
+  end(run, /*ok=*/true, now);
+}
+
 /// Stores the differences from all pages in one write. If only some were stored, the version vector
 /// would claim to have seen the missing elements, which would then look deleted.
 void CatchUps::store(Run& run, core::LocalKeyState& held, Now now) {
@@ -285,8 +321,9 @@ void CatchUps::store(Run& run, core::LocalKeyState& held, Now now) {
                                     .then = [this, &run](const core::Updated& updated, Now later) {
                                       on_updated(run, updated, later);
                                     }};
-  const auto updated = run.walk->is_done() ? store_merged(run, held, options, now)
-                                           : store_record(run, held, options, now);
+  const auto updated = run.kind == Kind::kReplace ? store_replaced(run, held, options, now)
+                       : run.walk->is_done()      ? store_merged(run, held, options, now)
+                                                  : store_record(run, held, options, now);
   if (updated) {
     on_updated(run, *updated, now);
   }
@@ -298,6 +335,26 @@ std::optional<core::Updated> CatchUps::store_merged(Run& run, const core::LocalK
     const bool is_unchanged = current.large != nullptr && current.large->has_same_origin(merged);
     return is_unchanged ? core::LocalKeyState::of(merged) : current.merged_with(merged);
   };
+  return core_.updates.update(key_of(run), held, change, std::move(options), now);
+}
+
+/// If the peer has seen all local writes, the result of a merge is the peer's state.
+std::optional<core::Updated> CatchUps::store_replaced(Run& run, const core::LocalKeyState& held,
+                                                      core::UpdateOptions options, Now now) {
+  core::LocalKeyState theirs;
+  if (run.walk->is_done()) {
+    theirs = core::LocalKeyState::of(run.walk->merged());
+  } else if (!core_.ports.decode(key_of(run), run.record.bytes(), &theirs.state)) {
+    return core::Updated{};
+  }
+  theirs.state.own();
+  const auto change = [theirs, counts = run.result.counts](const core::LocalKeyState& current) {
+    if (!counts || !has_seen_all(theirs.state, current.state)) {
+      throw pages::PageFault{pages::PageStatus::kFailed};
+    }
+    return theirs;
+  };
+  options.skips_unchanged = false;
   return core_.updates.update(key_of(run), held, change, std::move(options), now);
 }
 
@@ -351,7 +408,7 @@ void CatchUps::end(Run& run, bool ok, Now now) {
   long_runs_ -= std::exchange(run.is_long, false) ? 1 : 0;
   CaughtUp result = std::exchange(run.result, {});
   result.ok = ok;
-  core_.metrics.catch_ups += ok && run.kind != Kind::kInvite ? 1 : 0;
+  core_.metrics.catch_ups += ok && run.kind != Kind::kInvite && run.kind != Kind::kList ? 1 : 0;
   core_.metrics.catch_up_bytes += result.bytes;
   const std::vector<Callback> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
   if (run.waiting.empty()) {

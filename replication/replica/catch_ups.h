@@ -25,6 +25,11 @@ struct CaughtUp {
   bool is_ahead = false;      // True if the local replica has data that the peer lacked.
   State head;                 // The peer's version metadata for the key, without the elements.
   uint64_t bytes = 0;         // The number of bytes sent and received.
+
+  // The remaining fields are results of CatchUps::list().
+  Siblings listed = {};     // They own their values, and may include others than were asked for.
+  bool is_damaged = false;  // True if the peer cannot read its record or part of the range.
+  std::string next = {};    // The key at which the listing continues, or empty.
 };
 
 /// Runs catch-ups, which synchronise a large collection between two replicas by transferring only
@@ -50,6 +55,16 @@ class CatchUps {
   void invite(const KeyRef& key, NodeId peer, Now now, Callback then) {
     add(key, peer, Kind::kInvite, now, std::move(then));
   }
+  /// Like pull(), but reads none of the local pages. It fetches the entire key, and fails unless
+  /// the peer has seen all writes of the local replica.
+  void replace(const KeyRef& key, NodeId peer, Now now, Callback then) {
+    add(key, peer, Kind::kReplace, now, std::move(then));
+  }
+  /// Fetches the peer's version metadata and, unless `range` is null, the first of its readable
+  /// elements in that range. It neither reads nor changes the local key. Only one listing may run
+  /// for a key and peer.
+  void list(const KeyRef& key, NodeId peer, const pages::KeyInterval* range, Now now,
+            Callback then);
   enum class Await : uint8_t { kLocalReplica, kBothReplicas };
   /// Runs pull(), followed by invite() if the peer lacks something. `await` selects whether the
   /// callback waits for both.
@@ -61,7 +76,7 @@ class CatchUps {
   bool active() const { return !runs_.empty(); }
 
  private:
-  enum class Kind : uint8_t { kPull, kPullUnlessSeen, kInvite };
+  enum class Kind : uint8_t { kPull, kPullUnlessSeen, kInvite, kReplace, kList };
   /// Identifies a catch-up by key, peer and direction.
   using Name = std::tuple<std::string, NodeId, Kind>;
   /// The local replica's status when a catch-up started. If it changes, data has been lost, flushed
@@ -104,7 +119,8 @@ class CatchUps {
     std::vector<Callback> next;
   };
 
-  void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then);
+  void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then,
+           std::string query = {});
   void begin(Run& run, Now now);
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalKeyState&, Now));
   void begin_walk(Run& run, core::LocalKeyState& held, Now now);
@@ -114,9 +130,12 @@ class CatchUps {
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);
+  void take_listing(Run& run, const DifferenceReply& reply, Now now);
   void store(Run& run, core::LocalKeyState& held, Now now);
   std::optional<core::Updated> store_merged(Run& run, const core::LocalKeyState& held,
                                             core::UpdateOptions options, Now now);
+  std::optional<core::Updated> store_replaced(Run& run, const core::LocalKeyState& held,
+                                              core::UpdateOptions options, Now now);
   std::optional<core::Updated> store_record(Run& run, const core::LocalKeyState& held,
                                             core::UpdateOptions options, Now now);
   void on_updated(Run& run, const core::Updated& updated, Now now);

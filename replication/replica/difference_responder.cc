@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "replication/pages/varints.h"
+
 namespace kindred::replica {
 
 namespace {
@@ -59,7 +61,7 @@ void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, 
     return send_status(from, message, FetchStatus::kOverloaded);
   }
   served_.try_emplace(requester);
-  if (message.part == DifferenceStep::kPage) {
+  if (message.part != DifferenceStep::kInvite) {
     return load(from, message, now);
   }
   catch_ups_.pull(message.key, from, now, [this, requester](const CaughtUp& result, Now) {
@@ -79,8 +81,11 @@ void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now 
                 asked.known = known;
                 asked.query = query;
                 served_.erase({from, asked.id});
-                const FetchStatus status =
-                    loaded == LoadStatus::kLoaded ? check(from, asked) : FetchStatus::kFailed;
+                const auto* entry = core_.store.damage().find(asked.key.hash);
+                const bool is_corrupt = entry != nullptr && entry->damage == core::Damage::kRecord;
+                const FetchStatus status = loaded == LoadStatus::kLoaded ? check(from, asked)
+                                           : is_corrupt                  ? FetchStatus::kDamaged
+                                                                         : FetchStatus::kFailed;
                 status == FetchStatus::kOk ? answer_first(from, asked, held.front(), later)
                                            : send_status(from, asked, status);
               });
@@ -95,17 +100,57 @@ void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& messa
                         .status = counts ? FetchStatus::kOk : FetchStatus::kBootstrapping,
                         .page = message.page,
                         .digest = held.digest()};
+  const bool is_listing = message.part == DifferenceStep::kList;
+  if (is_listing && message.query.empty()) {
+    State head;
+    head.context = held.state.context;
+    head.floor = held.state.floor;
+    reply.record = core_.ports.encode(message.key, head);
+    return core_.ports.send(from, reply);
+  }
   if (held.large == nullptr) {
     if (!held.state.never_written()) {
       reply.record = core_.ports.encode(message.key, held.state);
     }
     return core_.ports.send(from, reply);
   }
+  if (is_listing) {
+    return answer_list(from, message, held.large, reply);
+  }
   reply.type = held.large->type();
   Served& served = served_[{from, message.id}];
   served.snapshot = held.large;
   served.reply = reply;
   answer(from, message, served, now);
+}
+
+void DifferenceResponder::answer_list(NodeId from, const DifferenceFetch& message,
+                                      const core::SharedCollection& all, DifferenceReply reply) {
+  pages::VarintReader reader(message.query);
+  const pages::KeyInterval range{std::string(reader.sized()), std::string(reader.sized())};
+  if (!reader.ok()) {
+    ++core_.metrics.damaged_records_received;
+    return send_status(from, message, FetchStatus::kFailed);
+  }
+  const auto page = std::make_shared<std::optional<types::DifferencePage>>();
+  const auto work = [page, all, range, bytes_max = core_.config.difference_limits.bytes_max] {
+    State listed = all->head();
+    pages::Inspection read{.range = range, .bytes_max = bytes_max};
+    read.visit = [&listed](Sibling&& element) { listed.siblings.push_back(std::move(element)); };
+    all->primary().inspect(&read);
+    types::sort_by_dot({listed.siblings.data(), listed.siblings.size()});
+    *page = {(read.gaps.empty() ? '\0' : '\1') + read.next, std::move(listed)};
+  };
+  const auto then = [this, page, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
+    served_.erase({from, reply.id});
+    // A lost key is left out, or its replicas would keep prompting each other to try again.
+    if (ok && (*page)->verdicts.starts_with('\1') && !core_.store.damage().contains(key.hash())) {
+      core_.store.damage().report(key.ref(), core::Damage::kPages);
+    }
+    send_page(from, reply, key.ref(), *page, now);
+  };
+  served_.try_emplace({from, message.id});
+  core_.page_work.run_later(message.key, all, work, then);
 }
 
 void DifferenceResponder::answer(NodeId from, const DifferenceFetch& message, Served& served,

@@ -36,6 +36,8 @@ class DifferenceResponder {
   void load(NodeId from, const DifferenceFetch& message, Now now);
   void answer_first(NodeId from, const DifferenceFetch& message, const core::LocalKeyState& held,
                     Now now);
+  void answer_list(NodeId from, const DifferenceFetch& message, const core::SharedCollection& all,
+                   DifferenceReply reply);
   void answer(NodeId from, const DifferenceFetch& message, Served& served, Now now);
   void send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
                  const std::optional<types::DifferencePage>& page, Now now);

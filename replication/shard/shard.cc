@@ -37,7 +37,7 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
       hinted_handoff_(core_, replica_),
       scanner_(core_),
       sweep_(core_),
-      tree_keeper_(core_, sweep_),
+      tree_keeper_(core_, sweep_, scrubber_),
       tree_responder_(core_),
       anti_entropy_(core_, catch_ups_),
       reaper_(core_),
@@ -273,8 +273,6 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
   switch (core::TableId::kind_of(token)) {
     case core::IdKind::kLoad:
       return core_.loads.on_loaded(token, status, state, now);
-    case core::IdKind::kPageWork:
-      return core_.page_work.on_loaded(token, status, state, now);
     case core::IdKind::kHandoff:
       return hinted_handoff_.on_loaded(token, status, state, now);
     case core::IdKind::kHintRead:
@@ -328,10 +326,19 @@ void Shard::found_corrupt(const KeyRef& key) {
   }
 }
 
+void Shard::scrub_all(Now now) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    scrubber_.request(static_cast<uint16_t>(p), /*everywhere=*/false, nullptr, now);
+  }
+}
+
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
+  // A corrupt record can stay for as long as its peers are down, and must not stop local upkeep.
+  const core::IdKind kind = core::TableId::kind_of(token);
   core::ScannedRecords::convert(
-      core_, entries, now,
+      core_, entries, /*skips_corrupt=*/kind == core::IdKind::kTree || kind == core::IdKind::kSweep,
+      now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         pass_range(token, ok && are_readable, converted, done, later);
       });
@@ -385,10 +392,12 @@ void Shard::tick(Now now) {
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
     field_expirer_.tick(now);
+    damage_repair_.tick(now);
     if (!tree_keeper_.is_counting()) {
       sweep_.tick(now);
     }
   }
+  scrubber_.tick(now);
   if (tree_keeper_.is_counting() || !sweep_.active()) {
     tree_keeper_.tick(now);
   }
@@ -437,8 +446,8 @@ bool Shard::needs_tick() const {
          sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
          anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
          catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
-         field_expirer_.active() || core_.store.has_keys_to_rewrite() ||
-         (core_.topology.has_cluster() && reaper_.active());
+         field_expirer_.active() || scrubber_.active() || damage_repair_.active() ||
+         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -491,6 +500,9 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
   replica.tree.change({key.slot, key.hash}, 0, mark.digest);
   core_.field_expiries.note_change(key, {}, mark, now.cluster_ms);
   core_.replicas.size_ranking().note(key, mark, now.cluster_ms);
+  if (has_lost_version(state)) {
+    core_.store.damage().set_lost(key);
+  }
   return true;
 }
 
@@ -547,6 +559,8 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const Await& body) { waits_.on_await(from, body, now); },
       [&](const RelayReceipt& body) { core_.relay.on_receipt(from, body, now); },
       [&](const AccessReport& body) { evictor_.on_report(body, now); },
+      [&](const ScrubRequest& body) { scrubber_.on_request(from, body, now); },
+      [&](const ScrubReply& body) { scrubber_.on_reply(from, body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
       [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
       [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },

@@ -22,6 +22,7 @@
 #include "replication/ports/scan.h"
 #include "replication/repair/anti_entropy.h"
 #include "replication/repair/bootstrap.h"
+#include "replication/repair/damage_repair.h"
 #include "replication/repair/field_expirer.h"
 #include "replication/repair/hinted_handoff.h"
 #include "replication/repair/ownership_handoff.h"
@@ -214,8 +215,17 @@ class Shard {
   /// Runs anti-entropy immediately between one local partition and all its other replicas. The
   /// result goes to ShardPorts::reply_repair(), possibly before this returns.
   void repair(uint16_t partition, RepairToken token, Now now) {
-    anti_entropy_.repair(partition, token, now);
+    anti_entropy_.repair(partition, token, {.ok = true}, now);
   }
+  /// Like repair(), but first has every replica verify its stored data and repair any damage.
+  void scrub_and_repair(uint16_t partition, RepairToken token, Now now) {
+    scrubber_.request(
+        partition, /*everywhere=*/true,
+        std::bind_front(&repair::AntiEntropy::repair, &anti_entropy_, partition, token), now);
+  }
+  /// Verifies the stored data of all local replicas as soon as possible.
+  void scrub_all(Now now);
+  core::ScrubStatus scrub_status(Now now) const { return scrubber_.status(now); }
   void receive(NodeId from, const Message& message, Now now);
   /// Call this instead of receive() for a message that this node refuses, because other nodes may
   /// depend on it to relay the message. Returns the node to reply to.
@@ -237,7 +247,9 @@ class Shard {
   bool needs_tick() const;
   static constexpr uint64_t kTickMs = 5;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
-  bool needs_slow_tick() const { return field_expirer_.has_future_work(); }
+  bool needs_slow_tick() const {
+    return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
+  }
   static constexpr uint64_t kSlowTickMs = 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
@@ -328,6 +340,8 @@ class Shard {
   repair::HintedHandoff hinted_handoff_;
   coordinator::Scanner scanner_;
   repair::Sweep sweep_;
+  repair::Scrubber scrubber_{core_};
+  repair::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
   repair::TreeKeeper tree_keeper_;
   replica::TreeResponder tree_responder_;
   repair::AntiEntropy anti_entropy_;

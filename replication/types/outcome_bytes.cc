@@ -145,7 +145,7 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
   outcome->effects = flags >> effect::kShift;
   if (has(outcome_section::kError)) {
     decoder.read(&outcome->code, &outcome->needed, &outcome->seen, &outcome->unmet);
-    decoder.expect(outcome->code <= OutcomeCode::kInterrupted &&
+    decoder.expect(outcome->code <= OutcomeCode::kDamaged &&
                    outcome->unmet <= QuorumPart::kDurable);
   }
   if (has(outcome_section::kShortInteger)) {

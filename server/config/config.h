@@ -121,6 +121,7 @@ struct Config {
   uint64_t batch_delay_us = 500;
   uint64_t background_p99_target_us = 0;
   uint64_t tombstone_grace_ms = 86'400'000;
+  uint64_t scrub_period_ms = 604'800'000;      // 0 disables periodic scrubs.
   uint32_t anti_entropy_interval_ms = 10'000;  // 0 disables periodic anti-entropy.
   uint32_t request_timeout_ms = 1000;
   uint32_t max_siblings = 100;

@@ -506,6 +506,9 @@ constexpr Directive kDirectives[] = {
      "Interval at which replicas compare their Merkle trees and repair differences. Use 0 to disable this; "
      "tombstones are then kept for as long as replicas differ.",
      kNumber<&Config::anti_entropy_interval_ms, 0, 86'400'000>},
+    {"scrub-period-ms", "MILLISECONDS", "604800000", kRuntime, kOnce,
+     "Time within which the node verifies all its stored data and repairs any damage, as far as background-rate "
+     "allows. Use 0 to do this only for RING REPAIR.", kNumber<&Config::scrub_period_ms, 0, 31'536'000'000>},
     {"max-siblings", "NUMBER", "100", kRuntime, kOnce,
      "Maximum number of siblings (concurrent versions) of a key. A DPUT that would exceed it is rejected.",
      kNumber<&Config::max_siblings, 1, 100'000>},

@@ -266,7 +266,7 @@ class CommandLine {
 
   void add_maintenance() {
     CLI::App* repair =
-        add_remote("repair", "Compare all replicas, and repair differences.",
+        add_remote("repair", "Verify and compare all replicas, and repair them.",
                    [this](NodeClient& node) { return run_repair(node, out_, partitions_); });
     repair->add_option("PARTITION", partitions_, "The partitions to repair (default: all).");
 

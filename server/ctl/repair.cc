@@ -49,7 +49,8 @@ class ClusterRepair {
     if (incomplete.empty()) {
       return out.finish(result);
     }
-    const std::string cause = last_failure_.message.empty()
+    const std::string cause = has_damage_ ? "some keys are damaged and could not be repaired"
+                              : last_failure_.message.empty()
                                   ? "a replica is down, bootstrapping or moving"
                                   : last_failure_.message;
     return out.fail({ExitCode::kWarning,
@@ -95,12 +96,14 @@ class ClusterRepair {
       return std::nullopt;
     }
     keys_repaired_ += number_at(reply->at(0), "keys_repaired");
+    has_damage_ = has_damage_ || number_at(reply->at(0), "keys_damaged") != 0;
     return std::make_optional(reply->at(0));
   }
 
   const Json& report_;
   std::map<std::string, NodeClient> members_;  // Those that are not known to be unreachable.
   uint64_t keys_repaired_ = 0;
+  bool has_damage_ = false;
   Failure last_failure_;
   terminal::ProgressBar bar_;
 };

@@ -480,13 +480,21 @@ void background_section(const NodeMetrics& metrics, std::string* out) {
 
 void integrity_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "checksum_failures_disk",
-       metrics.inventory_damaged + metrics.sum.shard.quarantined_records);
+       metrics.inventory_damaged + metrics.sum.shard.quarantined_records +
+           metrics.sum.shard.damaged_pages);
   line(out, "checksum_failures_wire",
        metrics.links.checksum_failures + metrics.sum.shard.damaged_records_received);
   line(out, "unproven_links", metrics.links.unproven_links);
   line(out, "rejected_frames", metrics.links.rejected_frames + metrics.membership_rejected);
   line(out, "rejected_contexts", metrics.sum.sessions.rejected_contexts);
   line(out, "quarantined_records", metrics.sum.shard.quarantined_records);
+  line(out, "damaged_pages", metrics.sum.shard.damaged_pages);
+  line(out, "damage_repairs", metrics.sum.shard.damage_repairs);
+  line(out, "damaged_keys", metrics.sum.scrub.damaged_keys);
+  line(out, "lost_keys", metrics.sum.scrub.lost_keys);
+  line(out, "scrubs", metrics.sum.shard.scrubbed_replicas);
+  line(out, "scrubs_failed", metrics.sum.shard.failed_scrubs);
+  line(out, "scrubbed_percent", metrics.sum.scrub.percent());
 }
 
 struct Section {

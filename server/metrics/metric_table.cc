@@ -378,8 +378,8 @@ constexpr MetricSpec kMetrics[] = {
      "Times that the background rate limit was raised.",
      [](Metrics f) { return number(f.node.sum.background.speedups); }},
 
-    {"kindred_checksum_failures_disk_total", kCounter, "checksum_failures_disk", "Stored records that failed their checksum.",
-     [](Metrics f) { return number(f.node.inventory_damaged + f.node.sum.shard.quarantined_records); }},
+    {"kindred_checksum_failures_disk_total", kCounter, "checksum_failures_disk", "Stored records and pages that failed their checksum.",
+     [](Metrics f) { return number(f.node.inventory_damaged + f.node.sum.shard.quarantined_records + f.node.sum.shard.damaged_pages); }},
     {"kindred_checksum_failures_wire_total", kCounter, "checksum_failures_wire",
      "Frames and records from other nodes that failed their checksum.",
      [](Metrics f) { return number(f.node.links.checksum_failures + f.node.sum.shard.damaged_records_received); }},
@@ -391,6 +391,20 @@ constexpr MetricSpec kMetrics[] = {
      "Causal contexts from clients rejected as invalid.", of_sessions<&SessionStats::rejected_contexts>},
     {"kindred_quarantined_records_total", kCounter, "quarantined_records", "Damaged records that were quarantined.",
      of_shard<&ShardMetrics::quarantined_records>},
+    {"kindred_damaged_pages_total", kCounter, "damaged_pages", "Pages of large collections that were found damaged or missing.",
+     of_shard<&ShardMetrics::damaged_pages>},
+    {"kindred_damage_repairs_total", kCounter, "damage_repairs", "Damaged keys that were repaired.",
+     of_shard<&ShardMetrics::damage_repairs>},
+    {"kindred_damaged_keys", kGauge, "damaged_keys", "Keys that are known to be damaged on this node.",
+     [](Metrics f) { return number(f.node.sum.scrub.damaged_keys); }},
+    {"kindred_lost_keys", kGauge, "lost_keys", "Damaged keys of which no replica has a good copy.",
+     [](Metrics f) { return number(f.node.sum.scrub.lost_keys); }},
+    {"kindred_scrubs_total", kCounter, "scrubs", "Completed verifications of all stored data of a replica.",
+     of_shard<&ShardMetrics::scrubbed_replicas>},
+    {"kindred_scrubs_failed_total", kCounter, "scrubs_failed", "Verifications of a replica that ended because of read errors.",
+     of_shard<&ShardMetrics::failed_scrubs>},
+    {"kindred_scrubbed_percent", kGauge, "scrubbed_percent", "Percentage of the node's replicas that were verified within scrub-period-ms.",
+     [](Metrics f) { return number(f.node.sum.scrub.percent()); }},
 };
 // clang-format on
 

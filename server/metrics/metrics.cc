@@ -38,6 +38,11 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.conflicts_hidden += other.shard.conflicts_hidden;
   shard.stale_reads += other.shard.stale_reads;
   shard.quarantined_records += other.shard.quarantined_records;
+  shard.damaged_pages += other.shard.damaged_pages;
+  shard.damage_repairs += other.shard.damage_repairs;
+  shard.scrubbed_replicas += other.shard.scrubbed_replicas;
+  shard.failed_scrubs += other.shard.failed_scrubs;
+  scrub.add(other.scrub);
   shard.damaged_records_received += other.shard.damaged_records_received;
   shard.exchanges += other.shard.exchanges;
   shard.failed_exchanges += other.shard.failed_exchanges;

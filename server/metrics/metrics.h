@@ -23,7 +23,8 @@ namespace kindred::metrics {
 
 /// The names used in INFO and metric labels, indexed by BackgroundWork.
 inline constexpr std::string_view kBackgroundWorkNames[entropy::kBackgroundWorks] = {
-    "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
+    "transfers",     "hints",  "anti_entropy", "read_repair",
+    "tree_rebuilds", "sweeps", "reaping",      "scrubs"};
 
 /// The names of the buckets of a LiveCount::SiblingHistogram, starting with bucket 1.
 inline constexpr std::string_view kSizeBucketNames[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
@@ -56,6 +57,7 @@ struct KeyMetrics {
 struct WorkerMetrics {
   session::SessionStats sessions;
   core::ShardMetrics shard;
+  core::ScrubStatus scrub;
   entropy::BudgetMetrics background;
   core::HintCounts hint_counts;
   uint64_t hints_pending = 0;

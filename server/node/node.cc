@@ -243,6 +243,10 @@ void Node::run_startup_scan(worker::Worker& worker) {
       worker.take_inventory(storage_.shutdown_marker(), [this](uint64_t records) {
         log_.notice("Checked " + std::to_string(records) + " stored records so far");
       });
+  if (storage_.salvaged_ranges_lost() != 0) {
+    // A salvaged collection may lack pages, which a bootstrap does not notice.
+    worker.driver()->shard().scrub_all(worker.state().now);
+  }
   run_on_main([this, inventory] { finish_startup_scan(inventory); });
 }
 

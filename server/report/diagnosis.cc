@@ -72,6 +72,10 @@ bool has_doubts(const NodeSummary& node) {
   return node.report != nullptr && node.report->in_doubt_transactions != 0;
 }
 
+bool awaits_repair(const NodeSummary& node) {
+  return node.report != nullptr && node.report->scrub.damaged_keys > node.report->scrub.lost_keys;
+}
+
 bool has_wrong_clock(const NodeSummary& node) {
   return node.report != nullptr && (node.report->clock_offset_ms > kClockSkewMs ||
                                     node.report->clock_offset_ms < -kClockSkewMs);
@@ -103,6 +107,16 @@ constexpr NodeRule kNodeRules[] = {
      .effect = "Requests that involve such a node may be slow or time out.",
      .remedy = "If this lasts, check the machine's CPU, disk and network, and restart the node if "
                "it hangs."},
+    {.code = "data-damaged",
+     .severity = Severity::kWarning,
+     .applies = awaits_repair,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "damaged data that is not repaired yet",
+     .effect = "The affected keys have fewer good copies, and requests for them may fail.",
+     .remedy =
+         "The repair is automatic, but needs the other replicas to be up. Check the disk, and "
+         "replace it if this recurs."},
     {.code = "disk-failed",
      .severity = Severity::kWarning,
      .applies = refuses_writes,
@@ -436,6 +450,29 @@ Finding check_failures(const ClusterReport& report) {
                  })};
 }
 
+Finding check_lost_keys(const ClusterReport& report) {
+  core::ScrubStatus sum;
+  const Names holders = names_where(report, [&sum](const NodeSummary& node) {
+    sum.add(node.report != nullptr ? node.report->scrub : core::ScrubStatus());
+    return node.report != nullptr && node.report->scrub.lost_keys != 0;
+  });
+  if (holders.empty()) {
+    return std::nullopt;
+  }
+  std::ranges::replace_if(
+      sum.lost_key, [](unsigned char byte) { return byte < ' ' || byte > '~'; }, '?');
+  return Problem{
+      .code = "data-lost",
+      .severity = Severity::kCritical,
+      .title = "Some keys are damaged, and no replica has a good copy.",
+      .effect = fmt::format(
+          "Commands that need their data fail with DAMAGED. One such key is `{}`.", sum.lost_key),
+      .remedy =
+          "Overwrite each key with `SET`, or `DEL` it and restore it from a backup. Check "
+          "the disks.",
+      .nodes = holders};
+}
+
 Finding check_stalls(const ClusterReport& report) {
   if (!report.transfers().is_stalled) {
     return std::nullopt;
@@ -578,7 +615,7 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
     }
   };
   for (const auto check : {check_membership, check_partitions, check_down_sites, check_down_nodes,
-                           check_majority, check_placement}) {
+                           check_majority, check_placement, check_lost_keys}) {
     add(check(report));
   }
   for (const NodeRule& rule : kNodeRules) {

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/core/shard_metrics.h"
 #include "replication/health/report.h"
 #include "server/report/site_status.h"
 #include "server/report/traffic.h"
@@ -110,6 +111,9 @@ struct NodeReport {
   uint64_t clients = 0;
   uint64_t clients_max = 0;
 
+  core::ScrubStatus scrub;
+  uint64_t damage_repairs = 0;
+
   RecentLoad load;
   std::vector<HeldHints> hints;
   TransferProgress transfer;
@@ -124,6 +128,7 @@ struct NodeReport {
        self.led_partitions);
     io(self.data_bytes, self.disk_free_bytes, self.disk_total_bytes, self.memory_bytes,
        self.memory_limit_bytes, self.clients, self.clients_max);
+    io(self.scrub, self.damage_repairs);
     io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites, self.cache);
   }
 };

@@ -70,6 +70,9 @@ void write_measurements(MapWriter& map, const NodeReport& node, bool is_known) {
   map.number("requests_per_s", node.load.per_second(node.load.traffic.requests), is_known);
   map.number("errors_per_s", node.load.per_second(node.load.traffic.errors), is_known);
   map.number("hints_held", hints, is_known);
+  map.number("scrubbed_percent", node.scrub.percent(), is_known);
+  map.number("damaged_keys", node.scrub.damaged_keys, is_known);
+  map.number("damage_repairs", node.damage_repairs, is_known);
   map.number("clock_offset_ms", node.clock_offset_ms, is_known);
   map.number("p99_us", node.load.traffic.percentile_us(990));
 }

@@ -10,7 +10,7 @@
 #include "replication/ring/slot.h"
 #include "replication/types/collections/stored_collection.h"
 #include "server/storage/layout.h"
-#include "server/storage/paged/offline_collections.h"
+#include "server/storage/paged/engine_page_reader.h"
 
 namespace kindred::storage {
 
@@ -42,7 +42,7 @@ std::string unused_quarantine_dir(const std::string& dir) {
 }
 
 /// Copies records from one engine to another, range by range.
-class EngineCopier {
+class EngineCopier final : public pages::PageReader {
  public:
   EngineCopier(plugins::Engine& from, plugins::Engine& to, Salvage* salvage)
       : from_(from), to_(to), salvage_(*salvage) {}
@@ -50,12 +50,9 @@ class EngineCopier {
   void copy(const record::StoredKeyRange& range) {
     const plugins::Status status = from_.scan(
         range.begin, range.end, [this](std::string_view stored_key, std::string_view record) {
-          if (copy_pages(stored_key, record)) {
-            put(stored_key, record);
-            ++salvage_.records;
-          } else {
-            ++salvage_.ranges_lost;
-          }
+          copy_pages(stored_key, record);
+          put(stored_key, record);
+          ++salvage_.records;
           return salvage_.error.empty();
         });
     salvage_.ranges_lost += status.ok() ? 0 : 1;
@@ -69,28 +66,37 @@ class EngineCopier {
   }
 
  private:
-  /// Copies the pages that a record refers to, if any. Returns false if some are unreadable. The
-  /// record must then be dropped too, or other replicas would take the key for intact.
-  bool copy_pages(std::string_view stored_key, std::string_view bytes) {
+  /// Copies the readable pages that a record refers to, if any. The node later finds that the
+  /// others are missing, and fetches them from its peers.
+  void copy_pages(std::string_view stored_key, std::string_view bytes) {
     State head;
-    if (!record::decode_record(record::key_with_hash(stored_key), bytes, &head) ||
-        !types::StoredCollection::is_head(head)) {
-      return true;
+    const auto all = record::decode_record(record::key_with_hash(stored_key), bytes, &head)
+                         ? types::StoredCollection::open(head, *cache_)
+                         : std::nullopt;
+    if (!all) {
+      return;
     }
-    if (!collections_.verify(head)) {
-      return false;
+    put_row(record::page_owner_key(all->file()), stored_key);
+    pages::Inspection read;
+    all->primary().inspect(&read);
+    all->secondary().inspect(&read);
+    salvage_.ranges_lost += read.gaps.size();
+  }
+
+  /// Copies each page that copy_pages() reads. It reports any error as damage, so nothing throws.
+  pages::PageStatus read_page(pages::FileId file, pages::PageNumber number, bool may_wait,
+                              Value* bytes) override {
+    if (reader_.read_page(file, number, may_wait, bytes) != pages::PageStatus::kOk) {
+      return pages::PageStatus::kCorrupt;
     }
-    const pages::FileId file = types::StoredCollection::file_of(head);
-    const std::string owner_key = record::page_owner_key(file);
-    std::string owner;
-    record::encode_page_row(owner_key, stored_key, &owner);
-    put(owner_key, owner);
-    const record::StoredKeyRange range = record::pages_range(file);
-    const auto copy_row = [this](std::string_view key, std::string_view row) {
-      put(key, row);
-      return salvage_.error.empty();
-    };
-    return from_.scan(range.begin, range.end, copy_row).ok();
+    put_row(record::page_key(file, number), bytes->bytes());
+    return pages::PageStatus::kOk;
+  }
+
+  void put_row(const std::string& key, std::string_view content) {
+    std::string row;
+    record::encode_page_row(key, content, &row);
+    put(key, row);
   }
 
   void put(std::string_view key, std::string_view value) {
@@ -111,7 +117,8 @@ class EngineCopier {
   plugins::Engine& from_;
   plugins::Engine& to_;
   Salvage& salvage_;
-  OfflineCollections collections_{from_};
+  EnginePageReader reader_{from_};
+  const std::shared_ptr<pages::PageCache> cache_ = std::make_shared<pages::PageCache>(*this, 0);
   plugins::WriteBatch batch_;
 };
 

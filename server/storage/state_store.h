@@ -51,7 +51,7 @@ inline LoadStatus failed_load(const plugins::Status& status) {
 class StateStore {
  public:
   explicit StateStore(plugins::Engine& engine)
-      : page_reader_(engine), collector_(engine, *page_cache_) {}
+      : stored_engine_(engine), page_reader_(engine), collector_(engine, *page_cache_) {}
   virtual ~StateStore() = default;
 
   [[nodiscard]] virtual LoadStatus try_load(const KeyRef& key, State* state) = 0;
@@ -118,6 +118,11 @@ class StateStore {
   /// Returns the cache of this store's pages. Its capacity is 0 until the owner sets it.
   pages::PageCache& page_cache() { return *page_cache_; }
   const EnginePageReader& page_reader() const { return page_reader_; }
+  /// Verifies the engine's next file and advances the cursor. It blocks, and any thread may call
+  /// it.
+  plugins::Status verify_file(FileCursor* cursor) const {
+    return stored_engine_.verify_file(cursor->share, cursor->shares, &cursor->last, &cursor->bytes);
+  }
   PageCollector& collector() { return collector_; }
 
   QueueMeter& queue() { return queue_; }
@@ -129,6 +134,7 @@ class StateStore {
   virtual uint64_t writer_cpu_us() const { return 0; }
 
  protected:
+  plugins::Engine& stored_engine_;
   EnginePageReader page_reader_;
   const std::shared_ptr<pages::PageCache> page_cache_ =
       std::make_shared<pages::PageCache>(page_reader_, 0);

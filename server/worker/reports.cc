@@ -76,6 +76,7 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   metrics.shard = shard.metrics();
   metrics.live_bytes = shard.live_bytes(worker.state().now);
   metrics.background = shard.background();
+  metrics.scrub = shard.scrub_status(worker.state().now);
   metrics.hint_counts = shard.hints().counts();
   metrics.hints_pending = shard.hints().pending_count();
   metrics.site_backlogs = shard.site_backlogs();
@@ -156,7 +157,7 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
   for (const uint16_t partition : partitions) {
     worker.driver()->repair(partition, [sum, partition, answer](const RepairReport& report) {
       sum->metrics.repairs.push_back({partition, report.ok, report.exchanges, report.keys_compared,
-                                      report.keys_repaired, report.bytes});
+                                      report.keys_repaired, report.bytes, report.keys_damaged});
       if (--sum->missing == 0) {
         answer(std::move(sum->metrics));
       }

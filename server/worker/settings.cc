@@ -87,6 +87,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.quorum = quorum_defaults(config);
   shard.cache = config::cache_settings(config);
   shard.tombstone_grace_ms = config.tombstone_grace_ms;
+  shard.scrub_period_ms = config.scrub_period_ms;
   shard.hint_ttl_ms = config.hint_ttl_ms;
   shard.hint_bytes_max = config.hint_store_bytes_max;
   shard.hint_bytes_per_s = config.hint_bytes_per_s;

@@ -426,8 +426,141 @@ TEST_F(CatchUp, MissingPageIsRestoredFromTheOtherReplicas) {
   world_.peer(3).files[file_at(3)].contents.erase(2);
   resume(3);
   world_.pass_ms(1000);
-  EXPECT_EQ(shard(3).metrics().quarantined_records, 1U);
+  EXPECT_EQ(shard(3).metrics().damage_repairs, 1U);
   EXPECT_TRUE(stored(3) == stored(1));
+}
+
+/// Adds ways to damage the replicas of the set (docs/design/disks.md).
+class DamagedPages : public CatchUp {
+ protected:
+  sim::PageFile& pages_at(NodeId node) { return world_.peer(node).files[file_at(node)]; }
+  /// Damages the page whose subtree has the element of this rank and is `height` above the leaves.
+  void damage(NodeId node, size_t rank, int height = 0) {
+    const auto all = types::StoredCollection::open(record_at(node), world_.peer(node).page_cache());
+    pages::Subtree subtree = all.value().primary().root();
+    while (true) {
+      const auto page = pages::Page::decode(pages_at(node).contents.at(subtree.number), subtree);
+      if (page->height <= height) {
+        break;
+      }
+      auto child = page->children.begin();
+      for (; rank >= child->count; ++child) {
+        rank -= child->count;
+      }
+      subtree = *child;
+    }
+    pages_at(node).damaged.insert(subtree.number);
+  }
+  OutcomeCode code_of(NodeId node, const Operation& operation) {
+    const ClientToken token = submit(node, operation);
+    world_.pass_ms(900);
+    return world_.peer(node).outcomes.at(token).code;
+  }
+  RepairReport scrub(NodeId node) {
+    shard(node).scrub_and_repair(key_.partition, ++world_.tokens, world_.now);
+    for (int second = 0; second < 20 && !world_.peer(node).reports.contains(world_.tokens);
+         ++second) {
+      world_.pass_ms(1000);
+    }
+    return world_.peer(node).reports.at(world_.tokens);
+  }
+  void expect_everywhere(const State& wanted) {
+    for (NodeId node = 1; node <= 3; ++node) {
+      EXPECT_TRUE(pages_at(node).damaged.empty()) << node;
+      EXPECT_TRUE(stored(node) == wanted) << node;
+    }
+  }
+};
+
+TEST_F(DamagedPages, EachReplicaHasAnotherAndOnlyThoseAreSent) {
+  const State before = stored(1);
+  damage(1, 100);
+  damage(2, 2500);
+  damage(3, 4900);
+  world_.bytes = 0;
+  const RepairReport report = scrub(1);
+  EXPECT_TRUE(report.ok);
+  EXPECT_EQ(report.keys_repaired, 3U);
+  EXPECT_LT(world_.bytes, kFewBytes);
+  expect_everywhere(before);
+}
+
+TEST_F(DamagedPages, RootIsAssembledFromTwoDamagedPeers) {
+  const State before = stored(1);
+  damage(1, 0, /*height=*/9);
+  damage(2, 100);
+  damage(3, 2500, /*height=*/1);
+  EXPECT_TRUE(scrub(2).ok);
+  expect_everywhere(before);
+}
+
+TEST_F(DamagedPages, RequestsSucceedWhileEveryReplicaIsDamaged) {
+  for (NodeId node = 1; node <= 3; ++node) {
+    damage(node, size_t{1500} * node);
+  }
+  EXPECT_EQ(code_of(4, on_members(What::kRemove, 0, kMembers / 2)), OutcomeCode::kOk);
+  EXPECT_TRUE(scrub(1).ok);
+  EXPECT_EQ(stored(1).siblings.size(), size_t{kMembers / 2});
+  expect_everywhere(stored(1));
+}
+
+TEST_F(DamagedPages, OutdatedPeerDoesNotFillAGap) {
+  set_reachable(3, false);
+  run(2, on_members(What::kPut, kMembers, 500));
+  const State before = stored(1);
+  damage(1, 2000, /*height=*/1);
+  return_without_log(3);
+  world_.is_cut = [](NodeId from, NodeId to) { return from == 2 || to == 2; };
+  shard(1).set_alive(2, false, world_.now);
+  EXPECT_EQ(scrub(1).keys_damaged, 1U);
+  EXPECT_TRUE(stored(1) == before);
+  world_.is_cut = nullptr;
+  world_.drops = nullptr;
+  shard(1).set_alive(2, true, world_.now);
+  EXPECT_TRUE(scrub(1).ok);
+  expect_everywhere(before);
+}
+
+TEST_F(DamagedPages, SamePageEverywhereIsAnErrorUntilTheKeyIsDeleted) {
+  const State before = stored(1);
+  for (NodeId node = 1; node <= 3; ++node) {
+    damage(node, 2500);
+  }
+  EXPECT_EQ(code_of(4, on_members(What::kRemove, 0, kMembers)), OutcomeCode::kDamaged);
+  EXPECT_EQ(scrub(1).keys_damaged, 3U);
+  EXPECT_TRUE(stored(2) == before) << "the readable pages are kept";
+  EXPECT_EQ(shard(2).scrub_status(world_.now).lost_key, key_.key);
+  EXPECT_EQ(code_of(1, modify(Modification::kDelete)), OutcomeCode::kOk);
+  EXPECT_TRUE(scrub(1).ok);
+}
+
+TEST_F(DamagedPages, RecordThatIsCorruptEverywhereDoesNotReadAsAbsent) {
+  std::string name;
+  record::encode_stored_key(key_, &name);
+  for (NodeId node = 1; node <= 3; ++node) {
+    world_.peer(node).engine().at(name).back() ^= 1;
+  }
+  EXPECT_FALSE(scrub(1).ok);
+  EXPECT_EQ(code_of(1, on_members(What::kCount)), OutcomeCode::kDamaged);
+  EXPECT_EQ(code_of(2, on_members(What::kPut)), OutcomeCode::kDamaged);
+  EXPECT_EQ(code_of(3, modify(Modification::kDelete)), OutcomeCode::kOk);
+  EXPECT_EQ(code_of(2, on_members(What::kPut)), OutcomeCode::kOk);
+  EXPECT_TRUE(scrub(1).ok);
+}
+
+TEST_F(DamagedPages, NodeThatRestartsOftenStillScrubsEverything) {
+  core::ShardConfig config;
+  config.scrub_period_ms = 5000;
+  damage(3, 100);
+  for (uint32_t life = 0; life < exchange_test::kPartitions; ++life) {
+    world_.restart(3);
+    shard(3).set_config(config);
+    world_.pass_ms(100);
+    world_.now.cluster_ms += 1100;  // This is time for one replica.
+    world_.pass_ms(700);
+  }
+  EXPECT_EQ(shard(3).scrub_status(world_.now).percent(), 100U);
+  EXPECT_TRUE(pages_at(3).damaged.empty());
 }
 
 TEST_F(CatchUp, FailedPageReadIsNotCorruption) {
@@ -435,7 +568,7 @@ TEST_F(CatchUp, FailedPageReadIsNotCorruption) {
   remove_at(3, 7);
   world_.peer(3).fails_page_reads = true;
   resume(3);
-  EXPECT_EQ(shard(3).metrics().quarantined_records, 0U);
+  EXPECT_EQ(shard(3).metrics().damaged_pages, 0U);
   EXPECT_TRUE(stored(3) == stored(1));
 }
 

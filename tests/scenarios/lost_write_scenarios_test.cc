@@ -124,8 +124,8 @@ TEST(LostWriteScenarios, ReplicaThatLostARecordBecomesANewActor) {
   Store store(1, /*nodes=*/3);
   ASSERT_EQ(store.run(1, store.put({}, "acknowledged")).code, OutcomeCode::kOk);
   const ActorId before = store.peer(1).shard().replicas().at(kPartition).actor;
+  store.peer(1).engine().at(store.stored_key()).back() ^= 1;
   store.peer(1).shard().found_corrupt(store.key(1));
-  ASSERT_EQ(store.peer(1).engine().count(store.stored_key()), 0U) << "the record is quarantined";
   ASSERT_EQ(store.run(1, store.put({}, "blind")).code, OutcomeCode::kOk);
   store.settle();
   EXPECT_NE(store.peer(1).shard().replicas().at(kPartition).actor, before);

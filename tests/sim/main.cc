@@ -241,6 +241,8 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
                                              "load_pending",
                                              "quorum_failed",
                                              "quarantine",
+                                             "pages_damaged_on_several",
+                                             "damage_repaired",
                                              "store_failed",
                                              "store_refused",
                                              "store_in_trouble",

@@ -43,7 +43,7 @@ std::optional<Outcome> StagedTransaction::error() const {
     return failure(code);
   }
   return has_failed_ || (background_ && background_->has_failed())
-             ? std::optional(term_.load_failure())
+             ? std::optional(term_.load_failure(failed_key_))
              : std::nullopt;
 }
 
@@ -67,6 +67,7 @@ bool StagedTransaction::open(const KeyRef& key) {
       is_locked && term_.working_set.make_ready(shared, WorkingSet::Use::kAtomic, now_);
   if (!is_loaded || shared.phase == WorkingKey::Phase::kFailed) {
     has_failed_ = has_failed_ || is_loaded;
+    failed_key_ = is_loaded ? key.hash : failed_key_;
     requested_.emplace_back().assign(key);
     return false;
   }
@@ -153,6 +154,7 @@ bool StagedTransaction::precompute(const Operation& operation) {
     result_ = try_operation(term_, operation, staging, &key.own);
     if (!result_) {
       background_.emplace(term_, operation, staging, key.own);
+      failed_key_ = operation.key.hash;
     }
   }
   return result_.has_value();

@@ -28,6 +28,8 @@ class StagedTransaction {
   [[nodiscard]] bool poll(Now now);
   /// Returns the error, if any, that prevents a requested key from being locked or read.
   std::optional<Outcome> error() const;
+  /// Returns true if error() is due to damaged data that is being repaired.
+  bool awaits_repair() const { return term_.core.store.damage().is_repairing(failed_key_); }
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 
@@ -101,6 +103,8 @@ class StagedTransaction {
   std::optional<Outcome> result_;
   size_t operations_ = 0;
   bool has_failed_ = false;
+  uint64_t failed_key_ =
+      0;  // The hash of the key that is the cause if a load or `background_` fails.
 };
 
 }  // namespace kindred::atomic

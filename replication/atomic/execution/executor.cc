@@ -357,12 +357,20 @@ bool Executor::run_operation(Request& request, Now now) {
     const OutcomeCode error = key.lock.holder->error_for_waiters();
     return error != OutcomeCode::kOk && complete(request, failure(error));
   }
+  const core::DamagedKeys& damage = term_.core.store.damage();
+  if (request.awaits_repair && damage.is_repairing(operation.key.hash)) {
+    return false;
+  }
+  if (std::exchange(request.awaits_repair, false) && key.phase == WorkingKey::Phase::kFailed) {
+    term_.working_set.unload(key);
+  }
   if (!term_.working_set.make_ready(
           key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now)) {
     return false;
   }
   if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
-    return complete(request, term_.load_failure());
+    request.awaits_repair = damage.is_repairing(operation.key.hash);
+    return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
   }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
@@ -375,6 +383,10 @@ bool Executor::run_operation(Request& request, Now now) {
 /// A read that continues in the background needs no lock, because it works on a snapshot.
 bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
   const Operation& operation = request.operation();
+  if (request.read_digest != 0 && request.read_digest != key.current.digest()) {
+    // The read is being repeated after a repair, and could see writes that follow it in a pipeline.
+    return complete(request, term_.load_failure());
+  }
   // Advance the leader's clock to the time at which the read was sent, so that a key that the
   // sending node saw as expired is expired here too.
   const types::StagingContext staging = term_.staging_for(
@@ -384,6 +396,7 @@ bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
   }
   request.lock.reset();
   request.is_concurrent = true;
+  request.read_digest = key.current.is_large() ? key.current.digest() : 0;
   request.background.emplace(term_, operation, staging, key.current);
   return false;
 }
@@ -463,7 +476,9 @@ bool Executor::finish_background(Request& request, Now now) {
   }
   if (request.background->has_failed()) {
     term_.working_set.release_later(key);
-    return complete(request, term_.load_failure());
+    request.background.reset();
+    request.awaits_repair = term_.core.store.damage().is_repairing(operation.key.hash);
+    return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
   }
   types::StagedKey changed;
   Outcome outcome = request.background->take(&changed);

@@ -109,6 +109,9 @@ class Executor {
     /// The lock of a single-key operation that found its key locked or writes in the background.
     std::unique_ptr<LockOwner> lock;
     std::optional<BackgroundOperation> background;
+    /// True if the operation has met damaged data, and runs again after the repair.
+    bool awaits_repair = false;
+    Digest read_digest = 0;  // The digest of the snapshot that a read in the background was given.
     std::shared_ptr<const StepReply> step_reply;
     std::unique_ptr<SiteWrites>
         site_writes;                   // It is null for a procedure, whose attempts have their own.

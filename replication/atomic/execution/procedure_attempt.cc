@@ -98,7 +98,7 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::await_keys(Now now) 
   const bool is_ready = staged_.poll(now);
   if (std::optional<Outcome> error = staged_.error()) {
     outcome_ = std::move(*error);
-    return Progress::kEnded;
+    return staged_.awaits_repair() ? Progress::kFailed : Progress::kEnded;
   }
   if (remote_ != nullptr && remote_->error()) {
     outcome_ = *remote_->error();

@@ -51,7 +51,7 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
     }
     return std::move(attempt_->outcome());
   }
-  if (progress == Progress::kFailed && attempt_->has_begun() &&
+  if (progress == Progress::kFailed && attempt_->has_begun() && attempt_->remote() != nullptr &&
       attempt_->remote()->has_lost_locks()) {
     note_interruption(term_.core, request_, epoch_, now);
     if (request_.is_exhausted()) {

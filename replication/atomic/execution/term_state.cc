@@ -56,7 +56,10 @@ uint64_t TermState::next_number() {
   return last_number_;
 }
 
-Outcome TermState::load_failure() const {
+Outcome TermState::load_failure(uint64_t key_hash) const {
+  if (core.store.damage().is_lost(key_hash)) {
+    return failure(OutcomeCode::kDamaged);
+  }
   const size_t needed = majority_size(core, partition());
   Outcome outcome = failure(needed > 1 ? OutcomeCode::kNoQuorumRead : OutcomeCode::kStorageFailed);
   outcome.needed = static_cast<uint8_t>(needed);

@@ -64,8 +64,9 @@ class TermState {
                ? std::make_unique<SiteWrites>(context, merged_changes, request.site)
                : nullptr;
   }
-  /// The outcome of a request whose key could not be loaded.
-  Outcome load_failure() const;
+  /// The outcome of a request whose key could not be loaded. `key_hash` names the key, if it is
+  /// known.
+  Outcome load_failure(uint64_t key_hash = 0) const;
 
   LogContext& context;
   core::ShardCore& core;

@@ -13,6 +13,14 @@ constexpr uint64_t kApplyRetryUs = 20'000;
 /// An entry with more effects is applied in slices, between which the event loop does other work.
 constexpr size_t kSliceEffectsMax = 4096;
 
+/// Returns true if the key, whose version metadata is `held`, durably includes the effect.
+bool is_stored(ShardPorts& ports, const KeyEffect& effect, const KeyRef& key, const State& held) {
+  State state;
+  return !ports.is_storing(key) &&
+         held.context.stamp_of(effect.through.actor) >= effect.through.stamp &&
+         ports.decode(key, effect.record.bytes(), &state) && has_seen_all(held, state);
+}
+
 }  // namespace
 
 void LogApplier::push(SharedEntry entry) {
@@ -111,10 +119,14 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
       // partition.
       continue;
     }
+    const KeyEffect& effect = item.entry->effects[item.started_effects + i];
+    if (context_.core.store.damage().contains(keys[i].hash) &&
+        is_stored(context_.core.ports, effect, keys[i], held[i].state)) {
+      continue;  // Applying the effect again, as after a restart, could need a damaged page.
+    }
     const StoreToken token = context_.make_token(core::IdKind::kLogApply, partition_);
     const std::optional<core::Updated> updated =
-        store_effect(item.entry->effects[item.started_effects + i], keys[i], held[i],
-                     options_for(item, token), now);
+        store_effect(effect, keys[i], held[i], options_for(item, keys[i].hash, token), now);
     if (!updated) {
       ++item.deferred_updates;
     } else if (!track_store(item, token, updated->status)) {
@@ -124,12 +136,19 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
   return true;
 }
 
-core::UpdateOptions LogApplier::options_for(Item& item, StoreToken token) {
+core::UpdateOptions LogApplier::options_for(Item& item, uint64_t key_hash, StoreToken token) {
   core::UpdateOptions options{context_.durability_of(*item.entry), token};
   options.may_store = [lifetime = guard_.lifetime()](const core::LocalKeyState&) {
     return !lifetime.expired();
   };
-  options.then = guard_([this, &item, token](const core::Updated& updated, Now now) {
+  core::DamagedKeys& damage = context_.core.store.damage();
+  const bool is_at_risk = leader_ == context_.core.self && damage.is_lost(key_hash);
+  options.then = guard_([=, this, &item, &damage](const core::Updated& updated, Now now) {
+    // A key that is still wanted was reported again, so the update has met the damage.
+    if (is_at_risk && updated.status == StoreStatus::kFailed &&
+        damage.wanted().contains(key_hash)) {
+      damage.find(key_hash)->blocks_log = true;
+    }
     --item.deferred_updates;
     on_progress(track_store(item, token, updated.status), now);
   });

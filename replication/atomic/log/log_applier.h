@@ -58,7 +58,7 @@ class LogApplier {
   void load_next(Now now);
   [[nodiscard]] bool apply(Item& item, core::KeyLoads::Keys keys,
                            std::span<core::LocalKeyState> held, Now now);
-  core::UpdateOptions options_for(Item& item, StoreToken token);
+  core::UpdateOptions options_for(Item& item, uint64_t key_hash, StoreToken token);
   [[nodiscard]] bool track_store(Item& item, StoreToken token, StoreStatus status);
   // These return nullopt if the update is deferred.
   std::optional<core::Updated> store_effect(const KeyEffect& effect, const KeyRef& key,

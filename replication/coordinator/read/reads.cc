@@ -779,8 +779,9 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& resu
       (parts_.own.is_lost(*op) || (!result.ok && !core_.storage.accepts_writes()))) {
     return begin_again(*op, now);
   }
-  if (read.phase == Phase::kAsking && !result.ok && result.has_new_data) {
-    // The local replica is stale and cannot store the missing data.
+  if (read.phase == Phase::kAsking && !result.ok &&
+      (result.has_new_data || core_.store.damage().contains(op->key.hash()))) {
+    // The local replica is stale, and cannot store the missing data or compare its own.
     return parts_.request_router.leave(*op, now);
   }
   if (read.phase != Phase::kAsking || !result.ok || !result.counts) {

@@ -196,6 +196,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
       State state;
       if (!core_.ports.decode(entry.key, entry.record, &state)) {
         ++core_.metrics.damaged_records_received;
+        source->status = Source::Status::kFailed;  // The page would otherwise lack a key.
         continue;
       }
       core_.topology.drop_flushed(entry.key, state);

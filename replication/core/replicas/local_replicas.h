@@ -115,6 +115,10 @@ struct alignas(64) LocalReplica {
   /// the RoundMark.
   uint64_t oldest_missed_ms = 0;
   uint64_t restored_missed_ms = 0;  // That time as found at startup, until SiteRepair takes it.
+  /// The cluster time at which the last complete scrub began, or 0. It is stored with the
+  /// RoundMark.
+  uint64_t scrubbed_ms = 0;
+  uint64_t damage_repairs = 0;  // The damaged keys that were repaired since the startup.
 
   /// Returns true if the cluster configuration assigns the partition to this node.
   bool is_assigned() const {

@@ -23,6 +23,7 @@ constexpr ActorId kMarkIsUnsynced = 6;
 constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
 constexpr ActorId kOldestMissed = 8;  // The replica's `oldest_missed_ms`, unless that is 0.
 constexpr ActorId kPerLayer = 8;
+constexpr ActorId kScrubbedOfLayer = ActorId{1} << 32;  // Add the layer to get its `scrubbed_ms`.
 
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
   const auto note = [state, layer](ActorId which, Round round) {
@@ -132,15 +133,26 @@ StoreStatus RoundMarks::save(uint16_t partition, const RoundMark& mark, StoreTok
   return persist(partition, token);
 }
 
-// A stored record implies that the replica knows its cleanup round, so only a complete replica
-// stores one here.
 void RoundMarks::save_oldest_missed(uint16_t partition, uint64_t time_ms) {
   LocalReplica& replica = parts_.replicas.at(partition);
   if (replica.oldest_missed_ms == time_ms || !parts_.storage.accepts_writes()) {
     return;
   }
   replica.oldest_missed_ms = time_ms;
-  if (replica.state == ReplicaState::kBootstrapped &&
+  persist_if_complete(partition);
+}
+
+void RoundMarks::save_scrubbed(uint16_t partition, uint64_t time_ms) {
+  parts_.replicas.at(partition).scrubbed_ms = time_ms;
+  if (parts_.storage.accepts_writes()) {
+    persist_if_complete(partition);
+  }
+}
+
+// A stored record implies that the replica knows its cleanup round, which only a complete replica
+// is sure to do.
+void RoundMarks::persist_if_complete(uint16_t partition) {
+  if (parts_.replicas.at(partition).state == ReplicaState::kBootstrapped &&
       persist(partition, 0) == StoreStatus::kFailed) {
     ++parts_.metrics.storage_failures;
   }
@@ -157,6 +169,9 @@ StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
     write_mark(replica.saved_mark, layer, &state);
     if (replica.oldest_missed_ms != 0) {
       state.context.raise(layer * kPerLayer + kOldestMissed, replica.oldest_missed_ms);
+    }
+    if (replica.scrubbed_ms != 0) {
+      state.context.raise(kScrubbedOfLayer + layer, replica.scrubbed_ms);
     }
     if (replica.lacks_records) {
       state.context.raise(layer * kPerLayer + kLacksRecords, 1);
@@ -184,6 +199,7 @@ void RoundMarks::restore(uint16_t partition, const State& state) {
     }
     replica.oldest_missed_ms = replica.restored_missed_ms =
         state.context.stamp_of(source_layer * kPerLayer + kOldestMissed);
+    replica.scrubbed_ms = state.context.stamp_of(kScrubbedOfLayer + layer);
     install(layered, read_mark(state, source_layer), is_unsynced);
   }
 }

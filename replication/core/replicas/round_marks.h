@@ -80,8 +80,11 @@ class RoundMarks {
   [[nodiscard]] bool store_loss(uint16_t partition);
   /// Sets LocalReplica::oldest_missed_ms, and stores it if it has changed.
   void save_oldest_missed(uint16_t partition, uint64_t time_ms);
+  /// Sets and stores LocalReplica::scrubbed_ms.
+  void save_scrubbed(uint16_t partition, uint64_t time_ms);
 
  private:
+  void persist_if_complete(uint16_t partition);
   [[nodiscard]] StoreStatus persist(uint16_t partition, StoreToken token);
   void install(uint16_t partition, const RoundMark& mark, bool is_unsynced);
   void start_emptying(uint16_t partition, Round agreed);

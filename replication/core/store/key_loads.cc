@@ -109,7 +109,8 @@ void KeyLoads::drop_flushed_later(uint64_t number, size_t key, const LocalKeySta
           found->second.keys[key].state = std::move(*rest);
           ok ? finish_read(number, now) : end(number, LoadStatus::kFailed, now);
         }
-      });
+      },
+      Damage::kRecord);
 }
 
 void KeyLoads::finish_read(uint64_t number, Now now) {

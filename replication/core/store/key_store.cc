@@ -89,6 +89,12 @@ void KeyStore::add_usage(const KeyRef& key, uint64_t now_ms, Outcome* read) cons
 
 void KeyStore::update_derived(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                               Now now) {
+  if (after.file == 0 || after.file != before.file) {
+    damage_.forget(key.hash);  // Nothing of the old data is left.
+  }
+  if (after.size.type == kTypeLost) {
+    damage_.set_lost(key);
+  }
   parts_.replicas.note_change(key, before, after, now.cluster_ms);
   parts_.expiries.note_change(key, before, after, now.cluster_ms);
   parts_.field_expiries.note_change(key, before, after, now.cluster_ms);
@@ -192,19 +198,30 @@ StoreStatus KeyStore::commit_prepared(const KeyRef& requested, const KeyStats& b
 
 void KeyStore::quarantine(const KeyRef& found) {
   const KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(found) : found;
-  ++parts_.metrics.quarantined_records;
   if (key.hint_for != 0) {
+    ++parts_.metrics.quarantined_records;
     parts_.ports.quarantine(key);
     return parts_.hints.damaged(key);
   }
+  if (!damage_.report(key, Damage::kRecord)) {
+    return;
+  }
+  ++parts_.metrics.quarantined_records;
   parts_.replicas.size_ranking().note(key, KeyStats(), 0);
   parts_.round_marks.withdraw_vote(key.partition);
   parts_.replicas.lose_writes(key.partition);
-  // If the loss cannot be persisted, leave the corrupt record in place so that it is detected
-  // again.
-  if (parts_.round_marks.store_loss(key.partition)) {
-    parts_.ports.quarantine(key);
+  // discard() tries again after a failure. Until then, the corrupt record is evidence enough.
+  static_cast<void>(parts_.round_marks.store_loss(key.partition));
+}
+
+bool KeyStore::discard(const KeyRef& key) {
+  if (!parts_.round_marks.store_loss(key.partition)) {
+    return false;
   }
+  parts_.key_changes.note(key.hash);
+  parts_.ports.quarantine(key);
+  damage_.forget(key.hash);
+  return true;
 }
 
 }  // namespace kindred::core

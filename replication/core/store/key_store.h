@@ -10,6 +10,7 @@
 #include "replication/core/partition_logs.h"
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
+#include "replication/core/store/damaged_keys.h"
 #include "replication/core/store/key_observer.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/core/store/prepared_write.h"
@@ -123,9 +124,13 @@ class KeyStore {
            : parts_.large.has_space_for(bytes) ? OutcomeCode::kOk
                                                : OutcomeCode::kNoSpaceForRecord;
   }
-  /// Quarantines a corrupt record. Unless the record is a hint, its replica has lost data and
-  /// is copied again from the other replicas.
+  /// Handles a corrupt record. A hint is set aside at once. Otherwise the replica has lost data and
+  /// is copied again from the others, and loads of the key fail until discard() is called.
   void quarantine(const KeyRef& key);
+  /// Sets a damaged key aside, so that it reads as never written. Returns false if the loss cannot
+  /// be stored, in which case the key stays.
+  [[nodiscard]] bool discard(const KeyRef& key);
+  DamagedKeys& damage() { return damage_; }
 
  private:
   LoadStatus try_load(const KeyRef& key, LocalKeyState* held);
@@ -143,6 +148,7 @@ class KeyStore {
 
   const Parts parts_;
   KeyObserver* observer_ = nullptr;
+  DamagedKeys damage_;
   std::map<uint64_t, KeyHolder> to_rewrite_;  // Keyed by key hash.
 };
 

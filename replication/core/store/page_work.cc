@@ -2,7 +2,6 @@
 
 #include <memory>
 
-#include "replication/core/op_table.h"
 #include "replication/core/store/key_store.h"
 
 namespace kindred::core {
@@ -20,10 +19,13 @@ void PageWork::run(const KeyRef& key, SharedCollection source, Work work, Callba
   run_later(key, std::move(source), std::move(work), std::move(then));
 }
 
-void PageWork::run_later(const KeyRef& key, SharedCollection source, Work work, Callback then) {
+void PageWork::run_later(const KeyRef& key, SharedCollection source, Work work, Callback then,
+                         Damage damage) {
   const uint64_t number = ++counter_;
-  const bool was_storing = source != nullptr && ports_.is_storing(key);
-  running_[number] = {KeyHolder(key), std::move(source), std::move(then), was_storing};
+  // An invalid page proves nothing if the key has a pending write, because that may fail.
+  const bool is_certain = damage == Damage::kRecord && !ports_.is_storing(key);
+  running_[number] = {KeyHolder(key), std::move(source), std::move(then),
+                      is_certain ? Damage::kRecord : Damage::kPages};
   const auto status = std::make_shared<pages::PageStatus>();
   // The work is destroyed on the background thread too, because its input may be large.
   ports_.run_page_work(
@@ -34,26 +36,13 @@ void PageWork::run_later(const KeyRef& key, SharedCollection source, Work work, 
 }
 
 void PageWork::finish(uint64_t number, pages::PageStatus status, Now now) {
-  Running finished = std::move(running_.extract(number).mapped());
-  if (status == pages::PageStatus::kCorrupt && finished.source != nullptr &&
-      !finished.was_storing) {
-    const StoreToken token = counted_id(config_.shard_index, IdKind::kPageWork, number);
-    return ports_.load((suspects_[token] = std::move(finished)).key.ref(), token);
+  const Running finished = std::move(running_.extract(number).mapped());
+  if (status == pages::PageStatus::kCorrupt && finished.source != nullptr) {
+    finished.damage == Damage::kRecord
+        ? store_.quarantine(finished.key.ref())
+        : static_cast<void>(store_.damage().report(finished.key.ref(), Damage::kPages));
   }
   finished.then(status == pages::PageStatus::kOk, now);
-}
-
-/// A snapshot of a write that failed also lacks its pages. An invalid page therefore proves
-/// corruption only if storage still holds the save that was read.
-void PageWork::on_loaded(StoreToken token, LoadStatus status, const State& stored, Now now) {
-  const Running suspect = std::move(suspects_.extract(token).mapped());
-  const auto current = status == LoadStatus::kLoaded
-                           ? types::StoredCollection::open(stored, ports_.page_cache())
-                           : std::nullopt;
-  if (current && current->has_same_origin(*suspect.source)) {
-    store_.quarantine(suspect.key.ref());
-  }
-  suspect.then(/*ok=*/false, now);
 }
 
 void PageWork::tick(Now now) {

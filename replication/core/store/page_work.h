@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "replication/core/shard_config.h"
+#include "replication/core/store/damaged_keys.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/pages/page_access.h"
 #include "replication/ports/key_holder.h"
@@ -37,23 +38,22 @@ class PageWork {
   }
   /// Runs `work` on a background thread, and `then` afterwards, but never during this call.
   /// Requests for the key do not time out meanwhile. `source` is the key's collection that the work
-  /// reads, or null. If its stored pages prove to be corrupt, the key is quarantined first.
-  void run_later(const KeyRef& key, SharedCollection source, Work work, Callback then);
+  /// reads, or null. If one of its pages is invalid, the key is first reported as having `damage`.
+  void run_later(const KeyRef& key, SharedCollection source, Work work, Callback then,
+                 Damage damage = Damage::kPages);
   /// Combines try_now() and run_later(), so `then` may run during this call.
   void run(const KeyRef& key, SharedCollection source, Work work, Callback then, Now now);
 
   /// Reports progress for the keys whose work is taking long.
   void tick(Now now);
   bool active() const { return !running_.empty(); }
-  void on_loaded(StoreToken token, LoadStatus status, const State& stored, Now now);
 
  private:
   struct Running {
     KeyHolder key;
     SharedCollection source;
     Callback then;
-    /// Whether the key had a pending write, whose pages storage need not have had yet.
-    bool was_storing = false;
+    Damage damage = Damage::kPages;
   };
 
   void finish(uint64_t number, pages::PageStatus status, Now now);
@@ -64,8 +64,6 @@ class PageWork {
   KeyStore& store_;
   uint64_t counter_ = 0;
   std::map<uint64_t, Running> running_;  // Keyed by sequence number.
-  /// The work that found an invalid page, by the token under which its key is being reloaded.
-  std::map<StoreToken, Running> suspects_;
   uint64_t report_at_us_ = 0;
   uint64_t counter_at_report_ = 0;
 };

@@ -4,23 +4,25 @@
 
 namespace kindred::core {
 
-void ScannedRecords::convert(ShardCore& core, std::span<const RangeEntry> stored, Now now,
-                             Callback then) {
+void ScannedRecords::convert(ShardCore& core, std::span<const RangeEntry> stored,
+                             bool skips_corrupt, Now now, Callback then) {
   const auto records = std::make_shared<ScannedRecords>(core, stored, std::move(then));
   bool are_readable = true;
   for (size_t i = 0; i < stored.size(); ++i) {
     if (!records->open(i)) {
       core.store.quarantine(stored[i].key);
+      records->entries_[i].record = {};
       are_readable = false;
     }
   }
-  if (!are_readable) {
+  if (!are_readable && !skips_corrupt) {
     return records->then_(/*ok=*/false, {}, now);
   }
   if (!records->unloaded_.empty()) {
     for (RangeEntry& entry : records->entries_) {
       entry.key.key = records->kept_.emplace_back(Value::kept(entry.key.key)).bytes();
       entry.record = records->kept_.emplace_back(Value::kept(entry.record)).bytes();
+      entry.head = records->kept_.emplace_back(Value::kept(entry.head)).bytes();
     }
   }
   records->load_remaining(now);
@@ -47,6 +49,7 @@ bool ScannedRecords::open(size_t index) {
 
 void ScannedRecords::summarize(RangeEntry& entry, const LocalKeyState& held) {
   const State shown = held.large != nullptr ? held.large->summary() : held.state;
+  entry.head = held.large != nullptr ? entry.record : std::string_view();
   entry.record = kept_.emplace_back(core_.store.encode_owned(entry.key, shown)).bytes();
   entry.file = held.file;
   if (held.large != nullptr) {

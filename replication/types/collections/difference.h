@@ -44,11 +44,7 @@ struct DifferenceLimits {
   size_t parts = 8;  // The number of subranges that a differing range is split into, at least 2.
 };
 
-/// The primary keys from `first` (inclusive) to `end` (exclusive). An empty `end` means no limit.
-struct KeyInterval {
-  std::string first;
-  std::string end;
-};
+using pages::KeyInterval;
 
 /// The reply to a query from a `DifferenceWalk`.
 struct DifferencePage {

@@ -29,6 +29,10 @@ ReadConflict resolve_versions(const ReadQuery& query, const Resolve& resolvers, 
 }  // namespace
 
 ReadConflict build_read_reply(const ReadQuery& query, const Resolve& resolvers, Outcome* outcome) {
+  if (needs_lost_value(query.flags, outcome->state)) {
+    outcome->code = OutcomeCode::kDamaged;
+    return ReadConflict::kNone;
+  }
   // A read of the state keeps the chunks, because a client's context must cover them.
   if ((query.flags & op_flag::kWantState) == 0 && shows_chunks(outcome->state, query.now_ms)) {
     outcome->state = join_chunks(outcome->state, (query.flags & op_flag::kWithoutValues) == 0);

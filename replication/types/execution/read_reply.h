@@ -34,6 +34,12 @@ inline bool needs_no_reply_processing(uint16_t flags, const State& state) {
           (state.siblings.size() == 1 && state.siblings.front().type == kTypeString));
 }
 
+/// Returns true if a read with these flags must fail with kDamaged. Reads such as EXISTS need not.
+inline bool needs_lost_value(uint16_t flags, const State& state) {
+  return (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != op_flag::kWithoutValues &&
+         has_lost_version(state);
+}
+
 /// Builds the reply to a read from `outcome->state`. It resolves concurrent versions with the
 /// keyspace's resolver and evaluates the query, if any. It may run on any thread.
 ReadConflict build_read_reply(const ReadQuery& query, const Resolve& resolvers, Outcome* outcome);

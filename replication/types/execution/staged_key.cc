@@ -137,6 +137,13 @@ bool acquires_lock(const Operation& operation) {
   return operation.modification == Modification::kSet && operation.has_flag(op_flag::kIfAbsent);
 }
 
+/// Returns true if the write works whatever the key holds.
+bool ignores_old_value(const Operation& operation) {
+  return operation.kind != OpKind::kModify || operation.modification == Modification::kDelete ||
+         operation.modification == Modification::kEvict ||
+         (operation.modification == Modification::kSet && !operation.has_flag(op_flag::kReturnOld));
+}
+
 bool changes_ttl(const Operation& operation) {
   return operation.modification == Modification::kExpire ||
          operation.modification == Modification::kPersist;
@@ -316,6 +323,10 @@ StagedKey::StagedKey(const Collection& collection)
     : large_(std::make_shared<Collection>(collection)) {}
 
 Outcome StagedKey::run(const Operation& operation, const StagingContext& context) {
+  if (operation.kind == OpKind::kRead ? needs_lost_value(operation.flags, head())
+                                      : !ignores_old_value(operation) && has_lost_version(head())) {
+    return failure(OutcomeCode::kDamaged);
+  }
   Outcome outcome = operation.kind != OpKind::kRead ? write(operation, context)
                     : is_large() ? read_staged_collection(operation, *large_, context)
                                  : read_staged_state(operation, head(), context);

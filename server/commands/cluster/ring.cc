@@ -38,6 +38,7 @@ void render_hints(Call& call, session::RingMetrics& metrics) {
     session::write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
     session::write_number_field(reply, "hints", summary.hints);
     session::write_number_field(reply, "bytes", summary.bytes);
+    session::write_number_field(reply, "keys_damaged", summary.keys_damaged);
     session::write_number_field(reply, "oldest_ms", summary.oldest_ms);
   }
 }
@@ -104,7 +105,7 @@ void write_repairs(Call& call, session::RingMetrics& metrics,
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.repairs.size());
   for (const session::RepairSummary& summary : metrics.repairs) {
-    reply.map(6);
+    reply.map(7);
     session::write_number_field(reply, "partition", summary.partition);
     session::write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
     session::write_number_field(reply, "exchanges", summary.exchanges);

@@ -22,6 +22,7 @@ uint8_t receiver_of(const Message& message, const worker::WorkerState& state) {
                              std::is_same_v<Content, KeyDigestsFetch> ||
                              std::is_same_v<Content, RoundCall> ||
                              std::is_same_v<Content, AccessReport> ||
+                             std::is_same_v<Content, ScrubRequest> ||
                              std::is_same_v<Content, LeaderMessage>) {
           return state.worker_of(content.partition);
         } else {

@@ -42,6 +42,8 @@ WorkerReport describe_worker(worker::Worker& worker) {
   const worker::ClusterView& view = *worker.state().view;
   report::NodeReport part;
   part.clients = worker.clients().count();
+  part.scrub = shard.scrub_status(worker.state().now);
+  part.damage_repairs = shard.metrics().damage_repairs;
   part.in_doubt_transactions = shard.metrics().in_doubt_transactions;
   for (uint32_t p = 0; p < shard.replicas().size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
@@ -74,6 +76,8 @@ report::NodeReport with_workers(report::NodeReport node, const session::RingMetr
   std::ranges::sort(node.hints, {}, &report::HeldHints::target);
   for (const auto& [part, backlogs] : parts) {
     node.clients += part.clients;
+    node.scrub.add(part.scrub);
+    node.damage_repairs += part.damage_repairs;
     node.in_doubt_transactions += part.in_doubt_transactions;
     node.keys += part.keys;
     node.unique_keys += part.unique_keys;

@@ -108,6 +108,9 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kInterrupted:
       return "ERR leader changes interrupted the request three times, nothing was applied; it may "
              "be their cause, so check the nodes' logs before you repeat it";
+    case OutcomeCode::kDamaged:
+      return "DAMAGED the key's stored data is damaged and no replica has a good copy, nothing was "
+             "applied; overwrite the key with SET, or DEL it and restore it from a backup";
     case OutcomeCode::kBusyScript:
     case OutcomeCode::kBusyFunction:
       return busy_error(outcome.code == OutcomeCode::kBusyFunction);

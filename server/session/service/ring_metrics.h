@@ -32,11 +32,12 @@ struct TransferSummary {
 /// The result of comparing a replica with the partition's other replicas, for RING REPAIR.
 struct RepairSummary {
   uint16_t partition = 0;
-  bool is_complete = false;  // Whether every other replica was compared.
+  bool is_complete = false;  // Whether every replica was verified and compared.
   uint64_t exchanges = 0;    // The number of completed anti-entropy exchanges.
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;
   uint64_t bytes = 0;
+  uint64_t keys_damaged = 0;  // The damaged keys that remain, counted once for each replica.
 };
 
 /// One member's result of RING BACKUP.

@@ -43,6 +43,19 @@ pages::PageStatus EnginePageReader::read_page(pages::FileId file, pages::PageNum
              : pages::PageStatus::kFailed;
 }
 
+// Scans do not fill the caches. A missing page leaves the row empty, which fails the checksum. A
+// scan also fails on a corrupt block next to the page, which a lookup does not touch.
+pages::PageStatus EnginePageReader::read_once(pages::FileId file, pages::PageNumber number,
+                                              Value* bytes) {
+  const std::string key = record::page_key(file, number);
+  Value row;
+  const plugins::Status status = share_row(engine_, key, &row);
+  return status.ok() ? verify_page(key, row, bytes)
+         : status.code == plugins::StatusCode::kCorruption
+             ? read_page(file, number, /*may_wait=*/true, bytes)
+             : pages::PageStatus::kFailed;
+}
+
 plugins::Status EnginePageReader::timed_get(std::string_view key, Value* row) {
   std::unique_lock lock(mutex_);
   const auto start = read_starts_.insert(read_starts_.end(), Clock::now());

@@ -18,6 +18,8 @@ class EnginePageReader final : public pages::PageReader {
 
   [[nodiscard]] pages::PageStatus read_page(pages::FileId file, pages::PageNumber number,
                                             bool may_wait, Value* bytes) override;
+  [[nodiscard]] pages::PageStatus read_once(pages::FileId file, pages::PageNumber number,
+                                            Value* bytes) override;
 
   /// Returns true if a read that is still running began at least `time` ago.
   bool has_waited(std::chrono::milliseconds time) const;

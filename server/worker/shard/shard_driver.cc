@@ -230,7 +230,22 @@ void ShardDriver::send_buffered(NodeId to) {
 
 void ShardDriver::repair(uint16_t partition, RepairAnswer answer) {
   repairs_.emplace(++last_repair_, std::move(answer));
-  shard_.repair(partition, last_repair_, worker_.now);
+  shard_.scrub_and_repair(partition, last_repair_, worker_.now);
+}
+
+bool ShardDriver::verify_file(
+    const FileCursor& cursor,
+    const std::function<void(bool ok, const FileCursor& next, Now now)>& then) {
+  const auto next = std::make_shared<FileCursor>(cursor);
+  const auto status = std::make_shared<plugins::Status>();
+  run_page_work([&store = store_, next, status] { *status = store.verify_file(next.get()); },
+                [this, next, status, then](Now now) {
+                  if (status->code == plugins::StatusCode::kCorruption) {
+                    engine_damaged(status->text());
+                  }
+                  then(status->ok(), *next, now);
+                });
+  return true;
 }
 
 void ShardDriver::reply_repair(RepairToken token, const RepairReport& report) {

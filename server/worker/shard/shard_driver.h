@@ -124,6 +124,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   [[nodiscard]] bool is_storing(const KeyRef& key) override { return store_.is_storing(key); }
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override { store_.quarantine(key); }
+  [[nodiscard]] bool verify_file(
+      const FileCursor& cursor,
+      const std::function<void(bool ok, const FileCursor& next, Now now)>& then) override;
   void send(NodeId to, const Message& message) override;
   void post(StepMail mail) override { requests_.deliver_step(std::move(mail)); }
   uint64_t progress_us(MessageId id) const override {

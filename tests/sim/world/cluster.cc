@@ -285,6 +285,7 @@ void SimCluster::collect_probes(shard::Shard& shard) {
   probes_.add("read_repair", metrics.read_repairs);
   probes_.add("hedged", metrics.hedged_reads);
   probes_.add("passed_on", metrics.forwarded_requests);
+  probes_.add("damage_repaired", metrics.damage_repairs);
   probes_.add("catch_up", metrics.catch_ups);
   probes_.add("filled", metrics.bootstrapped_replicas);
   probes_.add("exchanged", metrics.exchanges);
@@ -477,7 +478,28 @@ void SimCluster::exchange_everywhere() {
 }
 
 /// Reads every key at every node with R=N a few times: read repair makes replicas equal.
+/// Checks that one RING REPAIR for each key's partition removes all damaged pages.
+void SimCluster::scrub_everywhere() {
+  const auto cluster_config = members().front()->cluster_config();
+  for (uint32_t key = 0; key < key_refs_.size(); ++key) {
+    const auto partition = static_cast<uint16_t>(partition_of(key, *cluster_config));
+    const NodeId owner = cluster_config->ring.owners(partition).front();
+    node(SimNode::number_of_member(*cluster_config->find_member(owner)))
+        .shard_of_partition(partition)
+        .repair(partition);
+  }
+  const uint64_t until_us = queue_.now_us() + kSettleUs;
+  while (!oracle_.failed() && !has_settled() && queue_.run_one(until_us)) {
+  }
+  if (!oracle_.failed() && faults_.has_damaged_pages()) {
+    oracle_.fail("a page is still damaged after a repair");
+  }
+}
+
 void SimCluster::converge() {
+  if (faults_.has_damaged_pages()) {
+    scrub_everywhere();
+  }
   if (plan_.heals_by_exchange) {
     exchange_everywhere();
   }

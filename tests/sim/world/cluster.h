@@ -109,6 +109,7 @@ class SimCluster {
   PartitionIndex partition_of(uint32_t key, const membership::ClusterConfig& cluster_config) const;
   void read_everywhere(uint32_t key);
   void check_end();
+  void scrub_everywhere();
   void check_unowned(const membership::ClusterConfig& cluster_config);
   void check_key(uint32_t key, const membership::ClusterConfig& cluster_config);
   void scan_everywhere(const membership::ClusterConfig& cluster_config);

@@ -34,6 +34,7 @@ struct DiskRecord {
 
   const std::string& stored() const { return file != nullptr ? head : bytes; }
   pages::FileId file_id() const { return file != nullptr ? file->id : 0; }
+  bool has_damaged_pages() const { return file != nullptr && !file->damaged.empty(); }
   bool logs(uint32_t key, uint32_t dot) const {
     return std::any_of(effects.begin(), effects.end(), [=](const auto& effect) {
       return effect.first == key && knows(effect.second, dot);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/record/record.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -121,6 +122,7 @@ void Faults::schedule() {
   every(plan.machine_crash_every_ms, &Faults::crash_machine);
   every(plan.lossy_every_ms, &Faults::lose);
   every(plan.disk_fault_every_ms, &Faults::break_disk);
+  every(plan.page_damage_every_ms, &Faults::damage_pages);
   every(plan.pause_every_ms, &Faults::pause);
   every(plan.link_reset_every_ms, &Faults::reset_connection);
   every(plan.address_change_every_ms, &Faults::change_addresses);
@@ -258,7 +260,7 @@ void Faults::refresh_loss() {
 }
 
 bool Faults::loss_allowed() {
-  if (!cluster_.plan().tolerates_loss()) {
+  if (!cluster_.plan().tolerates_loss() || has_damaged_pages()) {
     return false;
   }
   // A sloppy quorum can include fallback nodes, so a bootstrapped replica may still lack writes
@@ -384,6 +386,69 @@ void Faults::damage_record(SimNode& node) {
       host.keep_ticking();
     }
   });
+}
+
+bool Faults::has_damaged_pages() {
+  for (SimNode* node : cluster_.members()) {
+    for (uint32_t key = 0; key < cluster_.plan().keys.size(); ++key) {
+      if (node->disk().at(key).visible.has_damaged_pages()) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+/// Damages one page of a collection on some or all of its replicas. The replicas are equal and the
+/// pages hold different elements, so nothing may be lost, and the checkers make no allowance.
+void Faults::damage_pages() {
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  refresh_loss();
+  if (cluster_.plan().n_change_every_ms != 0 || !cluster_.all_see_each_other() ||
+      std::ranges::any_of(cluster_.members(), [](SimNode* node) {
+        return node->is_lossy || !node->all_bootstrapped() ||
+               !node->cluster_config()->moves.empty();
+      })) {
+    return;
+  }
+  const auto config = cluster_.members().front()->cluster_config();
+  for (uint32_t key = 0; key < cluster_.plan().keys.size(); ++key) {
+    const KeyRef& name = cluster_.keys()[key];
+    std::vector<DiskKey*> copies;
+    for (const NodeId owner : config->ring.owners(config->partitions().of(name.key, name.slot))) {
+      copies.push_back(
+          &cluster_.node(SimNode::number_of_member(*config->find_member(owner))).disk().at(key));
+    }
+    const auto is_like_first = [&](const DiskKey* copy) {
+      return copy->pending.empty() && !copy->visible.has_damaged_pages() &&
+             copy->visible.bytes == copies.front()->visible.bytes;
+    };
+    if (copies.size() < 2 || !std::ranges::all_of(copies, is_like_first) || prng.one_in(2)) {
+      continue;
+    }
+    std::vector<pages::Gap> gaps;
+    for (const DiskKey* copy : copies) {
+      const std::shared_ptr<PageFile>& file = copy->visible.file;
+      State head;
+      if (file == nullptr || prng.one_in(4) ||
+          !record::decode_record(name, copy->visible.head, &head)) {
+        continue;
+      }
+      const auto index = static_cast<std::ptrdiff_t>(prng.below(file->contents.size()));
+      file->damaged = {std::next(file->contents.begin(), index)->first};
+      for (const pages::Gap& gap : file->gaps(head)) {
+        if (std::ranges::any_of(gaps, [&](const pages::Gap& other) {
+              return gap.keys.contains(other.keys.first) || other.keys.contains(gap.keys.first);
+            })) {
+          file->damaged.clear();
+        } else {
+          gaps.push_back(gap);
+        }
+      }
+      cluster_.probes().add("page_damaged", file->damaged.size());
+    }
+    cluster_.probes().add("pages_damaged_on_several", gaps.size() > 1 ? 1 : 0);
+  }
 }
 
 /// Makes a disk reject writes for a while, without losing data.

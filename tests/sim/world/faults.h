@@ -22,6 +22,7 @@ class Faults {
   bool can_lose_voter();
   /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
   void refresh_loss();
+  bool has_damaged_pages();
 
  private:
   SimNode& any_node();
@@ -43,6 +44,7 @@ class Faults {
   void crash_machine();
   void lose();
   void damage_record(SimNode& node);
+  void damage_pages();
   void restore_later(SimNode& node);
   void wipe(SimNode& node);
   std::vector<SimNode*> choose_movers();

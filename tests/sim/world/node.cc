@@ -33,6 +33,7 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
                              std::is_same_v<Type, KeyDigestsFetch> ||
                              std::is_same_v<Type, RoundCall> ||
                              std::is_same_v<Type, AccessReport> ||
+                             std::is_same_v<Type, ScrubRequest> ||
                              std::is_same_v<Type, LeaderMessage>) {
           return one.partition % slot_partitions % shards;
         } else {

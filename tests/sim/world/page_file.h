@@ -3,6 +3,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "replication/types/collections/stored_collection.h"
 
@@ -13,6 +14,7 @@ struct PageFile final : pages::PageReader {
   void apply(const pages::PageWrites& writes) {
     id = writes.file;
     for (const auto& [number, bytes] : writes.pages) {
+      damaged.erase(number);
       if (bytes.size() == 0) {
         contents.erase(number);
       } else {
@@ -23,7 +25,7 @@ struct PageFile final : pages::PageReader {
 
   pages::PageStatus read_page(pages::FileId file, pages::PageNumber number, bool /*may_wait*/,
                               Value* bytes) override {
-    if (file != id || !contents.contains(number)) {
+    if (file != id || !contents.contains(number) || damaged.contains(number)) {
       return pages::PageStatus::kCorrupt;
     }
     *bytes = contents.at(number);
@@ -31,9 +33,11 @@ struct PageFile final : pages::PageReader {
   }
 
   /// Returns the full state that `head` describes. Returns nullopt if a page is missing, invalid or
-  /// unreachable, or if the head disagrees with the pages.
-  std::optional<State> expand(const State& head) {
-    const auto cache = std::make_shared<pages::PageCache>(*this, SIZE_MAX);
+  /// unreachable, or if the head disagrees with the pages. It ignores `damaged`.
+  std::optional<State> expand(const State& head) const {
+    PageFile intact = *this;
+    intact.damaged.clear();
+    const auto cache = std::make_shared<pages::PageCache>(intact, SIZE_MAX);
     const auto all = types::StoredCollection::open(head, *cache);
     State state;
     const auto read_all = [&] {
@@ -47,7 +51,16 @@ struct PageFile final : pages::PageReader {
     return is_sound ? std::optional(std::move(state)) : std::nullopt;
   }
 
+  /// Returns the ranges of primary keys that cannot be read.
+  std::vector<pages::Gap> gaps(const State& head) {
+    const auto cache = std::make_shared<pages::PageCache>(*this, 0);
+    pages::Inspection read;
+    types::StoredCollection::open(head, *cache).value().primary().inspect(&read);
+    return read.gaps;
+  }
+
   pages::FileId id = 0;
+  std::set<pages::PageNumber> damaged;  // The pages that fail their checksum.
   std::map<pages::PageNumber, Value> contents;
 };
 

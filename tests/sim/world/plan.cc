@@ -221,6 +221,7 @@ void remove_faults(Plan& plan) {
   plan.net_partition_every_ms = plan.crash_every_ms = plan.stop_every_ms =
       plan.machine_crash_every_ms = 0;
   plan.lossy_every_ms = plan.disk_fault_every_ms = plan.pause_every_ms = 0;
+  plan.page_damage_every_ms = 0;
   plan.link_reset_every_ms = plan.ring_change_every_ms = plan.n_change_every_ms = 0;
   plan.hangs = false;
 }
@@ -256,6 +257,9 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
   if (plan.durability != Durability::kMemory && disks.one_in(3)) {
     plan.disk_fault_every_ms = static_cast<uint32_t>(disks.between(1'500, 8'000));
     plan.load_failure_chance = disks.one_in(2) ? 20'000 : 0;
+  }
+  if (Prng pages(seed * 2 + 0x9a9e5); plan.flush_every_ms == 0 && pages.one_in(3)) {
+    plan.page_damage_every_ms = static_cast<uint32_t>(pages.between(200, 2'000));
   }
   Prng exchanging(seed * 2 + 0x3c4a6);
   if (exchanging.one_in(3)) {
@@ -349,8 +353,9 @@ std::string describe(const Plan& plan) {
          number("skew_ms", static_cast<uint64_t>(plan.clock_skew_ms_max)) +
          number("cut", plan.net_partition_every_ms) + number("crash", plan.crash_every_ms) +
          number("stop", plan.stop_every_ms) + number("machine_crash", plan.machine_crash_every_ms) +
-         number("lossy", plan.lossy_every_ms) + number("pause", plan.pause_every_ms) +
-         number("hangs", plan.hangs ? 1 : 0) + number("doubt", plan.link_reset_every_ms) +
+         number("lossy", plan.lossy_every_ms) + number("page_damage", plan.page_damage_every_ms) +
+         number("pause", plan.pause_every_ms) + number("hangs", plan.hangs ? 1 : 0) +
+         number("doubt", plan.link_reset_every_ms) +
          number("address_change", plan.address_change_every_ms) +
          number("flush", plan.flush_every_ms) + number("ring_change", plan.ring_change_every_ms) +
          number("copies_change", plan.n_change_every_ms) + number("spare", plan.spare_nodes) +

@@ -177,8 +177,9 @@ struct Plan {
   uint32_t crash_every_ms = 0;
   uint32_t stop_every_ms = 0;  // clean shutdown
   uint32_t machine_crash_every_ms = 0;
-  uint32_t lossy_every_ms = 0;       // wiped or restored directory, damaged record
-  uint32_t disk_fault_every_ms = 0;  // a device that is full or read-only for a while
+  uint32_t lossy_every_ms = 0;        // wiped or restored directory, damaged record
+  uint32_t disk_fault_every_ms = 0;   // a device that is full or read-only for a while
+  uint32_t page_damage_every_ms = 0;  // different pages of a key on one or more replicas
   uint32_t pause_every_ms = 0;
   bool hangs = false;                // If true, one node freezes for 40 s. Only long runs do this.
   uint32_t link_reset_every_ms = 0;  // a connection reset between healthy nodes
@@ -248,7 +249,7 @@ struct Plan {
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            link_reset_every_ms == 0 && address_change_every_ms == 0 && store_failure_chance == 0 &&
            store_refusal_chance == 0 && load_failure_chance == 0 && disk_fault_every_ms == 0 &&
-           sites.outage_every_ms == 0 && sites.crash_every_ms == 0 &&
+           page_damage_every_ms == 0 && sites.outage_every_ms == 0 && sites.crash_every_ms == 0 &&
            sites.change != SiteChange::kLoss;
   }
   /// Returns the longest time that an atomic command may take without faults: two round trips, two

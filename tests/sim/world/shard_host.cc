@@ -30,6 +30,7 @@ ShardHost::ShardHost(SimNode& node, const ShardConfig& config)
       shard_(config, node.id(), *this) {
   repeat(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
   repeat(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
+  repeat(3 * cluster_.plan().page_damage_every_ms, &ShardHost::start_repair);
   if (config.cache.evicts()) {
     node_.later(0, [this] { poll_evictor(); });
   }
@@ -73,6 +74,21 @@ void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
 void ShardHost::start_exchanges() {
   begin(Step{});
   shard_.start_anti_entropy(node_.now());
+  end();
+}
+
+/// Does what RING REPAIR does for one partition.
+void ShardHost::start_repair() {
+  if (node_.is_ready()) {
+    const uint64_t key = cluster_.prng(RandomPurpose::kEngine).below(cluster_.keys().size());
+    const uint16_t partition = key_at(static_cast<uint32_t>(key)).partition;
+    node_.shard_of_partition(partition).repair(partition);
+  }
+}
+
+void ShardHost::repair(uint16_t partition) {
+  begin(Step{});
+  shard_.scrub_and_repair(partition, 0, node_.now());
   end();
 }
 
@@ -604,8 +620,9 @@ void ShardHost::quarantine(const KeyRef& key) {
   const uint32_t index = disk_index_of(key);
   cluster_.probes().add("quarantine");
   DiskKey& kept = node_.disk().at(index);
-  if (!kept.is_damaged && kept.visible.file != nullptr) {
-    cluster_.oracle().fail("an intact collection is quarantined");
+  if (!kept.is_damaged && kept.visible.file != nullptr &&
+      (!kept.visible.has_damaged_pages() || shard_.replicas().at(key.partition).is_assigned())) {
+    cluster_.oracle().fail("a readable collection is quarantined");
   }
   kept.is_damaged = false;
   kept.visible = DiskRecord{};
@@ -650,7 +667,7 @@ void ShardHost::reply(ClientToken token, Outcome&& outcome) {
   node_.answer(token, std::move(outcome), [&](uint32_t key) { return seen_by_answer(key, shown); });
 }
 
-/// The simulator never requests a repair, because anti-entropy cycles do the same work.
+/// A repair may fail under faults. The final checks show whether it has done its work.
 void ShardHost::reply_repair(RepairToken, const RepairReport&) {}
 
 void ShardHost::reply_scan(ClientToken token, ScanPage&& page) {

@@ -60,6 +60,8 @@ class ShardHost final : public ShardPorts {
   /// Reports a record that was found on the disk at startup.
   void count_existing(uint32_t disk_index, const State& state);
   void start_exchanges();
+  void start_repair();
+  void repair(uint16_t partition);
   /// Begins a cycle of reaping.
   void start_reaping();
   /// Schedules ticks for as long as the shard needs them.

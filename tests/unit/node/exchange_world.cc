@@ -31,8 +31,8 @@ void Peer::load(const KeyRef& key, StoreToken token) {
     ASSERT_TRUE(record::decode_stored_key(stored, partitions, &loaded));
     const std::string record = engine_[stored];
     State state;
-    ASSERT_TRUE(record::decode_record(loaded, record, &state));
-    shard_.loaded(token, LoadStatus::kLoaded, state, world_.now);
+    const bool is_sound = record::decode_record(loaded, record, &state);
+    shard_.loaded(token, is_sound ? LoadStatus::kLoaded : LoadStatus::kCorrupt, state, world_.now);
   });
 }
 

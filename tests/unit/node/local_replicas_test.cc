@@ -72,6 +72,15 @@ TEST(Replica, ServesDigestsAndStates) {
   EXPECT_EQ(reply.status, FetchStatus::kOk);
 }
 
+/// Lets a peer answer that it can read the key "k".
+void confirm_good_copy(Node& node) {
+  node.pass_ms(5);
+  const Sent asked = node.ports.take<DifferenceFetch>().at(0);
+  const std::string head(node.ports.encode(Node::key("k"), some_state(node)));
+  node.shard().receive(
+      asked.to, DifferenceReply{.id = asked.as<DifferenceFetch>()->id, .record = head}, node.now);
+}
+
 TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   Node node;
   const ActorId before = node.actor();
@@ -79,6 +88,8 @@ TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   const ClientToken token = node.submit(Node::read());
   EXPECT_FALSE(node.replied(token));
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "another replica runs it";
+  EXPECT_TRUE(node.ports.quarantined.empty()) << "no good copy is known yet";
+  confirm_good_copy(node);
   EXPECT_EQ(node.ports.quarantined, std::vector<std::string>{"k"});
   EXPECT_NE(node.actor(), before);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
@@ -138,7 +149,9 @@ TEST(Quarantine, CorruptMarkOrLogRecordForcesBootstrapAfterACrash) {
 TEST(Quarantine, KeepsTheRecordIfTheLossCannotBeStored) {
   Node node;
   node.ports.store_status = StoreStatus::kFailed;
+  node.ports.damaged.insert("k");
   node.shard().found_corrupt(Node::key("k"));
+  confirm_good_copy(node);
   EXPECT_TRUE(node.ports.quarantined.empty());
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
 }
@@ -175,9 +188,11 @@ TEST(ReplicaReset, LeavesTheReplicaBootstrappingAfterACrash) {
 
 TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   Node node({1});
+  node.ports.damaged.insert("k");
   node.shard().found_corrupt(Node::key("k"));
+  node.pass_ms(5);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
-  EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
+  EXPECT_EQ(node.outcome(node.submit(Node::read())).code, OutcomeCode::kDamaged);
 }
 
 TEST(ReplicaBootstrapTest, IsBootstrappedAfterMergingFromEnoughOthers) {

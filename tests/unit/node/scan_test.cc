@@ -233,7 +233,7 @@ TEST(Scan, DoesNotCountAReplicaWithADamagedRecord) {
   std::vector<RangeEntry> entries = mine.entries;
   entries[0].record = "rotten";
   node.shard().range_read(node.ports.range_reads[0].token, true, entries, true, node.now);
-  EXPECT_EQ(node.ports.quarantined, std::vector<std::string>{"a"});
+  EXPECT_EQ(node.shard().metrics().quarantined_records, 1U);
   EXPECT_FALSE(node.ports.scanned(1));
   EXPECT_FALSE(node.ports.take<FetchRange>().empty()) << "the third copy, or sources of a fill";
 

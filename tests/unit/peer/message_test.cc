@@ -175,6 +175,8 @@ TEST_F(MessageTest, MatchesTheRecording) {
   }
   const KeyUse use{7, KeyUse::Kind::kWrite, 300};
   samples.push_back(bytes_of(AccessReport{.partition = 3, .uses = {&use, 1}}));
+  samples.push_back(bytes_of(ScrubRequest{.id = 4, .partition = 3}));
+  samples.push_back(bytes_of(ScrubReply{4, true, true, 2, 1}));
   expect_recorded_wire("data", samples);
 }
 

@@ -93,7 +93,7 @@ TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
   EXPECT_TRUE(opened.engine->close().ok());
 }
 
-TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
+TEST_F(SalvageTest, ACollectionKeepsItsReadablePages) {
   const KeyRef intact = record::make_key("intact", kPartitions);
   const KeyRef damaged = record::make_key("damaged", kPartitions);
   {
@@ -105,7 +105,7 @@ TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
                     ->scan(rows.begin, rows.end,
                            [&page](std::string_view key, std::string_view) {
                              page = key;
-                             return false;
+                             return true;  // The last page is a leaf.
                            })
                     .ok());
     ASSERT_TRUE(opened.engine->put(page, "damage", plugins::Durability::kAsync).ok());
@@ -115,7 +115,16 @@ TEST_F(SalvageTest, ACollectionIsKeptOnlyWithAllItsPages) {
   const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
   std::string bytes;
   State state;
-  EXPECT_TRUE(opened.engine->get(stored_name(damaged), &bytes).not_found());
+  ASSERT_TRUE(opened.engine->get(stored_name(damaged), &bytes).ok());
+  ASSERT_TRUE(record::decode_record(damaged, bytes, &state));
+  storage::EnginePageReader reader(*opened.engine);
+  const auto cache = std::make_shared<pages::PageCache>(reader, 0);
+  size_t readable = 0;
+  pages::Inspection read{.visit = [&readable](Sibling&&) { ++readable; }};
+  types::StoredCollection::open(state, *cache).value().primary().inspect(&read);
+  ASSERT_EQ(read.gaps.size(), 1U);
+  EXPECT_GT(readable, 0U);
+  EXPECT_EQ(readable + read.gaps.front().count, 1000U);
   ASSERT_TRUE(opened.engine->get(stored_name(intact), &bytes).ok());
   ASSERT_TRUE(record::decode_record(intact, bytes, &state));
   ASSERT_TRUE(storage::OfflineCollections(*opened.engine).expand(&state));
