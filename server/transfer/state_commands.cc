@@ -110,6 +110,10 @@ Command collection_command(std::string_view name, const Sibling& shown, State st
 
 Command recreate_command(std::string_view name, const State& state,
                          const RecreateOptions& options) {
+  if (has_lost_version(state)) {
+    // The target refuses this type, so the key is reported as failed instead of restored in part.
+    return payload_command(name, rdb::encode_payload(kTypeLost, {}), 0, {}, options);
+  }
   if (types::shows_chunks(state, options.now_ms)) {
     return recreate_command(name, types::join_chunks(state), options);
   }

@@ -485,7 +485,7 @@ class DamageTest(DisksTest):
         self.wait_equal(victim, wanted, 60)
         wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copy is whole")
 
-    def test_corrupt_collections_are_quarantined_and_restored(self):
+    def test_corrupt_collections_are_restored(self):
         *others, victim = self.make(3, {"storage-engine": "lmdb"})
         self.cluster.start()
         collections = KnownCollections(victim)
@@ -495,8 +495,9 @@ class DamageTest(DisksTest):
         data = victim.data / "data-lmdb" / "data.mdb"
         data.write_bytes(data.read_bytes().replace(b"old:4", b"rot:4"))
         self.cluster.start()
-        wait_until(lambda: info(victim, "integrity")["quarantined_records"] >= len(collections.keys), 60,
-                   "the damage is found")
+        client_of(others[0]).execute_command("RING", "REPAIR")
+        wait_until(lambda: info(victim, "integrity")["damage_repairs"] >= len(collections.keys), 60,
+                   "the damage is repaired")
         collections.wait_for_replicas([victim])
         wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copies are whole")
         others[0].kill()
@@ -507,6 +508,101 @@ class DamageTest(DisksTest):
             self.assert_values(node, wanted)
         self.wait_equal(victim, wanted, 120)
         self.assertGreater(info(victim, "integrity")["checksum_failures_disk"], 0)
+
+
+class ScrubTest(DisksTest):
+    """LMDB has no checksums of its own, so changing a value in its file damages one record or page."""
+    FIELDS = {b"f%d" % number: b"value-%04d" % number for number in range(5000)}
+
+    def start(self, size, directives=None):
+        nodes = self.make(size, {"storage-engine": "lmdb", "ring-partitions": 16, **(directives or {})})
+        self.cluster.start()
+        client_of(nodes[0]).hset("h", mapping=self.FIELDS)
+        return nodes
+
+    def repair(self, node):
+        """Returns the numbers of repaired and of damaged keys."""
+        rows = [dict(zip(row[::2], row[1::2])) for row in client_of(node).execute_command("RING", "REPAIR")]
+        return tuple(sum(row[name] for row in rows) for name in (b"keys_repaired", b"keys_damaged"))
+
+    def rot(self, *texts_by_node):
+        self.repair(self.cluster.nodes[0])
+        for node in self.cluster.nodes:
+            self.assertEqual(node.stop(), 0)
+        for node, texts in zip(self.cluster.nodes, texts_by_node):
+            data = node.data / "data-lmdb" / "data.mdb"
+            content = data.read_bytes()
+            for text in texts:
+                self.assertTrue(text in content, text)
+                content = content.replace(text, text.upper())
+            data.write_bytes(content)
+        self.cluster.start()
+
+    def trim_log(self, node):
+        """Makes the partition's log drop the entries that hold the values, which rot() would damage too."""
+        for _ in range(3):
+            client_of(node).incr("{h}n")
+            self.repair(node)
+
+    def test_a_different_page_on_each_replica_and_then_one_that_nobody_reads(self):
+        nodes = self.start(3)
+        self.trim_log(nodes[0])
+        self.rot([b"value-0100"], [b"value-2500"], [b"value-4900"])
+        for node in nodes:
+            self.assertEqual(client_of(node).hgetall("h"), self.FIELDS)
+        self.rot([], [b"value-3000"], [])
+        self.assertEqual(self.repair(nodes[0]), (1, 0))
+        self.assertEqual(info(nodes[1], "integrity")["damaged_pages"], 1)
+        self.assertEqual(self.repair(nodes[1]), (0, 0))
+
+    def test_data_without_a_good_copy_is_an_error_until_it_is_overwritten(self):
+        for size in (1, 3):
+            with self.subTest(nodes=size):
+                nodes = self.start(size)
+                client = client_of(nodes[0])
+                client.mset({"{h}a": "first plain value", "{h}b": "second plain value"})
+                client.append("{h}split", b"x" * 20_000 + b"middle of the string" + b"x" * 20_000)
+                self.trim_log(nodes[0])
+                self.rot(*[[b"value-2500", b"plain value", b"middle of the string"]] * size)
+                self.assertEqual(self.repair(nodes[0])[1], 4 * size)
+                for command in ("HGETALL h", "HSET h f2500 v", "GET {h}a", "MGET {h}a", "APPEND {h}b x",
+                                "GET {h}split"):
+                    with self.assertRaisesRegex(redis.ResponseError, "^DAMAGED .* SET", msg=command):
+                        client.execute_command(*command.split())
+                self.assertEqual(client.hget("h", "f1"), self.FIELDS[b"f1"])
+                self.assertEqual(len(client.keys()), 5)
+                self.assertIn("data-lost", str(client.execute_command("RING", "REPORT")))
+                self.assertTrue(client.set("{h}a", "new"))
+                self.assertEqual(client.delete("h", "{h}b", "{h}split"), 3)
+                self.assertEqual(client.mget("{h}a", "{h}b", "h"), [b"new", None, None])
+                self.assertEqual(self.repair(nodes[0])[1], 0)
+
+    def test_the_scrubber_finds_a_value_file_and_a_cached_block_that_rot_while_the_node_runs(self):
+        victim = self.start(3, {"storage-engine": "rocksdb", "storage-engine-setting": ("buffer-bytes", "0")})[1]
+        value = random.randbytes(1_100_000)
+        client_of(victim).set("large", value)
+        self.assertEqual(victim.stop(), 0)
+        self.cluster.start()
+
+        def flip(pattern):
+            path = max((victim.data / "data-rocksdb").glob(pattern), key=lambda one: one.stat().st_size)
+            with path.open("r+b") as file:
+                file.seek(path.stat().st_size // 3)
+                byte = file.read(1)[0]
+                file.seek(-1, 1)
+                file.write(bytes([byte ^ 1]))
+        flip("large-values/*")
+        client_of(victim).config_set("scrub-period-ms", 500)
+        wait_until(lambda: info(victim, "integrity")["damage_repairs"] == 1, 60, "the value is repaired")
+        self.wait_equal(victim, {"large": value}, 60)
+        client_of(victim).config_set("scrub-period-ms", 0)
+        self.assertEqual(client_of(victim).hgetall("h"), self.FIELDS)
+        flip("*.sst")
+        client_of(victim).config_set("scrub-period-ms", 500)
+        wait_until(lambda: "Kept " in victim.log(), 60, "the files are salvaged")
+        self.cluster.settle()
+        self.assertEqual(self.repair(victim)[1], 0)
+        self.assertEqual(client_of(victim).hgetall("h"), self.FIELDS)
 
 
 if __name__ == "__main__":

@@ -88,6 +88,8 @@
   X(keyspace_write_quorum_forgotten, "a bootstrap ignores keyspaces with a smaller W")             \
   X(full_disk_acks, "a node acknowledges writes that its storage engine refused")                  \
   X(quarantine_skips_bootstrap, "a replica with a corrupt record is not bootstrapped again")       \
+  X(patch_unchecked, "a damaged page is replaced by whatever a peer has in its range")             \
+  X(last_record_discarded, "a record that no replica can read is removed")                         \
   X(lost_record_keeps_the_actor, "a replica keeps its actor after losing a record")                \
   X(unanswered_write_resent, "a write sent to an unresponsive peer is also sent to another")       \
   X(minority_decides, "exactly half of the voters count as a majority")                            \

@@ -450,6 +450,7 @@ class DamagedPages : public CatchUp {
       subtree = *child;
     }
     pages_at(node).damaged.insert(subtree.number);
+    world_.peer(node).page_cache().forget(file_at(node), subtree.number);
   }
   OutcomeCode code_of(NodeId node, const Operation& operation) {
     const ClientToken token = submit(node, operation);

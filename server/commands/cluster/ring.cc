@@ -38,7 +38,6 @@ void render_hints(Call& call, session::RingMetrics& metrics) {
     session::write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
     session::write_number_field(reply, "hints", summary.hints);
     session::write_number_field(reply, "bytes", summary.bytes);
-    session::write_number_field(reply, "keys_damaged", summary.keys_damaged);
     session::write_number_field(reply, "oldest_ms", summary.oldest_ms);
   }
 }
@@ -112,6 +111,7 @@ void write_repairs(Call& call, session::RingMetrics& metrics,
     session::write_number_field(reply, "keys_compared", summary.keys_compared);
     session::write_number_field(reply, "keys_repaired", summary.keys_repaired);
     session::write_number_field(reply, "bytes", summary.bytes);
+    session::write_number_field(reply, "keys_damaged", summary.keys_damaged);
   }
 }
 
@@ -346,9 +346,9 @@ constexpr CommandSpec kRingSubcommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
      .since = "0.9.0",
-     .complexity = "O(N) in the number of partitions and differing keys",
-     .summary = "Compares this node's partitions, or one of them, with their other replicas and "
-                "repairs any differences.",
+     .complexity = "O(N) in the size of the stored data",
+     .summary = "Verifies and compares all replicas of this node's partitions, or of one of them, "
+                "and repairs any damage or differences.",
      .syntax = "[partition]",
      .tips = kNondeterministic},
     ring_change("ring|replace", run_ring_replace, -4,

@@ -15,8 +15,10 @@ class OfflineCollections {
   /// `engine` must outlive this object.
   explicit OfflineCollections(plugins::Engine& engine) : reader_(engine) {}
 
-  /// If `state` is a head, replaces it with the collection's full state. Returns false if one of
-  /// its pages is missing or unreadable.
+  /// Returns false if `stored` is a head and one of its pages is missing or unreadable.
+  [[nodiscard]] bool verify(const State& stored);
+
+  /// If `state` is a head, replaces it with the collection's full state. Fails like verify().
   [[nodiscard]] bool expand(State* state);
 
  private:
