@@ -115,13 +115,13 @@ groups:
 
       - alert: KindredDataCorruption
         expr: |
-          increase(kindred_quarantined_records_total[1h]) > 0
-            or (kindred_quarantined_records_total > 0 and kindred_uptime_seconds < 3600)
+          increase(kindred_checksum_failures_disk_total[1h]) > 0
+            or (kindred_checksum_failures_disk_total > 0 and kindred_uptime_seconds < 3600)
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has found damaged records."
+          summary: "{{ $labels.instance }} has found damaged data."
           description: >-
-            The node copies them again from other replicas, if there are any. Check the disk, and replace it
+            The node copies it again from other replicas, if there are any. Check the disk, and replace it
             if this recurs.
 
       - alert: KindredHintsNotDelivered

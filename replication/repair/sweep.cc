@@ -94,7 +94,7 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now
     return true;
   }
   State state;
-  if (entry.record.empty() || !core_.ports.decode(entry.key, entry.record, &state)) {
+  if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return true;  // Leave the corrupt record to DamageRepair.
   }
   core_.topology.drop_flushed(entry.key, state);

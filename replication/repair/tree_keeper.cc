@@ -190,7 +190,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       core_.budget.spend(work(), entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
     State state;
-    if (entry.record.empty() || !core_.ports.decode(entry.key, entry.record, &state)) {
+    if (!core_.ports.decode(entry.key, entry.record, &state)) {
       continue;  // Leave the corrupt record to DamageRepair.
     }
     core_.topology.drop_flushed(entry.key, state);

@@ -337,8 +337,8 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
   // A corrupt record can stay for as long as its peers are down, and must not stop local upkeep.
   const core::IdKind kind = core::TableId::kind_of(token);
   core::ScannedRecords::convert(
-      core_, entries, /*skips_corrupt=*/kind == core::IdKind::kTree || kind == core::IdKind::kSweep,
-      now,
+      core_, entries,
+      /*passes_corrupt=*/kind == core::IdKind::kTree || kind == core::IdKind::kSweep, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         pass_range(token, ok && are_readable, converted, done, later);
       });

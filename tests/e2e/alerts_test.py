@@ -42,7 +42,7 @@ SERIES = {
     "kindred_storage_in_trouble": ("0+0", "1+0"),
     "kindred_disk_free_bytes": ("20+0", "5+0"),
     "kindred_disk_total_bytes": ("100+0", "100+0"),
-    "kindred_quarantined_records_total": ("2+0", "2+0"),
+    "kindred_checksum_failures_disk_total": ("2+0", "2+0"),
     "kindred_uptime_seconds": ("9000+60", "0+60"),
     "kindred_hints_pending": ("0+0", "7+0"),
     'kindred_datacenter_nodes_up peer_datacenter="west"': ("3+0", "0+0"),

@@ -522,6 +522,27 @@ TEST_F(DamagedPages, OutdatedPeerDoesNotFillAGap) {
   expect_everywhere(before);
 }
 
+TEST_F(DamagedPages, ConcurrentWritesSurviveTheRepair) {
+  const State before = stored(1);
+  // Removes every other element before `end`, as a write by `actor`.
+  const auto halved = [&](ActorId actor, size_t first, size_t end) {
+    State state = before;
+    state.context.raise(actor, before.highest_stamp() + 1);
+    size_t index = 0;
+    erase_siblings(state, [&](const Sibling&) { return index++ < end && index % 2 == first; });
+    return state;
+  };
+  const State own = halved(77, 0, 10);
+  const State theirs = halved(78, 1, kMembers);
+  bring(1, own);
+  bring(2, theirs);
+  bring(3, theirs);
+  damage(1, 2500);
+  scrub(1);
+  EXPECT_TRUE(scrub(1).ok);
+  expect_everywhere(merge(own, theirs));
+}
+
 TEST_F(DamagedPages, SamePageEverywhereIsAnErrorUntilTheKeyIsDeleted) {
   const State before = stored(1);
   for (NodeId node = 1; node <= 3; ++node) {

@@ -5,17 +5,16 @@
 namespace kindred::core {
 
 void ScannedRecords::convert(ShardCore& core, std::span<const RangeEntry> stored,
-                             bool skips_corrupt, Now now, Callback then) {
+                             bool passes_corrupt, Now now, Callback then) {
   const auto records = std::make_shared<ScannedRecords>(core, stored, std::move(then));
   bool are_readable = true;
   for (size_t i = 0; i < stored.size(); ++i) {
     if (!records->open(i)) {
       core.store.quarantine(stored[i].key);
-      records->entries_[i].record = {};
       are_readable = false;
     }
   }
-  if (!are_readable && !skips_corrupt) {
+  if (!are_readable && !passes_corrupt) {
     return records->then_(/*ok=*/false, {}, now);
   }
   if (!records->unloaded_.empty()) {

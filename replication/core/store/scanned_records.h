@@ -17,9 +17,9 @@ class ScannedRecords : public std::enable_shared_from_this<ScannedRecords> {
   using Callback = std::function<void(bool ok, std::span<const RangeEntry> entries, Now now)>;
 
   /// Calls `then` during this call, unless a flush has deleted part of a collection, which then has
-  /// to be loaded. Corrupt records are quarantined and make the result fail. With `skips_corrupt`,
-  /// they appear as empty records instead.
-  static void convert(ShardCore& core, std::span<const RangeEntry> stored, bool skips_corrupt,
+  /// to be loaded. Corrupt records are quarantined and make the result fail. With `passes_corrupt`,
+  /// they are passed on instead.
+  static void convert(ShardCore& core, std::span<const RangeEntry> stored, bool passes_corrupt,
                       Now now, Callback then);
 
   ScannedRecords(ShardCore& core, std::span<const RangeEntry> stored, Callback then)
