@@ -254,6 +254,7 @@ TEST(BootstrapConcurrency, LimitsConcurrentPartitions) {
   for (uint16_t partition = 0; partition < kPartitions; ++partition) {
     KeyRef key = Node::key("k");
     key.partition = partition;
+    key.hash += partition;
     node.shard().found_corrupt(key);
   }
   node.pass_ms(5);
