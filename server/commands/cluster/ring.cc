@@ -104,13 +104,14 @@ void write_repairs(Call& call, session::RingMetrics& metrics,
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.repairs.size());
   for (const session::RepairSummary& summary : metrics.repairs) {
-    reply.map(6);
+    reply.map(7);
     session::write_number_field(reply, "partition", summary.partition);
     session::write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
     session::write_number_field(reply, "exchanges", summary.exchanges);
     session::write_number_field(reply, "keys_compared", summary.keys_compared);
     session::write_number_field(reply, "keys_repaired", summary.keys_repaired);
     session::write_number_field(reply, "bytes", summary.bytes);
+    session::write_number_field(reply, "keys_damaged", summary.keys_damaged);
   }
 }
 
@@ -345,9 +346,9 @@ constexpr CommandSpec kRingSubcommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
      .since = "0.9.0",
-     .complexity = "O(N) in the number of partitions and differing keys",
-     .summary = "Compares this node's partitions, or one of them, with their other replicas and "
-                "repairs any differences.",
+     .complexity = "O(N) in the size of the stored data",
+     .summary = "Verifies and compares all replicas of this node's partitions, or of one of them, "
+                "and repairs any damage or differences.",
      .syntax = "[partition]",
      .tips = kNondeterministic},
     ring_change("ring|replace", run_ring_replace, -4,
