@@ -699,7 +699,10 @@ void Replica::read_range(Task& task) {
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
     const bool is_stored = is_decided && core_.storage.accepts_writes();
-    if (!is_stored && core::TableId::kind_of(task.range.id) == core::IdKind::kBootstrap) {
+    // An undecided entry may hold an acknowledged key that no other source of a scan has.
+    if (core::TableId::kind_of(task.range.id) == core::IdKind::kBootstrap
+            ? !is_stored
+            : !is_decided && !core_.config.quorum.is_sloppy()) {
       return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
     }
     core_.ports.read_range(task.range, task.id);

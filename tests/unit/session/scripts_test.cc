@@ -90,6 +90,7 @@ TEST_F(ScriptsTest, LaterCommandsDoNotPassAScriptThatIsRolledBack) {
 }
 
 TEST_F(ScriptsTest, APipelinedTransactionFallsBackInOrder) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
   receive(session_, multi_of({"SET a 1", "SET b 1"}) + multi_of({"INCR a", "INCR b"}));
   EXPECT_EQ(in_flight(), 1U);
   fail_next(OutcomeCode::kKeyInDoubt);
@@ -104,6 +105,8 @@ TEST_F(ScriptsTest, OnlyTransactionsOfReadsAndMergeableWritesRunWithoutAMajority
     fail_next(code);
     return serve_all().find("*2") != std::string::npos;
   };
+  EXPECT_FALSE(falls_back("SET b 1")) << "Redis commands are not sloppy by default";
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
   for (const char* command : {"SET b nx EX 5", "ZADD z CH 1 nx", "HDEL h f", "DEL b c", "GET b"}) {
     EXPECT_TRUE(falls_back(command)) << command;
   }
@@ -111,8 +114,18 @@ TEST_F(ScriptsTest, OnlyTransactionsOfReadsAndMergeableWritesRunWithoutAMajority
     EXPECT_FALSE(falls_back(command)) << command;
   }
   EXPECT_FALSE(falls_back("SET b 1", OutcomeCode::kNoQuorumWrite));
-  worker_.settings().sloppy_quorum = SloppyQuorum::kNo;
-  EXPECT_FALSE(falls_back("SET b 1"));
+}
+
+TEST_F(ScriptsTest, ASloppyTransactionIsRefusedAsAWholeIfAKeyCannotBeServed) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
+  receive(session_, multi_of({"SADD done x", "SREM todo x"}));
+  fail_next(OutcomeCode::kNoReplicas);
+  worker_.hub().begin_iteration();
+  worker_.hub().resume();
+  ASSERT_EQ(in_flight(), 2U);
+  fail_next(OutcomeCode::kNoQuorumRead);
+  EXPECT_THAT(serve_all(), testing::HasSubstr("+QUEUED\r\n-NOREPLICAS"));
+  EXPECT_EQ(run(line("EXISTS done")), ":0\r\n");
 }
 
 TEST_F(ScriptsTest, ProceduresOverlapIfTheyAreDisjointOrHaveTheSameHome) {
@@ -187,7 +200,13 @@ TEST_F(ScriptsTest, AScriptWithoutDeclaredKeysGoesToTheLeaderOfItsFirstKey) {
   EXPECT_EQ(asked()[0].key, "{t}a");
 }
 
-TEST_F(ScriptsTest, WithoutAMajorityOnlyReadsAndPerKeyCommandsFallBack) {
+TEST_F(ScriptsTest, WithoutAMajorityOnlySloppyReadsAndPerKeyCommandsFallBack) {
+  for (const char* command : {"MSET {t}a 1 {t}b 2", "MGET {t}a {t}b", "SUNION a b"}) {
+    receive(session_, line(command));
+    fail_next(OutcomeCode::kKeyInDoubt);
+    EXPECT_THAT(serve_all(), StartsWith("-TRYAGAIN")) << command;
+  }
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
   receive(session_, line("MSET {t}a 1 {t}b 2") + line("INCR {t}b"));
   fail_next(OutcomeCode::kNoReplicas);
   EXPECT_EQ(serve_all(), "+OK\r\n:3\r\n");
@@ -225,11 +244,12 @@ TEST_F(ScriptsTest, TransactionsThatPublishAreInFlightTogether) {
   EXPECT_EQ(worker_.service().spread_messages().size(), 2U);
 }
 
-TEST_F(ScriptsTest, WaitIsAboutTheLastWriteThatWasSent) {
-  run(line("MSET {t}a 1 {t}b 2") + line("MGET {t}a {t}c"));
-  EXPECT_EQ(session_.write_history().writes().back().key, "{t}b");
-  run(line("MSET {t}a 1 {t}b 2") + line("SET b 1"));
-  EXPECT_EQ(session_.write_history().writes().back().key, "b");
+TEST_F(ScriptsTest, WaitCoversEveryKeyOfATransaction) {
+  run(multi_of({"SET a 1", "SET b 1", "SET {b}c 1", "GET d"}));
+  session::WriteHistory& history = session_.write_history();
+  ASSERT_EQ(history.writes().size(), 1U);
+  EXPECT_EQ(history.writes().back().key, "{b}c");
+  EXPECT_EQ(history.watermarks().size(), 2U);
 }
 
 TEST_F(ScriptsTest, AClientIsNotRefusedBecauseOfItsOwnScript) {

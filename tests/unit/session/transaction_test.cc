@@ -213,7 +213,7 @@ TEST_F(LongTransactionTest, RunsToItsEndWhileTheNodeStops) {
             "was applied\r\n"
             "-TRYAGAIN the node is stopping, nothing was applied\r\n+PONG\r\n");
   answer_all();
-  ASSERT_EQ(asked(), 11U);
+  ASSERT_EQ(asked(), 20U) << "WAIT asks about each key";
   EXPECT_FALSE(worker_.hub().sessions().any_unfinished())
       << "WAIT without an end would be one for the stop";
   EXPECT_TRUE(sent(session_).ends_with("+OK\r\n:0\r\n"));
