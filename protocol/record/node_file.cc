@@ -18,6 +18,8 @@ constexpr uint16_t kNodeFileVersion = 7;
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
+constexpr uint8_t kMemberIsLeaving = 1;  // The bits in a member's flag byte.
+constexpr uint8_t kMemberIsReplacement = 2;
 
 void write_address(ByteWriter& writer, const membership::Address& address) {
   writer.sized(address.host);
@@ -425,7 +427,12 @@ void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
   }
   RingFields ring = read_ring(reader);
   for (membership::Member& member : cluster->members) {
-    member.is_leaving = reader.boolean();
+    const uint8_t flags = reader.u8();
+    member.is_leaving = (flags & kMemberIsLeaving) != 0;
+    member.is_replacement = (flags & kMemberIsReplacement) != 0;
+    if (flags > (kMemberIsLeaving | kMemberIsReplacement)) {
+      reader.fail();
+    }
   }
   cluster->moves = read_moves(reader);
   cluster->epochs = read_epochs(reader, ring.partition_count);
@@ -460,7 +467,8 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   }
   write_ring(writer, cluster.ring);
   for (const membership::Member& member : cluster.members) {
-    writer.boolean(member.is_leaving);
+    writer.u8((member.is_leaving ? kMemberIsLeaving : 0) |
+              (member.is_replacement ? kMemberIsReplacement : 0));
   }
   write_moves(writer, cluster.moves);
   write_epochs(writer, cluster.epochs);

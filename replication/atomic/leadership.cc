@@ -20,7 +20,8 @@ constexpr uint64_t kCleanupTickUs = 50'000;
 bool may_overflow(const LogRecord& record) {
   const LogPosition& base = record.base.position;
   const Term entry_term = record.entry != nullptr ? record.entry->position.term : 0;
-  return std::max({record.promise.term, entry_term, base.term, base.index}) > UINT64_MAX / 2;
+  return std::max({record.promise.term, entry_term, base.term, base.index, record.gap.end.term}) >
+         UINT64_MAX / 2;
 }
 
 bool has_effects(std::span<const SharedEntry> entries) {

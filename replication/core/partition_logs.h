@@ -27,13 +27,14 @@ class PartitionLogs {
     LogIndex through = 0;
 
     /// True if a two-phase transaction is prepared on the key. Reads must wait for it, because it
-    /// may already have committed in other partitions.
+    /// may already have committed in other partitions. It is also true if this replica has dropped
+    /// a write of the key, whose outcome it does not know either.
     bool is_prepared = false;
-    uint64_t key_hash = 0;  // The hash of the key being read, or 0 for all keys.
+    KeyRef key = {};  // A view of the key being read. Its hash is 0 in a wait for all keys.
 
     explicit operator bool() const { return through != 0 || is_prepared; }
     Pending ignoring_prepared_if(bool ignores) const {
-      return {partition, through, is_prepared && !ignores, key_hash};
+      return {partition, through, is_prepared && !ignores, key};
     }
   };
   /// The callback of wait(). `is_decided` is false if the wait was abandoned, because no leader

@@ -57,6 +57,9 @@ struct ShardCore {
   uint32_t measured_clock_error_ms = 0;  // The latest value of ClusterClock::error_ms().
   /// False until the cluster clock is synchronised. The node coordinates no requests before then.
   bool knows_time = true;
+  /// False while the cluster configuration lists another data directory for this node. Its replicas
+  /// then take no part in their partitions, because that directory may still be in use.
+  bool is_admitted = true;
   bool draining = false;  // True during shutdown, when new requests are refused.
   /// If true, this node coordinates only requests that no other replica can take.
   bool yields = false;

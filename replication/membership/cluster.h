@@ -42,6 +42,9 @@ struct Member {
   bool is_leaving = false;
   /// The name of the member's data centre. Members without one form a single unnamed data centre.
   std::string datacenter = {};
+  /// True from the admission of a new data directory until the member has bootstrapped all its
+  /// replicas. Meanwhile some of their peers may not have rejected the former directory.
+  bool is_replacement = false;
   friend bool operator==(const Member&, const Member&) = default;
 };
 

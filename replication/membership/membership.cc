@@ -221,10 +221,11 @@ void Membership::on(const Address& from, const AddressUpdate& update, LocalTime 
     ++metrics_.foreign_messages;
     return;
   }
-  addresses_.receive(from, update, now);
-  if (liveness_.find(update.sender.node) == nullptr) {
+  if (const Member* listed = self_.config().find_member(update.sender.node);
+      listed == nullptr || listed->directory != update.sender.directory) {
     sync_.reconcile_with_unlisted(from, update.config, now);
   }
+  addresses_.receive(from, update, now);
 }
 
 void Membership::on_moved(std::span<const NodeId> members, LocalTime now) {
@@ -264,11 +265,14 @@ void Membership::link_refused(const Address& address, LocalTime now) {
   }
 }
 
-void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime /*now*/) {
+void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime now) {
   liveness_.set_bootstrapped(is_bootstrapped);
   if (is_running_member() && is_bootstrapped == store_.record().replicas_bootstrapping) {
     store_.record().replicas_bootstrapping = !is_bootstrapped;
     store_.persist();
+    if (self_.config().find_member(self_.id())->is_replacement) {
+      proposer_.propose(now);
+    }
   }
 }
 
@@ -328,9 +332,6 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
     // The secrets let the node become that member, so it must not get them while the member runs.
     const bool has_address = listed->peer_address == hello.member.peer_address;
     sync_.offer_config(from, has_address || liveness_.is_unreachable(listed->id));
-    if (has_address) {
-      admissions_.note_directory(listed->id, hello.sender.directory, now);
-    }
     return;
   }
   sync_.offer_config(from, false);
@@ -470,6 +471,10 @@ void Membership::member_heartbeat(LocalTime now) {
   if (census_.take_deadlock()) {
     ports_.log(LogLevel::kWarning, "The cluster has lost its majority: " + census_.advice());
   }
+  const std::string wait = census_.why_replacement_waits(*self_.config().find_member(self_.id()));
+  if (std::exchange(logged_wait_, wait) != wait && !wait.empty()) {
+    ports_.log(LogLevel::kWarning, "This node does not count towards quorums yet: " + wait);
+  }
   moves_.report_progress(now);
   clock_sync_.update_cluster_clock(now);
   clock_sync_.await_time(now);
@@ -560,13 +565,14 @@ void Membership::set_read_quorum(uint32_t read_quorum, LocalTime now) {
   moves_.set_read_quorum(read_quorum, is_running_member(), now);
 }
 
-// Updates this node's member entry from its startup settings.
+// Updates this node's member entry from its startup settings and the state of its replicas.
 void Membership::refresh_self(ClusterConfig* next) const {
   const auto self = std::ranges::find(next->members, self_.id(), &Member::id);
   if (self != next->members.end()) {
     self->name = store_.record().name;
     self->zone = settings_.zone;
     self->weight = settings_.weight;
+    self->is_replacement = self->is_replacement && store_.record().replicas_bootstrapping;
     set_datacenter(self->id, settings_.datacenter, next);
   }
 }

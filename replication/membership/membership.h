@@ -123,6 +123,8 @@ class Membership {
   /// reported its clocks. The node falls back to its saved offset after kTimeAwaitedUs, or
   /// immediately if there are fewer than three members.
   bool knows_time() const { return clock_sync_.knows_time(); }
+  /// Returns whether the installed configuration lists this node's data directory.
+  bool is_admitted() const { return self_.is_voter(); }
   /// Returns which members can vote. This node must be a member.
   const VoterCensus& voters() const { return census_; }
   /// Returns the recently seen nodes that are waiting to join.
@@ -180,6 +182,7 @@ class Membership {
   MembershipMetrics metrics_;
   ConfigVersion version_;  // The version of the installed configuration.
   uint64_t next_heartbeat_us_ = 0;
+  std::string logged_wait_;    // The last result of why_replacement_waits() for this node.
   std::set<NodeId> stopping_;  // The members that have announced a shutdown, possibly this one.
 
   RecordStore store_;

@@ -203,7 +203,9 @@ NodeId ReplicaBootstrap::next_source(uint16_t partition, const PartitionBootstra
 }
 
 void ReplicaBootstrap::tick(Now now) {
-  if (!core_.topology.has_cluster() || !active()) {
+  // The sources must have rejected this node's former directory, or it could still form a majority
+  // with them. They have if they share a partition epoch in which this directory is admitted.
+  if (!core_.topology.has_cluster() || !core_.is_admitted || !active()) {
     return;
   }
   if (pending_scan_ || core_.replicas.has_new_bootstrap) {

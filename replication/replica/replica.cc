@@ -56,8 +56,9 @@ Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch the
     return theirs < mine ? Agreement::kStale : Agreement::kBehind;
   }
   const core::LocalReplica& replica = core_.replicas.at(partition);
-  return replica.is_assigned() && replica.missed_round == 0 ? Agreement::kSame
-                                                            : Agreement::kNotHeld;
+  return replica.is_assigned() && replica.missed_round == 0 && core_.is_admitted
+             ? Agreement::kSame
+             : Agreement::kNotHeld;
 }
 
 Replica::Task& Replica::make_task(Task::Kind kind, NodeId from) {

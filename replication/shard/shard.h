@@ -70,6 +70,9 @@ class Shard {
   /// gets a new writer id.
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
                    core::ReplicaState initial_replica_state, Now now);
+  /// Reports whether that configuration lists this node's data directory. Call it right after
+  /// set_cluster().
+  void set_admitted(bool is_admitted) { core_.is_admitted = is_admitted; }
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);

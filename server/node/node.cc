@@ -394,8 +394,10 @@ void Node::cluster_changed(const membership::ClusterConfig* before, bool replica
   }
   const core::ReplicaState initial = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
                                                             : core::ReplicaState::kBootstrapped;
-  workers_.run_on_all([this, is_first, initial, view = views_.reset()](worker::Worker& worker) {
+  workers_.run_on_all([this, is_first, initial, is_admitted = membership_.state().is_admitted(),
+                       view = views_.reset()](worker::Worker& worker) {
     worker.set_cluster(view, initial);
+    worker.driver()->shard().set_admitted(is_admitted);
     if (is_first) {
       run_startup_scan(worker);
     }

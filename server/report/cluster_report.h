@@ -18,7 +18,9 @@ struct Observation {
   std::string own_name;
   std::string why_not_member;
   std::string why_no_majority;  // Advice on how to regain a majority, or empty if there is one.
-  uint64_t time_ms = 0;         // The cluster time in Unix milliseconds.
+  /// The members whose new data directory cannot count towards quorums yet, with the reasons.
+  std::map<std::string, std::string> waiting_replacements;
+  uint64_t time_ms = 0;  // The cluster time in Unix milliseconds.
   core::QuorumDefaults quorum;
   health::Reports live;  // The last known condition of each member that is considered up.
   std::map<NodeId, uint64_t> silent_ms;  // The time since each member was last heard from, if ever.

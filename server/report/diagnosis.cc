@@ -390,6 +390,27 @@ Finding check_majority(const ClusterReport& report) {
       .nodes = names_where(report, is_in_state<NodeState::kDown>)};
 }
 
+Finding check_replacements(const ClusterReport& report) {
+  Names names;
+  std::string remedy;
+  for (const auto& [name, why] : report.observed().waiting_replacements) {
+    names.push_back(name);
+    remedy = remedy.empty() ? fmt::format("Node {} waits because {}.", name, why) : remedy;
+  }
+  if (names.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "replacement-waiting",
+      .severity = Severity::kWarning,
+      .title = nodes_sentence(names, "waits", "wait", "to replace an old data directory"),
+      .effect =
+          "Such a node does not count towards quorums while the old directory "
+          "could still be part of a majority.",
+      .remedy = remedy,
+      .nodes = names};
+}
+
 // The members need a few seconds to find a node that has just started.
 Finding check_links(const ClusterReport& report) {
   const auto is_settled = [](const NodeSummary& node) {
@@ -578,7 +599,7 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
     }
   };
   for (const auto check : {check_membership, check_partitions, check_down_sites, check_down_nodes,
-                           check_majority, check_placement}) {
+                           check_majority, check_replacements, check_placement}) {
     add(check(report));
   }
   for (const NodeRule& rule : kNodeRules) {

@@ -5,6 +5,7 @@ import unittest
 
 from harness.clients import connect
 from harness.cluster import Cluster, redis_cli
+from harness.network_partitions import PartitionableCluster
 from harness.wait import wait_until
 
 KEYS = [f"key:{number}" for number in range(50)]
@@ -112,3 +113,36 @@ class AddressesTest(unittest.TestCase):
         self.assertIn(f"is already running at 127.0.0.1:{original.peer_port}", copy.log())
         self.assertTrue(original.alive())
         self.start_and_check()
+
+
+class ReplacementTest(unittest.TestCase):
+    def test_a_replaced_node_that_still_runs_never_completes_a_majority(self):
+        cluster = PartitionableCluster(3, {"ring-partitions": "4"})
+        self.addCleanup(cluster.destroy)
+        cluster.start()
+        first, second, old = cluster.nodes
+        self.assertEqual(redis_cli(old.port, "INCR", "count"), "1")
+        new = cluster.add_node()
+        new.set_option("node-name", old.name)
+        cluster.isolate([old])
+        new.start()
+        new.wait_ready()
+        wait_until(lambda: redis_cli(new.port, "RING", "TRANSFERS") == "", WAIT_S, "the new node has the data")
+        second.kill()
+        cluster.isolate([second, old])
+        second.start()
+
+        wait_until(lambda: redis_cli(first.port, "SET", "lock", "first", "NX") in ("OK", ""), WAIT_S,
+                   "the new node completes a majority")
+        self.assertEqual(old.wait_for_exit(), 1)
+        second.wait_ready()
+        self.assertRegex(redis_cli(second.port, "SET", "lock", "second", "NX"), "^NOREPLICAS")
+        cluster.isolate([old])
+        old.start()
+        self.assertEqual(old.wait_for_exit(), 1)
+        self.assertIn("another data directory has replaced this one", old.log())
+        cluster.nodes.remove(old)
+        cluster.heal()
+        cluster.settle()
+        self.assertEqual(redis_cli(second.port, "INCR", "count"), "2")
+        self.assertEqual(redis_cli(second.port, "GET", "lock"), "first")

@@ -92,6 +92,8 @@ class LostNodesTest(unittest.TestCase):
         with self.runbook("The disks were replaced") as steps:
             steps.start(replaced)
             self.survivor.wait_for_log("run RING RECOVER", 30)
+            replaced[0].wait_for_log("does not count towards quorums yet", 30)
+            self.assertIn("replacement-waiting", redis_cli(self.survivor.port, "RING", "REPORT"))
             for refused in (["FLUSHALL"], ["RING", "LEAVE", "node-2"]):
                 self.assertEqual(self.advised_command(self.survivor, *refused), ["RING", "RECOVER"])
             steps.run()

@@ -181,6 +181,12 @@
   X(overtaken_set_repeated, "the coordinator writes an overtaken SET again")                       \
   X(observed_set_repeated, "the leader repeats a SET that an entry has read")                      \
   X(get_ignores_pending, "a read does not wait for an undecided entry")                            \
+  X(gap_not_stored, "a restart forgets that the replica skipped log entries")                      \
+  X(gap_closed_unmerged, "a replica that skipped entries is trusted before it has merged")         \
+  X(unadmitted_replica_answers, "a new data directory answers before its readmission")             \
+  X(readmission_keeps_epochs, "replicas do not reject a replaced data directory")                  \
+  X(replaced_directory_continues, "a replaced directory installs its successor's configuration")   \
+  X(replaced_majority_admitted, "a majority of a partition is replaced without the operator")      \
   X(truncated_before_applied, "an entry is dropped before a majority has applied it")              \
   X(recovering_replica_votes, "a replica that lost data counts towards a majority")                \
   X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \

@@ -34,6 +34,75 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   EXPECT_EQ(read(3), "1");
 }
 
+/// Node 3 has acknowledged a write, and has had to discard its entry without applying it.
+class SkippedEntries : public LeaderRules {
+ protected:
+  SkippedEntries() {
+    world_.drops = [](NodeId, NodeId to, const Message& message) {
+      return to == 3 && !carries_entries(message);
+    };
+    run(1, increment());
+    take_down(3);
+    advance_epoch();
+    configure_quorum({});
+    run(1, increment(kOther));
+    advance_epoch();
+    run(1, increment(kOther));
+    pass_ms(1000);
+    configure_quorum({.read = 1, .write = 3});
+    heal();
+    world_.drops = [](NodeId, NodeId, const Message& message) {
+      return std::holds_alternative<TreeFetch>(message);
+    };
+    pass_ms(1000);
+    EXPECT_TRUE(stored(3).never_written());
+  }
+};
+
+TEST_F(SkippedEntries, AreVerifiedForAsLongAsAntiEntropyFails) {
+  pass_ms(30'000);
+  EXPECT_EQ(read(3), "1");
+}
+
+TEST_F(SkippedEntries, AreVerifiedAfterARestart) {
+  world_.restart(3);
+  EXPECT_EQ(read(3), "1");
+}
+
+TEST_F(SkippedEntries, FailOnlyReadsOfTheirKeysWithoutAMajority) {
+  take_down(3);
+  EXPECT_NE(await(submit(3, get())).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3, 2), "5");
+}
+
+TEST_F(SkippedEntries, AreFetchedAfterARestartAndThenForgotten) {
+  world_.restart(3);
+  heal();
+  pass_ms(10'000);
+  world_.restart(3);
+  take_down(3);
+  EXPECT_EQ(read(3), "1");
+  EXPECT_EQ(read(3, kOther), "2");
+}
+
+TEST_F(LeaderRules, ReplacementTakesNoPartBeforeItIsAdmitted) {
+  configure_quorum({});
+  run(1, increment());
+  restart_with_empty_disk(3);
+  shard(3).set_admitted(false);
+  pass_ms(3000);
+  EXPECT_FALSE(shard(3).transfers().empty());
+  // The replica must not even help another replacement to finish.
+  restart_with_empty_disk(2);
+  pass_ms(10'000);
+  EXPECT_EQ(shard(2).transfers().size(), exchange_test::kPartitions);
+  EXPECT_NE(await(submit(1, increment())).code, OutcomeCode::kOk);
+  advance_epoch();
+  shard(3).set_admitted(true);
+  EXPECT_TRUE(
+      run_until([&] { return shard(2).transfers().empty() && shard(3).transfers().empty(); }));
+}
+
 TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
   shard(1).set_alive(5, false, world_.now);
   const membership::Member member = world_.cluster_config.members.back();

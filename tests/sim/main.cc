@@ -248,6 +248,7 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
                                              "disk_trouble",
                                              "flush",
                                              "wiped",
+                                             "outcast_replaced",
                                              "restored",
                                              "crash",
                                              "machine_crash",

@@ -240,13 +240,12 @@ void LogApplier::start_over() {
   }
 }
 
-bool LogApplier::skip_through(LogIndex index) {
+void LogApplier::skip_through(LogIndex index) {
   const size_t skipped = std::erase_if(
       items_, [index](const Item& item) { return item.entry->position.index <= index; });
   if (skipped > 0) {
     start_over();
   }
-  return skipped > 0;
 }
 
 }  // namespace kindred::atomic

@@ -22,9 +22,8 @@ class LogApplier {
   /// missing data is fetched from `leader`.
   void run(NodeId leader, Now now);
   void on_stored(StoreToken token, bool ok);
-  /// Discards the entries up to `index`, even if they are not applied. Returns true if there were
-  /// any.
-  bool skip_through(LogIndex index);
+  /// Discards the entries up to `index`, even if they are not applied.
+  void skip_through(LogIndex index);
 
   /// These return the index of the first entry whose writes are not yet visible in storage, or not
   /// yet durable, respectively. They return nullopt if there is no such entry.

@@ -17,6 +17,7 @@ namespace kindred::atomic {
 namespace {
 
 constexpr uint8_t kLogRecordFormat = 5;
+constexpr uint8_t kLogRecordFormatWithGap = 6;
 /// A dummy writer id for the siblings of a log record, whose dots serve only to keep them in order.
 constexpr ActorId kLogRecordActor = 1;
 /// This marker is written instead of a value's length if the value is stored in a separate sibling.
@@ -27,10 +28,10 @@ class LogRecordWriter {
   template <typename T>
   using Of = const T;
 
-  LogRecordWriter() {
+  explicit LogRecordWriter(bool has_gap) {
     constexpr size_t kUsualBytes = 512;
     bytes_.reserve(kUsualBytes);
-    types::put(&bytes_, kLogRecordFormat);
+    types::put(&bytes_, has_gap ? kLogRecordFormatWithGap : kLogRecordFormat);
   }
 
   void operator()(const auto&... values) { (write(values), ...); }
@@ -86,8 +87,10 @@ class LogRecordReader {
 
   /// There must be at least one sibling.
   explicit LogRecordReader(const Siblings& siblings)
-      : bytes_(siblings.back().value.bytes()), large_(siblings.data(), siblings.size() - 1) {
-    bytes_.expect(bytes_.take<uint8_t>() == kLogRecordFormat);
+      : bytes_(siblings.back().value.bytes()),
+        large_(siblings.data(), siblings.size() - 1),
+        format_(bytes_.take<uint8_t>()) {
+    bytes_.expect(format_ == kLogRecordFormat || has_gap());
   }
 
   void operator()(auto&... values) { (read(values), ...); }
@@ -104,6 +107,7 @@ class LogRecordReader {
     }
   }
 
+  bool has_gap() const { return format_ == kLogRecordFormatWithGap; }
   bool has_more() const { return bytes_.ok() && !bytes_.at_end(); }
   bool is_complete() const { return bytes_.ok() && bytes_.at_end() && large_.empty(); }
 
@@ -129,13 +133,18 @@ class LogRecordReader {
 
   types::PackedDecoder bytes_;
   std::span<const Sibling> large_;  // The siblings with large values that have not been read yet.
+  uint8_t format_;
 };
 
 }  // namespace
 
 State encode_log_record(const LogRecord& record) {
-  LogRecordWriter writer;
+  const bool has_gap = record.gap != GapMark{};
+  LogRecordWriter writer(has_gap);
   writer(record.serial, record.promise, record.base);
+  if (has_gap) {
+    writer(record.gap.end, record.gap.has_dropped_writes);
+  }
   if (record.entry != nullptr) {
     writer(*record.entry);
   }
@@ -149,6 +158,9 @@ std::optional<LogRecord> decode_log_record(const State& state) {
   LogRecordReader reader(state.siblings);
   LogRecord record;
   reader(record.serial, record.promise, record.base);
+  if (reader.has_gap()) {
+    reader(record.gap.end, record.gap.has_dropped_writes);
+  }
   if (reader.has_more()) {
     auto entry = std::make_shared<LogEntry>();
     reader(*entry);

@@ -8,6 +8,17 @@
 
 namespace kindred::atomic {
 
+/// Records that a replica has skipped log entries and has not fetched their writes yet (see
+/// LogGap). The default value means that it has not.
+struct GapMark {
+  /// Once the log is committed up to here, each skipped write is in the stores of a majority or in
+  /// a later entry of this log.
+  LogPosition end;
+  bool has_dropped_writes = false;  // True if the replica had stored some of those entries.
+
+  friend bool operator==(const GapMark&, const GapMark&) = default;
+};
+
 /// One stored record of a partition's log (docs/design/formats.md). Every record includes the
 /// replica's current vote (`promise`) and the log's truncation point (`base`), so that appending an
 /// entry takes only one write.
@@ -16,7 +27,8 @@ struct LogRecord {
   uint64_t serial = 0;
   TermPromise promise;
   LogBase base;
-  SharedEntry entry;  // The log entry, or null if the record only updates the fields above.
+  SharedEntry entry;  // The log entry, or null if the record only updates the other fields.
+  GapMark gap = {};
 };
 
 /// Wraps the record in a State, which is the only thing that engines store. Large values are shared

@@ -231,7 +231,7 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   }
 }
 
-void LogReplica::send_progress(Now now) {
+void LogReplica::send_progress() {
   const core::ShardCore& core = context_.core;
   const ReplicatedLog& entries = log_.entries();
   following_.received = std::min(following_.received, entries.last().index);
@@ -246,9 +246,6 @@ void LogReplica::send_progress(Now now) {
                   log_.is_suitable_leader(), core.config.engine_can_sync, following_.probe,
                   following_.received, stored, std::min(log_.durably_applied(), stored),
                   entries.base().position.index});
-  if (log_.can_execute() && log_.take_gap()) {
-    context_.exchange(log_.partition(), log_.promise().leader, now, {});
-  }
 }
 
 void LogReplica::on_append_reply(NodeId from, const AppendReply& reply, Now now) {
@@ -283,13 +280,14 @@ void LogReplica::run(Now now) {
   } else {
     log_.apply(now);
   }
+  log_.close_gap(now);
   log_.save();
   if (log_.promise().leader != context_.core.self &&
       log_.promise().epoch == context_.core.topology.epoch(log_.partition())) {
     if (owed_vote_ && log_.is_promise_durable()) {
       send_vote();
     }
-    send_progress(now);
+    send_progress();
   }
   if (log_.has_waiters()) {
     log_.release_waiters(context_.locator.is_leaderless(log_.partition(), now), now);
@@ -311,10 +309,10 @@ void LogReplica::watch_leader(Now now) {
 
 void LogReplica::tick(Now now) {
   log_.watch_disk(now);
-  log_.unverified_keys().expire(now);
   if (leader_) {
     leader_->tick(now);
-  } else if (!log_.entries().empty() && is_majority_up(context_.core, log_.partition())) {
+  } else if ((!log_.entries().empty() || log_.awaits_gap_end()) &&
+             is_majority_up(context_.core, log_.partition())) {
     watch_leader(now);
   }
 }
@@ -348,11 +346,11 @@ core::PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
       through = entry.position.index;
     }
   });
-  bool is_prepared = key != nullptr && log_.unverified_keys().contains(key->hash);
+  bool is_prepared = key != nullptr && log_.gap().is_suspect(key->hash);
   log_.for_each_prepared([&](const PrepareRecord& record) {
     is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
   });
-  return {log_.partition(), through, is_prepared, key != nullptr ? key->hash : 0};
+  return {log_.partition(), through, is_prepared, key != nullptr ? *key : KeyRef{}};
 }
 
 bool LogReplica::acks_as_leader() const {

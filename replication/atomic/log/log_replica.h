@@ -81,7 +81,7 @@ class LogReplica {
   FindLeaderReply own_leadership() const;
   bool probe_leader(NodeId candidate, Now now);
   void send_vote();
-  void send_progress(Now now);
+  void send_progress();
   void watch_leader(Now now);
 
   LogContext& context_;

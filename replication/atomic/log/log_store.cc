@@ -63,7 +63,7 @@ void LogStore::mirror(const ReplicatedLog& log) {
   }
 }
 
-void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
+void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const GapMark& gap) {
   found_.clear();
   mirror(log);
   // A write that completes synchronously may remove elements of `entries_` and invalidate
@@ -73,12 +73,13 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
   };
   for (auto next = next_unwritten(); next != entries_.end(); next = next_unwritten()) {
     next->serial = ++last_serial_;
-    if (!write(next->slot, {last_serial_, promise, log.base(), next->entry})) {
+    if (!write(next->slot, {last_serial_, promise, log.base(), next->entry, gap})) {
       return;
     }
   }
-  if (written_.promise != promise || (log.empty() && written_.base != log.base())) {
-    static_cast<void>(write(kHeaderSlot, {++last_serial_, promise, log.base(), nullptr}));
+  if (written_.promise != promise || written_.gap != gap ||
+      (log.empty() && written_.base != log.base())) {
+    static_cast<void>(write(kHeaderSlot, {++last_serial_, promise, log.base(), nullptr, gap}));
   }
 }
 
@@ -86,7 +87,7 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
 /// case the next save() tries again.
 bool LogStore::write(uint32_t slot, const LogRecord& record) {
   core::ShardCore& core = context_.core;
-  written_ = {record.serial, record.promise, record.base, nullptr};
+  written_ = {record.serial, record.promise, record.base, nullptr, record.gap};
   const StoreToken token = context_.make_token(core::IdKind::kLog, partition_);
   const Durability durability =
       record.entry != nullptr ? context_.durability_of(*record.entry) : core.config.durability;

@@ -21,14 +21,14 @@ class LogStore {
   /// Adds a record that was found in storage at startup. Returns the log rebuilt from all records
   /// added so far.
   ReplicatedLog restore(uint32_t slot, LogRecord record);
-  /// Starts writing the parts of `log` and `promise` that are not stored yet, and retries failed
-  /// writes.
-  void save(const ReplicatedLog& log, const TermPromise& promise);
+  /// Starts writing whatever is not stored yet, and retries failed writes.
+  void save(const ReplicatedLog& log, const TermPromise& promise, const GapMark& gap);
   void on_stored(StoreToken token, bool ok);
   /// Removes all records, because this node no longer holds the partition.
   void erase_all();
 
   const TermPromise& durable_promise() const { return durable_.promise; }
+  const GapMark& durable_gap() const { return durable_.gap; }
   /// Returns the position of the last log entry that would survive a restart.
   LogPosition durable_last() const;
   /// Returns true if a stored entry writes the key, so that the write could be replayed after a

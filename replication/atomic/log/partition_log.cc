@@ -15,8 +15,10 @@ namespace {
 /// up later by anti-entropy.
 constexpr size_t kLogBacklogMax = 512;
 
-LogIndex last_index_of(const AppendRequest& other) {
-  return std::max<LogIndex>(other.committed, other.previous.index + other.entries.size());
+/// Returns a position that a commit reaches once all of the other log is committed or discarded.
+LogPosition end_of(const AppendRequest& other) {
+  return {other.term,
+          std::max<LogIndex>(other.committed, other.previous.index + other.entries.size())};
 }
 
 }  // namespace
@@ -26,7 +28,7 @@ bool PartitionLog::is_recovering() const {
 }
 
 bool PartitionLog::is_writable() const {
-  return context_.core.storage.accepts_writes() &&
+  return context_.core.storage.accepts_writes() && context_.core.is_admitted &&
          context_.core.replicas.at(partition_).missed_round == 0 &&
          store_.pending_writes() < kLogBacklogMax;
 }
@@ -61,6 +63,7 @@ void PartitionLog::restore(uint32_t slot, LogRecord record) {
   }
   entries_ = store_.restore(slot, std::move(record));
   promise_ = store_.durable_promise();
+  gap_.restore(store_.durable_gap());
 }
 
 void PartitionLog::make_promise(Term term, NodeId leader) {
@@ -113,8 +116,20 @@ void PartitionLog::start_from(const LogBase& base) {
   applier_.skip_through(entries_.last().index);
   entries_ = ReplicatedLog(base);
   transactions_ = {};
-  has_gap_ = true;
   std::ranges::for_each(waiters_, &Waiter::give_up_on_prepared);
+}
+
+void PartitionLog::open_gap(const GapMark& mark) {
+  gap_.open(mark);
+  for (Waiter& waiter : waiters_) {
+    require_check(waiter);
+  }
+}
+
+void PartitionLog::close_gap(Now now) {
+  if (gap_.is_open() && !awaits_gap_end() && can_execute()) {
+    gap_.synchronise(promise_.leader, now);
+  }
 }
 
 void PartitionLog::advance_base(const AppendRequest& other, Now now) {
@@ -127,6 +142,9 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
     // Keep entries until they are durably applied here, unless the backlog is too long. This
     // replica's acknowledgement may have counted towards a W above the majority.
     const bool is_backlogged = applier_.size() > kLogBacklogMax;
+    if (is_backlogged && base.index > durably_applied()) {
+      open_gap({base, /*has_dropped_writes=*/true});
+    }
     return entries_.truncate_through(is_backlogged ? base.index
                                                    : std::min(base.index, durably_applied()));
   }
@@ -140,35 +158,30 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   if (entries_.last().index == 0 || !context_.core.replicas.serves(partition_)) {
     history_.forget(other.base.horizon);
   }
-  for_each_prepared([&](const PrepareRecord& record) {
-    unverified_keys_.add(record.transaction, record.effects, last_index_of(other), now);
-  });
-  // This replica cannot tell whether the entries that it now discards were committed. If they were,
-  // a client that wrote to all replicas expects to read its write from this one alone. Their keys
-  // must therefore be fetched from a majority before the next read.
+  // This replica cannot tell whether the writes that it now discards were committed. If they were,
+  // it may have counted towards their quorum, and a read may ask no other replica that has them.
+  for_each_prepared([this](const PrepareRecord& record) { gap_.suspect(record.effects); });
   for (const SharedEntry& entry : entries_.entries_after(entries_.committed().index)) {
-    unverified_keys_.add(TransactionId{}, entry->effects, base.index, now);
+    gap_.suspect(entry->effects);
   }
-  for (Waiter& waiter : waiters_) {
-    if (waiter.through > entries_.committed().index && unverified_keys_.contains(waiter.key_hash)) {
-      waiter.prepared.emplace_back();
-    }
-  }
+  // Committed entries will still be applied, unless the node restarts first.
+  open_gap({end_of(other), /*has_dropped_writes=*/applier_.size() > 0});
   transactions_ = {};
   entries_ = ReplicatedLog(other.base);
-  has_gap_ = true;
 }
 
 std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now) {
   advance_base(other, now);
   if (contradicts(other)) {
     start_from(other.base);
+    open_gap({end_of(other)});
   }
   const std::optional<LogIndex> equal = take_entries(other, now);
   const LogIndex base = entries_.base().position.index;
   for (const auto& [id, logged] : transactions_.prepared()) {
     if (logged.index() <= base) {
-      unverified_keys_.add(id, logged.record->effects, last_index_of(other), now);
+      gap_.suspect(logged.record->effects);
+      open_gap({end_of(other)});
     }
   }
   transactions_.drop_through(base);
@@ -205,15 +218,22 @@ void PartitionLog::apply(Now now) {
     // whose tombstones the other replicas have removed.
     start_from({});
   }
-  if (applier_.size() > kLogBacklogMax) {
-    has_gap_ = applier_.skip_through(entries_.base().position.index) || has_gap_;
+  if (const LogPosition base = entries_.base().position;
+      applier_.size() > kLogBacklogMax && durably_applied() < base.index) {
+    applier_.for_each([&](const LogEntry& entry) {
+      if (entry.position.index <= base.index) {
+        gap_.suspect(entry.effects);
+      }
+    });
+    applier_.skip_through(base.index);
+    open_gap({base});
   }
   applier_.run(promise_.leader, now);
 }
 
 void PartitionLog::save() {
   if (context_.core.storage.accepts_writes()) {
-    store_.save(entries_, promise_);
+    store_.save(entries_, promise_, gap_.mark());
   }
 }
 
@@ -252,24 +272,39 @@ bool PartitionLog::may_apply(const KeyRef& key) const {
 void PartitionLog::wait(const core::PartitionLogs::Pending& pending,
                         core::PartitionLogs::Callback then) {
   Waiter& waiter =
-      waiters_.emplace_back(Waiter{pending.through, std::move(then), pending.key_hash});
+      waiters_.emplace_back(Waiter{pending.through, std::move(then), KeyHolder(pending.key)});
   if (pending.is_prepared) {
-    waiter.prepared = unverified_keys_.transactions_on(pending.key_hash);
+    require_check(waiter);
+    list_prepared(waiter);
   }
+}
+
+void PartitionLog::require_check(Waiter& waiter) const {
+  if (waiter.key.hash() != 0 && gap_.is_suspect(waiter.key.hash())) {
+    waiter.check = std::make_shared<LogGap::Check>();
+  }
+}
+
+void PartitionLog::list_prepared(Waiter& waiter) const {
   const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
   for_each_prepared([&](const PrepareRecord& record) {
-    if (pending.is_prepared &&
-        (pending.key_hash == 0 ||
-         std::ranges::binary_search(record.effects, pending.key_hash, {}, hash_of))) {
+    if (waiter.key.hash() == 0 ||
+        std::ranges::binary_search(record.effects, waiter.key.hash(), {}, hash_of)) {
       waiter.prepared.push_back(record.transaction);
     }
   });
 }
 
 void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
+  if (waiter.check != nullptr && !awaits_gap_end() &&
+      gap_.verify(waiter.key.ref(), waiter.check, now)) {
+    // A dropped transaction that no store has applied is in the log again, prepared or resolved.
+    waiter.check.reset();
+    waiter.through = std::max(waiter.through, entries_.committed().index);
+    list_prepared(waiter);
+  }
   const size_t resolved = std::erase_if(waiter.prepared, [&](const TransactionId& id) {
-    bool is_prepared =
-        unverified_keys_.repair(waiter.key_hash, id, entries_.committed().index, now);
+    bool is_prepared = false;
     for_each_prepared([&](const PrepareRecord& record) {
       is_prepared = is_prepared || record.transaction == id;
     });
@@ -313,10 +348,10 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
                             waiters_.size() > context_.core.config.operations_max ||
                             !context_.core.topology.cluster().holds(partition_, context_.core.self);
   for (Waiter& waiter : std::exchange(waiters_, {})) {
-    if (!waiter.prepared.empty()) {
+    if (waiter.awaits_peers()) {
       watch_prepared(waiter, now);
     }
-    const bool is_decided = waiter.prepared.empty() && std::min(waiter.through, last) <= readable;
+    const bool is_decided = !waiter.awaits_peers() && std::min(waiter.through, last) <= readable;
     if (is_decided || releases_all) {
       waiter.then(is_decided && !waiter.has_given_up, now);
     } else {
@@ -342,7 +377,7 @@ bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
 
 bool PartitionLog::is_idle() const {
   return entries_.empty() && applier_.size() == 0 && store_.is_idle() && waiters_.empty() &&
-         unverified_keys_.empty() && !is_disk_stalled_;
+         !gap_.is_open() && !is_disk_stalled_;
 }
 
 }  // namespace kindred::atomic

@@ -1,16 +1,17 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
 #include "replication/atomic/log/log_applier.h"
 #include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/log_gap.h"
 #include "replication/atomic/log/log_store.h"
 #include "replication/atomic/log/replicated_log.h"
 #include "replication/atomic/log/request_history.h"
 #include "replication/atomic/log/transaction_records.h"
-#include "replication/atomic/log/unverified_keys.h"
 #include "replication/core/partition_logs.h"
 
 namespace kindred::atomic {
@@ -25,7 +26,7 @@ class PartitionLog {
         partition_(partition),
         store_(context, partition),
         applier_(context, partition),
-        unverified_keys_(context, partition) {}
+        gap_(context, partition) {}
 
   uint16_t partition() const { return partition_; }
   /// Returns the round-trip time to the farthest replica, or 0 if all are on the same LAN.
@@ -34,8 +35,7 @@ class PartitionLog {
   const TermPromise& promise() const { return promise_; }
   const LogStore& store() const { return store_; }
   const TransactionRecords& transactions() const { return transactions_; }
-  UnverifiedKeys& unverified_keys() { return unverified_keys_; }
-  const UnverifiedKeys& unverified_keys() const { return unverified_keys_; }
+  const LogGap& gap() const { return gap_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }
   /// Returns true if this replica has lost data and has not finished copying it from the others.
@@ -72,9 +72,11 @@ class PartitionLog {
   /// log. Returns the index up to which the logs are known to match, or nullopt if this log lacks
   /// the entry `other.previous`.
   std::optional<LogIndex> follow(const AppendRequest& other, Now now);
-  /// Returns true if this replica has skipped log entries since the last call. It must then fetch
-  /// the missed writes by anti-entropy.
-  bool take_gap() { return std::exchange(has_gap_, false); }
+  /// Returns true if this replica has skipped entries, and cannot fetch their writes before a
+  /// leader has committed more of the log.
+  bool awaits_gap_end() const { return entries_.committed() < gap_.mark().end; }
+  /// Continues to fetch the writes of skipped entries, if there are any.
+  void close_gap(Now now);
 
   void apply(Now now);
   void save();
@@ -125,20 +127,24 @@ class PartitionLog {
   struct Waiter {
     LogIndex through = 0;
     core::PartitionLogs::Callback then;
-    uint64_t key_hash = 0;
-    /// The transactions to wait for. An empty id means waiting for the repair of a key whose log
-    /// entry was discarded.
-    std::vector<TransactionId> prepared = {};
-    /// The monotonic time at which the wait for the transactions in `prepared` began, or 0.
+    KeyHolder key;                              // Its hash is 0 in a wait for all keys.
+    std::vector<TransactionId> prepared = {};   // The transactions to wait for.
+    std::shared_ptr<LogGap::Check> check = {};  // Set while the key is suspect.
+    /// The monotonic time at which the wait for `prepared` or `check` began, or 0.
     uint64_t began_us = 0;
     bool has_given_up = false;
 
+    bool awaits_peers() const { return !prepared.empty() || check != nullptr; }
     void give_up_on_prepared() {
-      has_given_up = has_given_up || !prepared.empty();
+      has_given_up = has_given_up || awaits_peers();
       prepared.clear();
+      check.reset();
     }
   };
 
+  void open_gap(const GapMark& mark);
+  void require_check(Waiter& waiter) const;
+  void list_prepared(Waiter& waiter) const;
   void watch_prepared(Waiter& waiter, Now now);
   std::optional<LogIndex> take_entries(const AppendRequest& other, Now now);
   bool is_cut_off(Now now) const;
@@ -154,9 +160,8 @@ class PartitionLog {
   TransactionRecords transactions_;
   LogStore store_;
   LogApplier applier_;
-  UnverifiedKeys unverified_keys_;
+  LogGap gap_;
   std::vector<Waiter> waiters_;
-  bool has_gap_ = false;
   /// The latest term in which another replica has reported a committed entry.
   Term committed_term_ = 0;
   std::pair<StoreToken, LogIndex> oldest_disk_work_;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "replication/membership/cluster.h"
 
@@ -8,6 +9,11 @@
 // must hold the members' current addresses.
 
 namespace kindred::membership {
+
+/// The error with which a node stops if another data directory has taken its place.
+inline constexpr std::string_view kDirectoryReplaced =
+    "another data directory has replaced this one as a member of the cluster, so this one cannot "
+    "be used again; leave this node stopped, or start it with an empty directory";
 
 /// Returns the name of a node for which none is configured.
 std::string generated_name(NodeId node);

@@ -62,7 +62,7 @@ const Admissions::Newcomer* Admissions::find_newcomer(std::string_view text) con
 
 // Checks whether a member uses a different data directory than the configuration lists, as happens
 // after a wipe or restore. If so, this schedules a configuration change that records the new
-// directory. The member cannot vote until that change commits.
+// directory. The member takes no part in any majority until that change commits.
 void Admissions::note_directory(NodeId member, DirectoryId directory, LocalTime now) {
   const Member* listed = self_.config().find_member(member);
   if (listed == nullptr || listed->directory == directory) {
@@ -71,7 +71,7 @@ void Admissions::note_directory(NodeId member, DirectoryId directory, LocalTime 
   }
   Readmission& readmission = readmissions_[member];
   if (readmission.directory != directory) {
-    readmission = {directory, now.mono_us + ports_.random() % kSpreadUs};
+    readmission = {directory, listed->directory, now.mono_us + ports_.random() % kSpreadUs};
   }
 }
 
@@ -91,8 +91,10 @@ void Admissions::admit(LocalTime now, ClusterConfig* next) const {
   }
   for (const auto& [id, readmission] : readmissions_) {
     const auto member = std::ranges::find(next->members, id, &Member::id);
-    if (readmission.due_us <= now.mono_us && member != next->members.end()) {
-      member->directory = readmission.directory;
+    if (readmission.due_us <= now.mono_us && member != next->members.end() &&
+        member->directory == readmission.replaces &&
+        !is_needed_against_former_replicas(*next, id)) {
+      readmit(*member, readmission.directory, next);
     }
   }
 }
@@ -103,7 +105,7 @@ void Admissions::forget_admitted() {
   });
   std::erase_if(readmissions_, [this](const auto& entry) {
     const Member* listed = self_.config().find_member(entry.first);
-    return listed == nullptr || listed->directory == entry.second.directory;
+    return listed == nullptr || listed->directory != entry.second.replaces;
   });
 }
 

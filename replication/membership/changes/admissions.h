@@ -46,6 +46,7 @@ class Admissions {
  private:
   struct Readmission {
     DirectoryId directory = 0;
+    DirectoryId replaces = 0;
     uint64_t due_us = 0;
   };
   static constexpr std::size_t kNewcomersMax = 256;

@@ -318,7 +318,13 @@ void ChangeRequests::receive(const Address& from, const JoinRequest& request, Lo
 
 void ChangeRequests::recover(ChangeToken token, const std::vector<std::string>& lost,
                              LocalTime now) {
-  const ConfigEdit edit = std::bind_front(remove_lost, lost, self_.id());
+  const ConfigEdit edit = [this, lost](ClusterConfig* next) {
+    std::string error = remove_lost(lost, self_.id(), next);
+    if (error.empty()) {
+      census_.readmit_all(next);
+    }
+    return error;
+  };
   if (!store_.is_running()) {
     ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
   } else if (!self_.is_member() || census_.has_majority(ids_of_named(lost, self_.config()))) {
@@ -366,7 +372,6 @@ void ChangeRequests::install_without_vote(ChangeToken token, const ConfigEdit& e
   if (const std::string error = edit(next.get()); !error.empty()) {
     return ports_.change_done(token, error, 0);
   }
-  census_.readmit_all(next.get());
   next->ancestors.push_back({self_.config().generation, self_.config().epoch});
   if (next->ancestors.size() > kAncestorsMax) {
     next->ancestors.erase(next->ancestors.begin());

@@ -94,7 +94,11 @@ void MoveDriver::report_progress(LocalTime now) {
   progress_reported_us_ = now.mono_us;
   progress_due_us_ = Liveness::kNever;
   own_progress_.read_quorum = least_read_quorum();
-  progress_[self_.id()] = own_progress_;
+  MemberProgress& reported = progress_[self_.id()] = own_progress_;
+  if (!self_.is_voter() || self_.config().find_member(self_.id())->is_replacement) {
+    // The member's former directory may still serve reads in an earlier phase of a move.
+    reported.epoch = 0;
+  }
   if (!needs_advance()) {
     return;
   }
@@ -102,7 +106,7 @@ void MoveDriver::report_progress(LocalTime now) {
   if (to == self_.id()) {
     propose_(now);
   } else {
-    ports_.send(liveness_.find(to)->peer_address, ProgressReport{self_.sender(), own_progress_});
+    ports_.send(liveness_.find(to)->peer_address, ProgressReport{self_.sender(), reported});
   }
 }
 

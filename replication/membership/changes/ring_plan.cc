@@ -227,6 +227,12 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
            " FORCE to discard their "
            "data";
   }
+  if (!may_lose && is_needed_against_former_replicas(*config, change.node)) {
+    return "ERR without " + member_text(*member) +
+           ", some partitions would have lost a majority of their replicas; bring it back until "
+           "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING REMOVE " +
+           member->name + " FORCE, which can lose acknowledged writes";
+  }
   ClusterConfig next = *config;
   if (change.kind == ChangeKind::kReplace) {
     if (std::string error = add_member(change.joining, &next); !error.empty()) {
@@ -454,6 +460,37 @@ std::string apply_staged(ClusterConfig* config) {
     config->staged.clear();
   }
   return error;
+}
+
+bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node) {
+  const auto remains = [&](NodeId other) {
+    return other != node && !config.find_member(other)->is_replacement;
+  };
+  for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
+    for (const auto list : {config.ring.owners(partition), config.serving_replicas(partition)}) {
+      // A list that is shorter than the members would allow may have lost replicas by a removal.
+      const std::size_t replicas = std::max(
+          list.size(),
+          std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size()));
+      // Nothing can stop the only replica of a partition, so waiting would gain nothing.
+      if (replicas > 1 && contains(list, node) &&
+          2 * static_cast<std::size_t>(std::ranges::count_if(list, remains)) < replicas) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+void readmit(Member& member, DirectoryId directory, ClusterConfig* config) {
+  member.directory = directory;
+  member.is_replacement = true;
+  config->epochs.resize(config->ring.partition_count(), 1);
+  for (PartitionIndex partition = 0; partition < config->epochs.size(); ++partition) {
+    if (config->holds(partition, member.id)) {
+      config->epochs[partition] = config->epoch;
+    }
+  }
 }
 
 std::string add_layers(ClusterConfig* given) {

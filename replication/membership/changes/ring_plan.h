@@ -31,7 +31,7 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
 
 /// Applies a change to the member list; a removal also updates the preference lists. Returns an
 /// empty string on success, or changes nothing and returns the error reply without the '-'.
-/// `may_lose` allows removing the only replica of a partition.
+/// `may_lose` allows removing the only replica of a partition, or a majority of its replicas.
 [[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
                                        ClusterConfig* config);
 /// Applies all the changes or none, like apply_change(). Replication factors change last.
@@ -41,6 +41,14 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
 [[nodiscard]] std::string stage_change(const StagedChange& change, ClusterConfig* config);
 /// Applies and clears all staged changes. Returns errors like apply_change().
 [[nodiscard]] std::string apply_staged(ClusterConfig* config);
+
+/// Returns whether the data directory of `node`, together with those of members that were removed
+/// or replaced a short time ago, could form a majority of some partition. The remaining replicas
+/// could not stop those directories then, so only an operator may give up this one too.
+bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node);
+/// Gives a member of `config` a new data directory. Its partitions get a new epoch, so a replica
+/// that installs the configuration rejects the former directory.
+void readmit(Member& member, DirectoryId directory, ClusterConfig* config);
 
 /// Adds a layer (a separate set of partitions) for each keyspace whose replication factor or leader
 /// site differs from that of the partitions that currently hold its keys. The new partitions start

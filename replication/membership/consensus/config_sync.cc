@@ -102,11 +102,13 @@ void ConfigSync::receive(const Address& from, const ConfigOffer& offer, LocalTim
   if (offered.cluster_id == self_.config().cluster_id) {
     // Accept configurations only from members. We may not know a sender that joined recently, so
     // the proof of membership is that its configuration contains one of our secret signing keys.
-    const bool lists_this = offered.find_member(self_.id()) != nullptr;
+    const Member* listed = offered.find_member(self_.id());
+    const bool lists_this =
+        listed != nullptr && (listed->directory == self_.sender().directory || !self_.is_voter());
     const bool has_key = lists_this && share_tag_key(offered, self_.config());
-    // A configuration that removes this node carries no secret keys, so we must recognize the
-    // sender instead. A node that cannot vote yet may have a member list so old that all node ids
-    // have changed, so it also recognizes senders by address.
+    // A configuration that removes or replaces this node may carry no keys, so we must recognize
+    // the sender instead. A node that cannot vote yet may have a member list so old that all node
+    // ids have changed, so it also recognizes senders by address.
     const bool knows_sender =
         liveness_.find(offer.sender.node) != nullptr ||
         (!self_.is_voter() && self_.config().find_peer_address(from) != nullptr);
@@ -171,6 +173,12 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
         std::move(empty), true,
         "A forced removal in cluster " + id_text(self_.config().cluster_id) +
             " overrode this node's cluster configuration; erasing local data and restarting");
+  } else if (listed->directory != self_.sender().directory &&
+             ours.find_member(self_.id())->directory == self_.sender().directory) {
+    // The replicas reject this directory only because it has an older configuration, so it must
+    // never install this one. Its data is kept, because the operator may not have meant this.
+    store_.record().former_cluster = offered->cluster_id;
+    store_.persist([this](LocalTime) { store_.fail(kDirectoryReplaced); });
   } else {
     store_config(std::move(offered), false);
   }
@@ -181,12 +189,6 @@ void ConfigSync::store_config(std::shared_ptr<const ClusterConfig> config, bool 
   const ClusterConfig& newest = *store_.record().cluster_config;
   KINDRED_ASSERT(config->generation != newest.generation || config->epoch > newest.epoch,
                  "Only a forced removal can replace a configuration with one that is not newer.");
-  const Member& listed = *config->find_member(self_.id());
-  if (listed.directory != store_.record().directory_id && self_.is_voter()) {
-    // A process with a different data directory has acted as this member and may have acknowledged
-    // writes that we lack, so our replicas must copy their data from peers again.
-    store_.record().replicas_bootstrapping = true;
-  }
   store_.record().cluster_config = config;
   store_.record().acceptor = {};
   store_.persist([this, config = std::move(config), should_broadcast](LocalTime now) {

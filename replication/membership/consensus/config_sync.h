@@ -31,13 +31,13 @@ class ConfigSync {
   /// Asks a peer for its configuration, unless a request was sent very recently.
   void request_config(const Address& from, LocalTime now);
   void request_if_newer(const Address& from, ConfigNumber theirs, LocalTime now);
-  /// Handles a node of this cluster that is not listed as a member. It has joined or left, and one
-  /// of the two nodes has missed that change.
+  /// Handles a node of this cluster whose id or directory is not listed. It has joined, left or
+  /// been replaced, and one of the two nodes has missed that change.
   void reconcile_with_unlisted(const Address& from, ConfigNumber theirs, LocalTime now);
   /// Handles an offer whose configuration has passed is_valid().
   void receive(const Address& from, const ConfigOffer& offer, LocalTime now);
-  /// Stores a committed configuration if it is newer than ours. If it removes this node, the node
-  /// leaves the cluster instead.
+  /// Stores a committed configuration if it is newer than ours. If it removes this node or replaces
+  /// its data directory, the node stops instead.
   void accept_config(std::shared_ptr<const ClusterConfig> offered);
   /// Writes a configuration that lists this node to disk, and then installs it.
   void store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast);

@@ -1,7 +1,10 @@
 #include "replication/membership/consensus/voter_census.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
+
+#include "replication/membership/changes/ring_plan.h"
 
 namespace kindred::membership {
 
@@ -57,7 +60,7 @@ bool VoterCensus::is_behind() const {
 void VoterCensus::readmit_all(ClusterConfig* next) const {
   for (Member& member : next->members) {
     if (standing_of(member) == Standing::kReplaced) {
-      member.directory = directory_of(member);
+      readmit(member, directory_of(member), next);
     }
   }
 }
@@ -106,6 +109,40 @@ std::string VoterCensus::advice() const {
          "start the members that are down or, if they and their data are lost for good, run RING "
          "REMOVE " +
          removal_arguments() + " FORCE";
+}
+
+std::string VoterCensus::why_replacement_waits(const Member& member) const {
+  const ClusterConfig& config = self_.config();
+  const Standing standing = standing_of(member);
+  if (standing == Standing::kReplaced && !has_majority()) {
+    return "too few members can vote to reject its old data directory; " + advice();
+  }
+  if (standing == Standing::kReplaced && is_needed_against_former_replicas(config, member.id)) {
+    return "other replicas of its partitions were replaced or removed too, and the old data "
+           "directories could still form a majority; if they are lost for good, run RING RECOVER "
+           "on a member that kept its directory";
+  }
+  if (standing != Standing::kVoter || !member.is_replacement) {
+    return {};
+  }
+  std::set<NodeId> down;
+  for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
+    const auto owners = config.ring.owners(partition);
+    const auto rejects = [&](NodeId node) { return node != member.id && is_up(node); };
+    if (config.ring.owns(partition, member.id) &&
+        std::ranges::count_if(owners, rejects) <= (std::ssize(owners) - 1) / 2) {
+      std::ranges::remove_copy_if(owners, std::inserter(down, down.end()),
+                                  [this](NodeId node) { return is_up(node); });
+    }
+  }
+  std::string names;
+  for (const NodeId node : down) {
+    names.append(names.empty() ? "" : ", ").append(config.find_member(node)->name);
+  }
+  return down.empty() ? ""
+                      : "the other replicas must reject its old data directory and supply "
+                        "their data, but some are down; start or reconnect " +
+                            names;
 }
 
 std::string VoterCensus::refusal(std::string_view action, std::string_view outcome) const {

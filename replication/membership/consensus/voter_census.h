@@ -33,6 +33,9 @@ class VoterCensus {
   std::string refusal(std::string_view action, std::string_view outcome) const;
   /// Names the members that cannot vote and the next step.
   std::string advice() const;
+  /// Explains what keeps a member's new data directory from counting in its partitions, and names
+  /// the next step. Returns an empty string if the member needs no help.
+  std::string why_replacement_waits(const Member& member) const;
   /// Returns true once each time that all members are up but too few of them can vote.
   [[nodiscard]] bool take_deadlock();
 

@@ -110,6 +110,9 @@ void Discovery::resume_member(LocalTime now) {
         "this node");
     return;
   }
+  if (store_.record().has_left()) {
+    return store_.fail(kDirectoryReplaced);
+  }
   finish(store_.record().cluster_config, now);
 }
 

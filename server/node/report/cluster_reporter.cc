@@ -55,6 +55,11 @@ report::Observation ClusterReporter::observe(const session::SurveyResult& result
   if (membership_.members_up() != 0 && !membership_.voters().has_majority()) {
     seen.why_no_majority = membership_.voters().advice();
   }
+  for (const membership::Member& member : seen.cluster->members) {
+    if (std::string why = membership_.voters().why_replacement_waits(member); !why.empty()) {
+      seen.waiting_replacements[member.name] = std::move(why);
+    }
+  }
   seen.live = health_.reports();
   for (const membership::MemberView& member : membership_.others()) {
     if (member.answered_us != 0) {

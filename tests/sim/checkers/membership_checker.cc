@@ -53,8 +53,8 @@ void MembershipChecker::alive_changed(Number observer, Number subject, NodeId id
 }
 
 void MembershipChecker::fault(Number one, Number other) {
-  ++pairs_[one][other].faults;
-  ++pairs_[other][one].faults;
+  ++pairs_[one][cluster_.node(other).namesake()].faults;
+  ++pairs_[other][cluster_.node(one).namesake()].faults;
 }
 
 void MembershipChecker::fault_of(Number number) {
@@ -66,8 +66,8 @@ void MembershipChecker::fault_of(Number number) {
 }
 
 void MembershipChecker::lost(Number from, Number to) {
-  ++pairs_[from][to].lost;
-  ++pairs_[to][from].lost;
+  ++pairs_[from][cluster_.node(to).namesake()].lost;
+  ++pairs_[to][cluster_.node(from).namesake()].lost;
 }
 
 void MembershipChecker::watch_replicas() {

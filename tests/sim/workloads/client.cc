@@ -31,7 +31,7 @@ void Client::count(Probes& probes) const {
 }
 
 Number Client::any_node() {
-  std::vector<SimNode*> members = cluster_.members();
+  std::vector<SimNode*> members = cluster_.entry_nodes();
   // Occasionally choose a node that is leaving or has never joined.
   return members.empty() || prng_.one_in(20)
              ? static_cast<Number>(1 + prng_.below(cluster_.node_count()))

@@ -178,9 +178,10 @@ bool WorkloadClient::avoids(const SimNode& node) const {
 }
 
 Number WorkloadClient::choose_node() {
-  std::vector<SimNode*> members = cluster_.members();
+  std::vector<SimNode*> members = cluster_.entry_nodes();
   std::erase_if(members, [this](const SimNode* node) { return avoids(*node); });
-  const bool moves = home_ == 0 || !cluster_.plan().workload_keeps_node;
+  const bool moves = home_ == 0 || !cluster_.plan().workload_keeps_node ||
+                     (cluster_.node(home_).is_outcast() && !cluster_.outcast().is_up());
   if (moves && !members.empty()) {
     home_ = members[prng_.below(members.size())]->number();
   }

@@ -97,6 +97,7 @@ void SimCluster::start_nodes() {
     node.skew_ms = static_cast<int64_t>(skew) - bound;
     probes_.add("clock_wrong", node.skew_ms != 0 ? 1 : 0);
   }
+  nodes_.push_back(std::make_unique<SimNode>(*this, node_count() + 1, 1));
   operator_.schedule();
   faults_.start_nodes();
 }
@@ -104,9 +105,17 @@ void SimCluster::start_nodes() {
 std::vector<SimNode*> SimCluster::members() {
   std::vector<SimNode*> result;
   for (auto& node : nodes_) {
-    if (operator_.is_wanted(node->number())) {
+    if (!node->is_outcast() && operator_.is_wanted(node->number())) {
       result.push_back(node.get());
     }
+  }
+  return result;
+}
+
+std::vector<SimNode*> SimCluster::entry_nodes() {
+  std::vector<SimNode*> result = members();
+  if (outcast().is_up()) {
+    result.push_back(&outcast());
   }
   return result;
 }
@@ -114,7 +123,7 @@ std::vector<SimNode*> SimCluster::members() {
 std::vector<SimNode*> SimCluster::nodes_of_site(uint32_t site) {
   std::vector<SimNode*> result;
   for (auto& node : nodes_) {
-    if (plan_.sites.of(node->number()) == site) {
+    if (!node->is_outcast() && plan_.sites.of(node->number()) == site) {
       result.push_back(node.get());
     }
   }
@@ -353,8 +362,10 @@ bool SimCluster::all_see_each_other() {
 
 bool SimCluster::has_settled() {
   const std::vector<SimNode*> wanted = members();
-  return std::ranges::all_of(
-             wanted, [](SimNode* node) { return node->all_bootstrapped() && node->idle(); }) &&
+  return std::ranges::all_of(wanted,
+                             [](SimNode* node) {
+                               return node->all_bootstrapped() && node->has_vote() && node->idle();
+                             }) &&
          all_see_each_other() && operator_.has_settled();
 }
 
@@ -387,6 +398,7 @@ std::string SimCluster::describe_unsettled() {
 void SimCluster::heal() {
   is_healing_ = true;
   network_.heal();
+  faults_.stop_outcast();
   if (trace_.on()) {
     trace_.add(queue_.now_us(), "healing");
   }

@@ -59,7 +59,13 @@ class SimCluster {
   const std::vector<KeyRef>& keys() const { return key_refs_; }
   uint32_t key_index(const KeyRef& key) const;
   BusyDisks& busy_disks() { return busy_disks_; }
-  uint32_t node_count() const { return static_cast<uint32_t>(nodes_.size()); }
+  /// Returns the number of nodes without the outcast.
+  uint32_t node_count() const { return plan_.nodes + plan_.spare_nodes; }
+  /// Returns the extra node that keeps running on the directory of a member that was replaced or
+  /// removed. See Faults::keep_running().
+  SimNode& outcast() { return *nodes_.back(); }
+  /// Returns the nodes that clients take for members, which includes a running outcast.
+  std::vector<SimNode*> entry_nodes();
   SimNode& node(Number number) { return *nodes_[number - 1]; }
   bool is_healing() const { return is_healing_; }
   uint64_t end_us() const { return plan_.seconds * uint64_t{1'000'000}; }

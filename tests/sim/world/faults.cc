@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "replication/membership/addresses/identity.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -84,8 +85,11 @@ void Faults::disturb_formation() {
   if (!node.is_up() || node.cluster_config() != nullptr || cluster_.is_healing()) {
     return;
   }
-  // Later ring changes need a majority of the initial members to keep their data directories.
-  const bool may_lose = cluster_.plan().ring_change_every_ms == 0 || !has_lost_founder_;
+  // Requests and ring changes need a majority of the initial members to keep their data
+  // directories.
+  const bool may_lose =
+      (cluster_.plan().ring_change_every_ms == 0 && !cluster_.plan().must_serve()) ||
+      !has_lost_founder_;
   const bool loses = cluster_.prng(RandomPurpose::kFaults).one_in(2) && may_lose;
   has_lost_founder_ = has_lost_founder_ || loses;
   cluster_.probes().add(loses ? "founder_lost_disk" : "founder_crashed");
@@ -352,9 +356,9 @@ void Faults::lose() {
   if (!node.is_up() || !loss_allowed()) {
     return;
   }
-  const uint64_t how = cluster_.prng(RandomPurpose::kFaults).below(3);
-  if (cluster_.plan().durability == Durability::kMemory || how == 2) {
-    wipe(node);
+  const uint64_t how = cluster_.prng(RandomPurpose::kFaults).below(4);
+  if (cluster_.plan().durability == Durability::kMemory || how >= 2) {
+    wipe(node, /*keeps_running=*/how == 3 && node.has_vote());
   } else if (how == 1) {
     restore_later(node);
   } else {
@@ -422,9 +426,82 @@ void Faults::restore_later(SimNode& node) {
       });
 }
 
-void Faults::wipe(SimNode& node) {
+void Faults::keep_running(SimNode& stopped) {
+  const Plan& plan = cluster_.plan();
+  // A node that answers reads by itself cannot notice that it has been replaced.
+  const bool reads_alone =
+      plan.quorum.read == 1 || std::ranges::count(plan.rules, 1, &Keyspace::read) != 0;
+  if (reads_alone || plan.has_sites() || plan.durability == Durability::kMemory ||
+      cluster_.outcast().is_up()) {
+    return;
+  }
+  cluster_.probes().add("outcast");
+  replaced_ |= uint64_t{1} << stopped.number();
+  cluster_.outcast().start_as(stopped);
+  move_to_unused_address(stopped);
+  resolve_seeds_later();
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  uint64_t delay_us = 0;
+  const auto after = [&, outcast = ++outcasts_](uint64_t pause_us, std::function<void()> step) {
+    cluster_.queue().after(delay_us += pause_us, [this, outcast, then = std::move(step)] {
+      if (outcast == outcasts_ && !cluster_.is_healing()) {
+        then();
+      }
+    });
+  };
+  cut_off_outcast(0, true);
+  const uint64_t side = prng.next() & ~(uint64_t{1} << stopped.number());
+  after(prng.between(500'000, 7 * kSecondUs), [this, side] { cut_off_outcast(side, true); });
+  after(prng.between(kSecondUs, 6 * kSecondUs), [this] { cut_off_outcast(0, false); });
+  after(prng.below(3 * kSecondUs), [this] { stop_outcast(); });
+}
+
+/// Separates the outcast and the nodes whose bits are set in `side` from the others. All other
+/// network partitions end.
+void Faults::cut_off_outcast(uint64_t side, bool is_cut) {
+  const Number last = cluster_.outcast().number();
+  const auto is_inside = [&](Number number) { return number == last || (side >> number & 1) != 0; };
+  for (Number from = 1; from <= last; ++from) {
+    for (Number to = 1; to <= last; ++to) {
+      const bool crosses = is_cut && is_inside(from) != is_inside(to);
+      cluster_.network().set_cut(from, to, crosses);
+      if (crosses && from < to) {
+        cluster_.membership_checker().fault(from, to);
+      }
+    }
+  }
+}
+
+void Faults::stop_outcast() {
+  if (cluster_.outcast().is_up()) {
+    cluster_.outcast().stop(false);
+  }
+}
+
+bool Faults::expects_exit(SimNode& node, std::string_view error) {
+  const bool is_duplicate = error.find("is already running at") != std::string_view::npos;
+  if (node.is_outcast() && (is_duplicate || error == membership::kDirectoryReplaced)) {
+    cluster_.probes().add(is_duplicate ? "outcast_duplicate" : "outcast_replaced");
+    node.later(0, [this] { stop_outcast(); });
+    return true;
+  }
+  // A member that still reaches the outcast takes the replacement for a copy.
+  if (is_duplicate && (replaced_ >> node.number() & 1) != 0) {
+    node.later(0, [this, &node] {
+      end_process(node, false, false);
+      restart_later(node);
+    });
+    return true;
+  }
+  return false;
+}
+
+void Faults::wipe(SimNode& node, bool keeps_running) {
   cluster_.probes().add("wiped");
   end_process(node, false, true);
+  if (keeps_running) {
+    keep_running(node);
+  }
   // A joining node may still be admitted with the id of the wiped directory.
   node.is_lossy = node.is_lossy || cluster_.plan().ring_change_every_ms != 0;
   node.disk().wipe();
@@ -468,10 +545,21 @@ void Faults::change_addresses() {
   }
   for (size_t i = 0; i < movers.size(); ++i) {
     cluster_.probes().add(swaps ? "address_swapped" : "address_changed");
-    const membership::Address unused{"10.0.1." + std::to_string(++addresses_used_), former[i].port};
-    movers[i]->move_to(swaps ? former[(i + 1) % former.size()] : unused);
+    swaps ? movers[i]->move_to(former[(i + 1) % former.size()])
+          : move_to_unused_address(*movers[i]);
   }
-  for (Number number = 1; !movers.empty() && number <= cluster_.node_count(); ++number) {
+  if (!movers.empty()) {
+    resolve_seeds_later();
+  }
+}
+
+void Faults::move_to_unused_address(SimNode& node) {
+  node.move_to({"10.0.1." + std::to_string(++addresses_used_), node.address().port});
+}
+
+void Faults::resolve_seeds_later() {
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  for (Number number = 1; number <= cluster_.node_count(); ++number) {
     if (SimNode& node = cluster_.node(number); node.is_up()) {
       node.later(prng.below(2 * kSecondUs), [&node] { node.resolve_seeds(); });
     }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 namespace kindred::sim {
@@ -22,6 +23,13 @@ class Faults {
   bool can_lose_voter();
   /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
   void refresh_loss();
+  /// Lets the directory of a node that has just stopped run on as the outcast, if the plan allows
+  /// it. The outcast has clients, and is first cut off alone and then together with some members.
+  /// The node itself gets a new address.
+  void keep_running(SimNode& stopped);
+  void stop_outcast();
+  /// Returns true, and ends the process, if an outcast or its replacement may exit with this error.
+  bool expects_exit(SimNode& node, std::string_view error);
 
  private:
   SimNode& any_node();
@@ -44,7 +52,10 @@ class Faults {
   void lose();
   void damage_record(SimNode& node);
   void restore_later(SimNode& node);
-  void wipe(SimNode& node);
+  void wipe(SimNode& node, bool keeps_running = false);
+  void cut_off_outcast(uint64_t side, bool is_cut);
+  void move_to_unused_address(SimNode& node);
+  void resolve_seeds_later();
   std::vector<SimNode*> choose_movers();
   void change_addresses();
   void break_disk();
@@ -57,6 +68,8 @@ class Faults {
 
   SimCluster& cluster_;
   uint32_t addresses_used_ = 0;
+  uint64_t replaced_ = 0;  // Has a bit for the number of each node that left an outcast behind.
+  uint32_t outcasts_ = 0;
   bool is_flushing_ = false;
   bool has_lost_founder_ = false;
 };

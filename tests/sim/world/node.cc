@@ -57,6 +57,20 @@ SimNode::SimNode(SimCluster& cluster, Number number, uint32_t shard_count)
       mail_us_(shard_count, 0),
       reader_(cluster.plan().partitions) {}
 
+bool SimNode::is_outcast() const {
+  return number_ > cluster_.node_count();
+}
+
+void SimNode::start_as(SimNode& stopped) {
+  namesake_ = stopped.number_;
+  address_ = stopped.address_;
+  seeds_ = stopped.seeds_;
+  disk_ = stopped.disk_;
+  machine_run_ = stopped.machine_run_;
+  skew_ms = stopped.skew_ms;
+  start();
+}
+
 LocalTime SimNode::local_time() const {
   const uint64_t now_us = cluster_.queue().now_us();
   return {now_us, true_ms(now_us) + static_cast<uint64_t>(skew_ms)};
@@ -418,7 +432,8 @@ bool SimNode::all_bootstrapped() {
 
 bool SimNode::has_vote() const {
   const Member* member = is_ready() ? cluster_config_->find_member(id()) : nullptr;
-  return member != nullptr && member->directory == membership_->record().directory_id;
+  return member != nullptr && member->directory == membership_->record().directory_id &&
+         !member->is_replacement;
 }
 
 bool SimNode::idle() {
@@ -437,7 +452,7 @@ Address SimNode::address_of(Number number) {
 }
 
 Number SimNode::number_at(const Address& address) const {
-  for (Number number = 1; number <= cluster_.node_count(); ++number) {
+  for (Number number = 1; number <= cluster_.outcast().number(); ++number) {
     if (cluster_.node(number).address() == address) {
       return number;
     }
@@ -471,7 +486,7 @@ void SimNode::resolve_seeds() {
 
 MembershipConfig SimNode::membership_config() const {
   MembershipConfig config;
-  config.name = member_name(number_);
+  config.name = member_name(namesake_);
   config.datacenter = cluster_.plan().sites.name(cluster_.plan().sites.of(number_));
   config.peer_address = address_;
   config.client_address = {address_.host, static_cast<uint16_t>(config.peer_address.port - 10'000)};
@@ -651,12 +666,13 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
   cluster_.oracle().flush_installed(cluster_config_->flush_stamp);
   const core::ReplicaState fresh = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
                                                           : core::ReplicaState::kBootstrapped;
+  const bool is_admitted = membership_->is_admitted();
   for (uint8_t i = 0; i < shard_count_; ++i) {
     if (i == 0) {
-      install_in_shard(i, cluster_config_, fresh);
+      install_in_shard(i, cluster_config_, fresh, is_admitted);
     } else {
-      post(i, [this, i, installed = cluster_config_, fresh] {
-        install_in_shard(i, installed, fresh);
+      post(i, [this, i, installed = cluster_config_, fresh, is_admitted] {
+        install_in_shard(i, installed, fresh, is_admitted);
       });
     }
   }
@@ -676,7 +692,7 @@ void SimNode::addresses_changed(std::shared_ptr<const ClusterConfig> cluster_con
 
 void SimNode::install_in_shard(uint8_t shard,
                                const std::shared_ptr<const ClusterConfig>& cluster_config,
-                               core::ReplicaState fresh) {
+                               core::ReplicaState fresh, bool is_admitted) {
   const bool is_first = shards_[shard] == nullptr;
   if (is_first) {
     const Plan& plan = cluster_.plan();
@@ -717,6 +733,7 @@ void SimNode::install_in_shard(uint8_t shard,
     shards_[shard] = std::make_unique<ShardHost>(*this, config);
   }
   shards_[shard]->set_cluster(cluster_config, fresh);
+  shards_[shard]->shard().set_admitted(is_admitted);
   if (is_first) {
     take_inventory(shard);
     post(0, [this] {
@@ -923,6 +940,16 @@ void SimNode::ask_forced_removal(const std::string& site, ChangeDone done) {
   });
 }
 
+void SimNode::ask_recovery(ChangeDone done) {
+  const ChangeToken token = ++last_change_;
+  changes_.emplace(token, std::move(done));
+  later(0, [this, token] {
+    step_membership([token](Membership& membership, LocalTime now) {
+      membership.changes().recover(token, {}, now);
+    });
+  });
+}
+
 void SimNode::change_done(ChangeToken token, std::string_view error, uint64_t epoch) {
   const auto at = changes_.find(token);
   if (at == changes_.end()) {
@@ -937,6 +964,10 @@ void SimNode::change_done(ChangeToken token, std::string_view error, uint64_t ep
 
 void SimNode::left(std::string_view why, bool restarts_empty) {
   note("leaves: " + std::string(why));
+  if (is_outcast()) {
+    cluster_.probes().add("outcast_removed");
+    return later(0, [this] { stop(false); });
+  }
   is_leaving_ = true;
   later(0, [this, restarts_empty] {
     stop_cleanly(
@@ -949,6 +980,10 @@ void SimNode::log(LogLevel /*level*/, std::string_view text) {
 }
 
 void SimNode::fatal(std::string_view text) {
+  note("exits: " + std::string(text));
+  if (cluster_.faults().expects_exit(*this, text)) {
+    return;
+  }
   cluster_.oracle().fail("node " + std::to_string(number_) +
                          " reported a fatal error: " + std::string(text));
 }

@@ -67,6 +67,11 @@ class SimNode final : public membership::MembershipPorts {
 
   SimCluster& cluster() { return cluster_; }
   Number number() const { return number_; }
+  bool is_outcast() const;
+  /// Returns the number of the node whose name this one has. Only the outcast has another's.
+  Number namesake() const { return namesake_; }
+  /// Starts the outcast with the name, address, clock and disk of a stopped node.
+  void start_as(SimNode& stopped);
   /// Returns the node's id, or 0 if it has none yet.
   NodeId id() const { return membership_ ? membership_->self() : 0; }
   /// Returns the address at which a node first starts.
@@ -95,7 +100,8 @@ class SimNode final : public membership::MembershipPorts {
   KeyRef key_at(uint32_t disk_index) const;
   void note_emptying(const core::LocalReplicas& copies);
   bool all_bootstrapped();
-  /// Returns true if the configuration lists the node's current data directory.
+  /// Returns true if the configuration lists the node's current data directory, and no longer as a
+  /// replacement.
   bool has_vote() const;
   bool idle();
   membership::LocalTime local_time() const;
@@ -170,6 +176,8 @@ class SimNode final : public membership::MembershipPorts {
   void ask_clear(ChangeDone done);
   /// Runs RING REMOVE DATACENTER ... FORCE.
   void ask_forced_removal(const std::string& site, ChangeDone done);
+  /// Runs RING RECOVER.
+  void ask_recovery(ChangeDone done);
   /// Reports to membership that a shard's replicas or configuration have changed.
   void report_transfer_progress(uint8_t shard);
   void send_data(NodeId to, std::string_view frame, OracleMetadata metadata, bool may_repeat);
@@ -212,7 +220,7 @@ class SimNode final : public membership::MembershipPorts {
   void arm_timer();
   void install_in_shard(uint8_t shard,
                         const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
-                        core::ReplicaState fresh);
+                        core::ReplicaState fresh, bool is_admitted);
   void take_inventory(uint8_t shard);
   struct Waiting {
     uint32_t key = 0;
@@ -235,6 +243,7 @@ class SimNode final : public membership::MembershipPorts {
 
   SimCluster& cluster_;
   const Number number_;
+  Number namesake_ = number_;
   const uint32_t shard_count_;
   membership::Address address_ = address_of(number_);
   std::vector<membership::Address> seeds_;

@@ -4,6 +4,7 @@
 
 #include "protocol/record/record.h"
 #include "replication/keyspace/keyspace_parser.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -13,6 +14,7 @@ using namespace membership;
 namespace {
 
 constexpr uint64_t kLookUs = 300'000;
+constexpr uint64_t kRecoveryLookUs = 5'000'000;
 // A join can be accepted this long after its node has stopped.
 constexpr uint64_t kLateJoinUs = 5'000'000;
 /// With fewer than N members, the effective R and W would shrink.
@@ -30,6 +32,23 @@ void Operator::schedule() {
   }
   if (cluster_.plan().n_change_every_ms != 0) {
     cluster_.queue().after(kLookUs, [this] { look_at_keyspaces(); });
+  }
+  cluster_.queue().after(cluster_.end_us() + kRecoveryLookUs, [this] { look_at_replacements(); });
+}
+
+/// Runs RING RECOVER if a member advises it after the faults have stopped.
+void Operator::look_at_replacements() {
+  cluster_.queue().after(kRecoveryLookUs, [this] { look_at_replacements(); });
+  for (SimNode* node : cluster_.members()) {
+    const auto needs_recovery = [node](const Member& member) {
+      const std::string why = node->membership().voters().why_replacement_waits(member);
+      return why.find("RING RECOVER") != std::string::npos;
+    };
+    if (node->is_ready() && std::ranges::any_of(node->cluster_config()->members, needs_recovery) &&
+        (node->membership().is_admitted() || !node->membership().voters().has_majority())) {
+      cluster_.probes().add("recovery_asked");
+      return node->ask_recovery([](const std::string&, uint64_t) {});
+    }
   }
 }
 
@@ -267,6 +286,9 @@ void Operator::begin_change() {
     cluster_.membership_checker().fault_of(chosen);
   } else if (cluster_.faults().loss_allowed() && cluster_.node(chosen).is_ready()) {
     kill_permanently(chosen);
+    if (prng.one_in(2)) {
+      cluster_.faults().keep_running(cluster_.node(chosen));
+    }
     if (!out.empty() && prng.one_in(2)) {
       cluster_.probes().add("replace_asked");
       roles_[chosen].replacement = out[prng.below(out.size())];
@@ -407,12 +429,27 @@ void Operator::request_next_change(Number number) {
   if (member->is_leaving) {
     return;
   }
+  if (is_needed_against_former_replicas(*cluster_config, member->id)) {
+    return remove_by_force(*at, number);
+  }
   const Number replacement = role.replacement;
   const bool may_replace =
       replacement != 0 && SimNode::member_in(*cluster_config, replacement) == nullptr;
   change.kind = may_replace ? ChangeKind::kReplace : ChangeKind::kRemove;
   change.replacement = may_replace ? address_text(cluster_.node(replacement).address()) : "";
   ask(*at, change, number);
+}
+
+/// While N is being raised, a short list of replicas looks like one that has already lost some.
+void Operator::remove_by_force(SimNode& at, Number number) {
+  cluster_.probes().add("remove_forced");
+  roles_[number].has_pending_request = true;
+  const NodeId id = SimNode::member_in(*newest(), number)->id;
+  at.ask_edit(
+      [id](ClusterConfig* next) {
+        return apply_change({ChangeKind::kRemove, id, {}}, true, next);
+      },
+      [this, number](const std::string&, uint64_t) { roles_[number].has_pending_request = false; });
 }
 
 void Operator::ask(SimNode& at, const RingChange& change, Number about) {

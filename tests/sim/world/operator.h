@@ -55,6 +55,8 @@ class Operator {
 
   void look();
   void look_at_keyspaces();
+  void look_at_replacements();
+  void remove_by_force(SimNode& at, Number number);
   void change_replica_count();
   void begin();
   void begin_change();

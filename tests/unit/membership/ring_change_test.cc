@@ -394,6 +394,69 @@ TEST_F(RingChanges, LateGossipOfALostDirectoryTakesNoVoteAway) {
   EXPECT_NE(listed(), late.sender.directory);
 }
 
+TEST_F(RingChanges, AReplacedDirectoryNeverTakesPartAgain) {
+  found(3);
+  const NodeId id = world_.machine(2).self();
+  const std::size_t next = world_.add({0, 1});
+  world_.config(next).name = world_.machine(2).record().name;
+  world_.part({2}, {0, 1, next}, true);
+  world_.start(next);
+  ASSERT_TRUE(
+      world_.run_until([&] { return cluster_config(1).find_member(id)->is_replacement; }, 10'000));
+  const uint64_t admitted = cluster_config(1).epoch;
+  EXPECT_THAT(cluster_config(1).epochs,
+              testing::AllOf(testing::SizeIs(partition_count_), testing::Each(admitted)));
+  ASSERT_TRUE(
+      world_.run_until([&] { return !cluster_config(1).find_member(id)->is_replacement; }, 10'000));
+
+  world_.restart(1);
+  world_.part({1}, {0, next}, true);
+  world_.set_partitioned(1, 2, false);
+  ASSERT_TRUE(world_.run_until([&] { return world_.driver(2).fatal.has_value(); }, 10'000));
+  EXPECT_LT(cluster_config(2).epoch, admitted);
+  world_.set_partitioned(1, 2, true);
+  world_.restart(2);
+  EXPECT_THAT(world_.driver(2).fatal.value_or(""), HasSubstr("has replaced this one"));
+  EXPECT_FALSE(world_.disk(2)->must_erase_data);
+  world_.part({1}, {0, next}, false);
+  EXPECT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, next}); }, 10'000));
+}
+
+TEST_F(RingChanges, TwoReplicasOfAPartitionAreNotReplacedWithoutTheOperator) {
+  const Nodes all = found(5);
+  Nodes owners;
+  Nodes others;
+  for (const std::size_t node : all) {
+    (cluster_config(0).ring.owns(0, world_.machine(node).self()) ? owners : others).push_back(node);
+  }
+  world_.holds_replacements = true;
+  for (const std::size_t node : {owners[0], owners[1]}) {
+    world_.wipe(node);
+    world_.start(node);
+    world_.run_ms(5'000);
+  }
+  EXPECT_TRUE(world_.machine(owners[0]).is_admitted());
+  EXPECT_FALSE(world_.machine(owners[1]).is_admitted());
+  EXPECT_TRUE(world_.has_logged(owners[1], "run RING RECOVER"));
+  const auto removal = change(ChangeKind::kRemove, World::text(owners[1]));
+  EXPECT_THAT(world_.change_outcome(others[0], world_.request_change(others[0], removal)),
+              HasSubstr(" FORCE"));
+  EXPECT_EQ(world_.change_outcome(others[0], world_.recover(others[0])), "ok");
+  EXPECT_TRUE(world_.run_until([&] { return world_.machine(owners[1]).is_admitted(); }, 1'000));
+  EXPECT_EQ(cluster_config(others[0]).generation, 1u);
+}
+
+TEST_F(RingChanges, AReplacementNamesTheReplicasThatItWaitsFor) {
+  found(3);
+  world_.holds_replacements = true;
+  world_.wipe(2);
+  world_.start(2);
+  ASSERT_TRUE(world_.run_until([&] { return world_.machine(2).is_admitted(); }, 5'000));
+  const std::string name = world_.machine(1).record().name;
+  world_.crash(1);
+  EXPECT_TRUE(world_.run_until([&] { return world_.has_logged(2, "reconnect " + name); }, 5'000));
+}
+
 TEST_F(RingChanges, AWipedMemberDoesNotVoteBeforeItIsReadmitted) {
   found(3);
   world_.crash(1);

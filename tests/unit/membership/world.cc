@@ -48,6 +48,11 @@ class World::Ports final : public MembershipPorts {
     driver().installed = std::move(cluster_config);
     driver().self = self;
     driver().is_bootstrapping = replicas_bootstrapping;
+    if (driver().installed->find_member(self)->is_replacement && !world_.holds_replacements) {
+      later(kReplacementBootstrapUs, [](Membership& machine, LocalTime now) {
+        machine.set_bootstrapped(machine.is_admitted(), now);
+      });
+    }
   }
   void addresses_changed(std::shared_ptr<const ClusterConfig> cluster_config) override {
     driver().installed = std::move(cluster_config);
@@ -59,13 +64,8 @@ class World::Ports final : public MembershipPorts {
     driver().alive[member] = is_up;
   }
   void collect_stamp(StampToken token) override {
-    const uint64_t incarnation = world_.nodes_[self_].incarnation;
-    world_.at(world_.now_us_ + 100, [this, token, incarnation, &world = world_, self = self_] {
-      if (world.is_running(self) && world.nodes_[self].incarnation == incarnation) {
-        world.step(self, [&](Membership& machine, LocalTime now) {
-          machine.stamp_collected(token, driver().shards_highest, now);
-        });
-      }
+    later(100, [this, token](Membership& machine, LocalTime now) {
+      machine.stamp_collected(token, driver().shards_highest, now);
     });
   }
   void flush_done(FlushToken token, std::string_view error) override {
@@ -84,7 +84,18 @@ class World::Ports final : public MembershipPorts {
   uint64_t random() override { return std::max<uint64_t>(1, world_.prng_()); }
 
  private:
+  static constexpr uint64_t kReplacementBootstrapUs = 1'000'000;
+
   Driver& driver() { return *world_.nodes_[self_].driver; }
+  /// Runs a step after the delay, unless the process ends first.
+  void later(uint64_t delay_us, const std::function<void(Membership&, LocalTime)>& call) {
+    const uint64_t incarnation = world_.nodes_[self_].incarnation;
+    world_.at(world_.now_us_ + delay_us, [call, incarnation, &world = world_, self = self_] {
+      if (world.is_running(self) && world.nodes_[self].incarnation == incarnation) {
+        world.step(self, call);
+      }
+    });
+  }
 
   World& world_;
   std::size_t self_;

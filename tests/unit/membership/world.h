@@ -125,6 +125,9 @@ class World {
 
   std::mt19937_64& prng() { return prng_; }
 
+  /// If true, a readmitted member never finishes its bootstrap. Otherwise it does after a second.
+  bool holds_replacements = false;
+
  private:
   class Ports;
   struct Write {

@@ -53,7 +53,7 @@ TEST(LogRecord, RefusesOtherFormatsAndMalformedRecords) {
   EXPECT_FALSE(decode_log_record(State{}));
   State state = log_state(sample_entry());
   const std::string bytes(state.siblings[0].value.bytes());
-  for (const std::string& other : {'\4' + bytes.substr(1), '\6' + bytes.substr(1), bytes + 'x',
+  for (const std::string& other : {'\4' + bytes.substr(1), '\7' + bytes.substr(1), bytes + 'x',
                                    bytes.substr(0, bytes.size() - 1)}) {
     state.siblings[0].value = Value::borrowed(other);
     EXPECT_FALSE(decode_log_record(state));

@@ -75,6 +75,12 @@ TEST_F(DiagnosisTest, OneNodeDownIsAWarningAndTwoAreCritical) {
             "Nodes n2 and n3 are down, and 16 of 16 partitions have no quorum.");
 }
 
+TEST_F(DiagnosisTest, AWaitingReplacementSaysWhy) {
+  seen_.waiting_replacements["n3"] = "n2 is down";
+  ASSERT_EQ(codes(), "replacement-waiting");
+  EXPECT_EQ(diagnosis().problems[0].remedy, "Node n3 waits because n2 is down.");
+}
+
 TEST_F(DiagnosisTest, ASilentNodeForbidsStoppingItsPartners) {
   const ClusterReport before(seen_);
   EXPECT_EQ(before.nodes()[0].why_cannot_stop, "");
