@@ -20,6 +20,7 @@ constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 constexpr uint8_t kMemberIsLeaving = 1;  // The bits in a member's flag byte.
 constexpr uint8_t kMemberIsReplacement = 2;
+constexpr uint8_t kMemberHasLostPeer = 4;
 
 void write_address(ByteWriter& writer, const membership::Address& address) {
   writer.sized(address.host);
@@ -430,7 +431,8 @@ void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
     const uint8_t flags = reader.u8();
     member.is_leaving = (flags & kMemberIsLeaving) != 0;
     member.is_replacement = (flags & kMemberIsReplacement) != 0;
-    if (flags > (kMemberIsLeaving | kMemberIsReplacement)) {
+    member.has_lost_peer = (flags & kMemberHasLostPeer) != 0;
+    if (flags > (kMemberIsLeaving | kMemberIsReplacement | kMemberHasLostPeer)) {
       reader.fail();
     }
   }
@@ -468,7 +470,8 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_ring(writer, cluster.ring);
   for (const membership::Member& member : cluster.members) {
     writer.u8((member.is_leaving ? kMemberIsLeaving : 0) |
-              (member.is_replacement ? kMemberIsReplacement : 0));
+              (member.is_replacement ? kMemberIsReplacement : 0) |
+              (member.has_lost_peer ? kMemberHasLostPeer : 0));
   }
   write_moves(writer, cluster.moves);
   write_epochs(writer, cluster.epochs);

@@ -45,6 +45,9 @@ struct Member {
   /// True from the admission of a new data directory until the member has bootstrapped all its
   /// replicas. Meanwhile some of their peers may not have rejected the former directory.
   bool is_replacement = false;
+  /// True from the removal of a member that shared a partition with this one until all moves have
+  /// finished. It tells a list of replicas that has shrunk from one that has yet to grow.
+  bool has_lost_peer = false;
   friend bool operator==(const Member&, const Member&) = default;
 };
 

@@ -57,6 +57,11 @@ class SkippedEntries : public LeaderRules {
     pass_ms(1000);
     EXPECT_TRUE(stored(3).never_written());
   }
+
+  void restart() {
+    world_.restart(3);
+    configure_quorum({.read = 1, .write = 3});
+  }
 };
 
 TEST_F(SkippedEntries, AreVerifiedForAsLongAsAntiEntropyFails) {
@@ -65,7 +70,7 @@ TEST_F(SkippedEntries, AreVerifiedForAsLongAsAntiEntropyFails) {
 }
 
 TEST_F(SkippedEntries, AreVerifiedAfterARestart) {
-  world_.restart(3);
+  restart();
   EXPECT_EQ(read(3), "1");
 }
 
@@ -76,10 +81,10 @@ TEST_F(SkippedEntries, FailOnlyReadsOfTheirKeysWithoutAMajority) {
 }
 
 TEST_F(SkippedEntries, AreFetchedAfterARestartAndThenForgotten) {
-  world_.restart(3);
+  restart();
   heal();
   pass_ms(10'000);
-  world_.restart(3);
+  restart();
   take_down(3);
   EXPECT_EQ(read(3), "1");
   EXPECT_EQ(read(3, kOther), "2");

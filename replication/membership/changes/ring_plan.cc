@@ -252,6 +252,11 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
   RingEditor editor(&next);
   for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
     remove_from_partition(change.node, partition, &editor);
+    if (config->holds(partition, change.node)) {
+      for (Member& peer : next.members) {
+        peer.has_lost_peer = peer.has_lost_peer || config->holds(partition, peer.id);
+      }
+    }
   }
   assign_orphaned_partitions(&next, &editor);
   for (uint32_t index = 0; index <= next.layers.size(); ++index) {
@@ -463,15 +468,15 @@ std::string apply_staged(ClusterConfig* config) {
 }
 
 bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node) {
+  const bool has_lost_peer = config.find_member(node)->has_lost_peer;
   const auto remains = [&](NodeId other) {
     return other != node && !config.find_member(other)->is_replacement;
   };
   for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
     for (const auto list : {config.ring.owners(partition), config.serving_replicas(partition)}) {
-      // A list that is shorter than the members would allow may have lost replicas by a removal.
-      const std::size_t replicas = std::max(
-          list.size(),
-          std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size()));
+      const std::size_t before_removals =
+          std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size());
+      const std::size_t replicas = std::max(list.size(), has_lost_peer ? before_removals : 0);
       // Nothing can stop the only replica of a partition, so waiting would gain nothing.
       if (replicas > 1 && contains(list, node) &&
           2 * static_cast<std::size_t>(std::ranges::count_if(list, remains)) < replicas) {
@@ -583,6 +588,9 @@ void start_moves(ClusterConfig* config) {
     }
   }
   editor.assemble();
+  for (Member& member : config->members) {
+    member.has_lost_peer = member.has_lost_peer && !config->moves.empty();
+  }
 }
 
 RingPlan plan_staged(const ClusterConfig& config) {

@@ -42,9 +42,10 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
 /// Applies and clears all staged changes. Returns errors like apply_change().
 [[nodiscard]] std::string apply_staged(ClusterConfig* config);
 
-/// Returns whether the data directory of `node`, together with those of members that were removed
-/// or replaced a short time ago, could form a majority of some partition. The remaining replicas
-/// could not stop those directories then, so only an operator may give up this one too.
+/// Returns whether the data directory of the member `node`, together with those of members that
+/// were removed or replaced a short time ago, could form a majority of some partition. The
+/// remaining replicas could not stop those directories then, so only an operator may give up this
+/// one too.
 bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node);
 /// Gives a member of `config` a new data directory. Its partitions get a new epoch, so a replica
 /// that installs the configuration rejects the former directory.

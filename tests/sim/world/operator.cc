@@ -440,7 +440,7 @@ void Operator::request_next_change(Number number) {
   ask(*at, change, number);
 }
 
-/// While N is being raised, a short list of replicas looks like one that has already lost some.
+/// Confirms a removal that the cluster would refuse, because it follows another loss too closely.
 void Operator::remove_by_force(SimNode& at, Number number) {
   cluster_.probes().add("remove_forced");
   roles_[number].has_pending_request = true;

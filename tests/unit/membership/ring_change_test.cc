@@ -446,6 +446,21 @@ TEST_F(RingChanges, TwoReplicasOfAPartitionAreNotReplacedWithoutTheOperator) {
   EXPECT_EQ(cluster_config(others[0]).generation, 1u);
 }
 
+TEST_F(RingChanges, ASecondReplicaOfAPartitionIsRemovedOnlyAfterTheFirstIsRestored) {
+  found(5);
+  const auto remove = [this](std::size_t node) {
+    const auto removal = change(ChangeKind::kRemove, World::text(node));
+    return world_.change_outcome(0, world_.request_change(0, removal));
+  };
+  world_.hang(3, true);
+  world_.hang(4, true);
+  ASSERT_EQ(remove(4), "ok");
+  EXPECT_THAT(remove(3), HasSubstr(" FORCE"));
+  world_.hang(3, false);
+  ASSERT_TRUE(settles({0, 1, 2, 3}));
+  EXPECT_EQ(remove(3), "ok");
+}
+
 TEST_F(RingChanges, AReplacementNamesTheReplicasThatItWaitsFor) {
   found(3);
   world_.holds_replacements = true;
@@ -606,6 +621,9 @@ TEST_F(RingChanges, RecoverAtAllMembersAtOnceRestoresTheVotesAndErasesNobody) {
   for (const std::size_t node : all) {
     EXPECT_FALSE(world_.driver(node).left);
   }
+  ASSERT_TRUE(world_.run_until(
+      [&] { return std::ranges::none_of(cluster_config(1).members, &Member::is_replacement); },
+      5'000));
   world_.crash(0);
   EXPECT_EQ(world_.change_outcome(
                 1, world_.request_change(1, change(ChangeKind::kRemove, World::text(0)))),
