@@ -11,6 +11,8 @@ namespace {
 
 // Partition moves that become ready within this time advance in one configuration change.
 constexpr uint64_t kAdvancesGatherUs = 200'000;
+// A node that has just started considers all members down, and would log misleading advice.
+constexpr uint64_t kQuietWaitHeartbeats = 2;
 
 /// Summarizes a configuration change for the log.
 std::string describe_change(const ClusterConfig& before, const ClusterConfig& after) {
@@ -472,7 +474,8 @@ void Membership::member_heartbeat(LocalTime now) {
     ports_.log(LogLevel::kWarning, "The cluster has lost its majority: " + census_.advice());
   }
   const std::string wait = census_.why_replacement_waits(*self_.config().find_member(self_.id()));
-  if (std::exchange(logged_wait_, wait) != wait && !wait.empty()) {
+  wait_heartbeats_ = std::exchange(wait_reason_, wait) == wait ? wait_heartbeats_ + 1 : 0;
+  if (wait_heartbeats_ == kQuietWaitHeartbeats && !wait.empty()) {
     ports_.log(LogLevel::kWarning, "This node does not count towards quorums yet: " + wait);
   }
   moves_.report_progress(now);

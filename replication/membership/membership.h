@@ -182,7 +182,9 @@ class Membership {
   MembershipMetrics metrics_;
   ConfigVersion version_;  // The version of the installed configuration.
   uint64_t next_heartbeat_us_ = 0;
-  std::string logged_wait_;    // The last result of why_replacement_waits() for this node.
+  /// The last result of why_replacement_waits() for this node, and the heartbeats it has lasted.
+  std::string wait_reason_;
+  uint64_t wait_heartbeats_ = 0;
   std::set<NodeId> stopping_;  // The members that have announced a shutdown, possibly this one.
 
   RecordStore store_;

@@ -117,7 +117,7 @@ class AddressesTest(unittest.TestCase):
 
 class ReplacementTest(unittest.TestCase):
     def test_a_replaced_node_that_still_runs_never_completes_a_majority(self):
-        cluster = PartitionableCluster(3, {"ring-partitions": "4"})
+        cluster = PartitionableCluster(3, {"ring-partitions": "16"})
         self.addCleanup(cluster.destroy)
         cluster.start()
         first, second, old = cluster.nodes
