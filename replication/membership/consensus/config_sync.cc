@@ -160,6 +160,12 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
                  "This node was removed from cluster " + id_text(offered->cluster_id) +
                      " as of epoch " + std::to_string(offered->epoch) +
                      "; if restarted, it will erase its data and wait to be admitted again");
+  } else if (listed->directory != self_.sender().directory &&
+             ours.find_member(self_.id())->directory == self_.sender().directory) {
+    // The replicas reject this directory only because it has an older configuration, so it must
+    // never install this one. Its data is kept, because the operator may not have meant this.
+    store_.record().former_cluster = offered->cluster_id;
+    store_.persist([this](LocalTime) { store_.fail(kDirectoryReplaced); });
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
     // A forced removal has discarded changes that we applied, so restart without data. Forgetting
     // our Paxos votes while keeping the directory id is safe, because we have not voted on any
@@ -173,12 +179,6 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
         std::move(empty), true,
         "A forced removal in cluster " + id_text(self_.config().cluster_id) +
             " overrode this node's cluster configuration; erasing local data and restarting");
-  } else if (listed->directory != self_.sender().directory &&
-             ours.find_member(self_.id())->directory == self_.sender().directory) {
-    // The replicas reject this directory only because it has an older configuration, so it must
-    // never install this one. Its data is kept, because the operator may not have meant this.
-    store_.record().former_cluster = offered->cluster_id;
-    store_.persist([this](LocalTime) { store_.fail(kDirectoryReplaced); });
   } else {
     store_config(std::move(offered), false);
   }
