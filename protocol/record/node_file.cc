@@ -20,6 +20,9 @@ constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 constexpr uint8_t kIsSloppy = 4;
 constexpr uint8_t kIsNotSloppy = 8;
+constexpr uint8_t kMemberIsLeaving = 1;  // The bits in a member's flag byte.
+constexpr uint8_t kMemberIsReplacement = 2;
+constexpr uint8_t kMemberHasLostPeer = 4;
 
 void write_address(ByteWriter& writer, const membership::Address& address) {
   writer.sized(address.host);
@@ -432,7 +435,13 @@ void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
   }
   RingFields ring = read_ring(reader);
   for (membership::Member& member : cluster->members) {
-    member.is_leaving = reader.boolean();
+    const uint8_t flags = reader.u8();
+    member.is_leaving = (flags & kMemberIsLeaving) != 0;
+    member.is_replacement = (flags & kMemberIsReplacement) != 0;
+    member.has_lost_peer = (flags & kMemberHasLostPeer) != 0;
+    if (flags > (kMemberIsLeaving | kMemberIsReplacement | kMemberHasLostPeer)) {
+      reader.fail();
+    }
   }
   cluster->moves = read_moves(reader);
   cluster->epochs = read_epochs(reader, ring.partition_count);
@@ -467,7 +476,9 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   }
   write_ring(writer, cluster.ring);
   for (const membership::Member& member : cluster.members) {
-    writer.boolean(member.is_leaving);
+    writer.u8((member.is_leaving ? kMemberIsLeaving : 0) |
+              (member.is_replacement ? kMemberIsReplacement : 0) |
+              (member.has_lost_peer ? kMemberHasLostPeer : 0));
   }
   write_moves(writer, cluster.moves);
   write_epochs(writer, cluster.epochs);

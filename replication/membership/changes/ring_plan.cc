@@ -227,6 +227,12 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
            " FORCE to discard their "
            "data";
   }
+  if (!may_lose && is_needed_against_former_replicas(*config, change.node)) {
+    return "ERR without " + member_text(*member) +
+           ", some partitions would have lost a majority of their replicas; bring it back until "
+           "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING REMOVE " +
+           member->name + " FORCE, which can lose acknowledged writes";
+  }
   ClusterConfig next = *config;
   if (change.kind == ChangeKind::kReplace) {
     if (std::string error = add_member(change.joining, &next); !error.empty()) {
@@ -246,6 +252,11 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
   RingEditor editor(&next);
   for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
     remove_from_partition(change.node, partition, &editor);
+    if (config->holds(partition, change.node)) {
+      for (Member& peer : next.members) {
+        peer.has_lost_peer = peer.has_lost_peer || config->holds(partition, peer.id);
+      }
+    }
   }
   assign_orphaned_partitions(&next, &editor);
   for (uint32_t index = 0; index <= next.layers.size(); ++index) {
@@ -456,6 +467,37 @@ std::string apply_staged(ClusterConfig* config) {
   return error;
 }
 
+bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node) {
+  const bool has_lost_peer = config.find_member(node)->has_lost_peer;
+  const auto remains = [&](NodeId other) {
+    return other != node && !config.find_member(other)->is_replacement;
+  };
+  for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
+    for (const auto list : {config.ring.owners(partition), config.serving_replicas(partition)}) {
+      const std::size_t before_removals =
+          std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size());
+      const std::size_t replicas = std::max(list.size(), has_lost_peer ? before_removals : 0);
+      // Nothing can stop the only replica of a partition, so waiting would gain nothing.
+      if (replicas > 1 && contains(list, node) &&
+          2 * static_cast<std::size_t>(std::ranges::count_if(list, remains)) < replicas) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+void readmit(Member& member, DirectoryId directory, ClusterConfig* config) {
+  member.directory = directory;
+  member.is_replacement = true;
+  config->epochs.resize(config->ring.partition_count(), 1);
+  for (PartitionIndex partition = 0; partition < config->epochs.size(); ++partition) {
+    if (config->holds(partition, member.id)) {
+      config->epochs[partition] = config->epoch;
+    }
+  }
+}
+
 std::string add_layers(ClusterConfig* given) {
   ClusterConfig changed = *given;
   ClusterConfig* config = &changed;
@@ -546,6 +588,9 @@ void start_moves(ClusterConfig* config) {
     }
   }
   editor.assemble();
+  for (Member& member : config->members) {
+    member.has_lost_peer = member.has_lost_peer && !config->moves.empty();
+  }
 }
 
 RingPlan plan_staged(const ClusterConfig& config) {
