@@ -257,6 +257,10 @@ class SloppyMinority(AvailableTests, FiveNodesCase):
         for key in keys:
             self.assertEqual(self.second.lrange(key, 0, -1), list(map(str, range(REPEATS))))
 
+    def test_whole_store(self):
+        self.assert_refused(self.first.keys)
+        self.assert_refused(self.first.dbsize)
+
     def test_a_side_without_any_replica_does_not_report_a_key_as_missing(self):
         (key,) = self.placement.keys("far", 1, lambda replicas: set(replicas) == set(self.large))
         self.assertRaisesRegex(redis.ResponseError, "^NOQUORUM read", self.first.get, key)
