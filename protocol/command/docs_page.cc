@@ -44,16 +44,20 @@ constexpr Family kFamilies[] = {
      "[consistency](../differences.md#consistency)."},
     {"bitmap", "bitmaps", "Bitmaps", "These commands operate on the individual bits of a string."},
     {"hash", "hashes", "Hashes",
-     "Fields written on both sides of a network partition are merged when it heals.\n"
+     "On sloppy keys, fields written on both sides of a network partition are merged when it "
+     "heals.\n"
      "See [data types](../types.md)."},
     {"sorted-set", "sorted-sets", "Sorted sets",
-     "Members added on both sides of a network partition are merged when it heals.\n"
+     "On sloppy keys, members added on both sides of a network partition are merged when it "
+     "heals.\n"
      "See [data types](../types.md)."},
     {"set", "sets", "Sets",
-     "Members added on both sides of a network partition are merged when it heals.\n"
+     "On sloppy keys, members added on both sides of a network partition are merged when it "
+     "heals.\n"
      "See [data types](../types.md)."},
     {"list", "lists", "Lists",
-     "Elements pushed on both sides of a network partition are merged when it heals.\n"
+     "On sloppy keys, elements pushed on both sides of a network partition are merged when it "
+     "heals.\n"
      "See [data types](../types.md)."},
     {"stream", "streams", "Streams",
      "During a network partition, only the side with a majority of a stream's replicas can add "
@@ -62,7 +66,8 @@ constexpr Family kFamilies[] = {
     {"geo", "geo", "Geospatial indexes",
      "A geospatial index is a sorted set whose scores encode the members' coordinates."},
     {"hyperloglog", "hyperloglogs", "HyperLogLogs",
-     "Elements added on both sides of a network partition are merged when it heals.\n"
+     "On sloppy keys, elements added on both sides of a network partition are merged when it "
+     "heals.\n"
      "See [data types](../types.md)."},
     {"generic", "keys", "Keys and expiry",
      "`SCAN`, `KEYS` and `RANDOMKEY` cover the entire cluster from any node.\nSee "

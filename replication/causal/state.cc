@@ -252,7 +252,7 @@ void resolve_key_conflicts(State& state) {
   }
   const bool has_header = chunk_header(state) != nullptr;
   const auto competes = [has_header](const Sibling& sibling) {
-    return sibling.is_register && sibling.type != kTypeExpiryMarker &&
+    return sibling.is_register && sibling.type != kTypeExpiryMarker && sibling.type != kTypeLost &&
            (sibling.type != kTypeChunk || has_header);
   };
   const auto newest_type = [&] {

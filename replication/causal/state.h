@@ -26,7 +26,7 @@ inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
 /// A part of a large string (docs/design/large-strings.md).
 inline constexpr uint8_t kTypeChunk = 7;
-/// A version without a value that stands for a record of which no readable copy is left. Commands
+/// A version without a value that stands for data of which no readable copy is left. Commands
 /// on the key fail until it is overwritten or deleted (docs/design/disks.md).
 inline constexpr uint8_t kTypeLost = 0xfc;
 /// The stored description of a large collection's pages (see StoredCollection). It never leaves its
@@ -273,7 +273,7 @@ inline size_t value_bytes(const State& state) {
 struct KeySize {
   uint64_t bytes = 0;
   uint32_t elements = 0;       // Concurrent versions count separately.
-  uint8_t type = kTypeString;  // The type of the newest version.
+  uint8_t type = kTypeString;  // The type of the newest version, or kTypeLost if any has it.
   friend bool operator==(const KeySize&, const KeySize&) = default;
 };
 
@@ -281,7 +281,8 @@ inline KeySize key_size(const State& state) {
   KeySize size;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type != kTypeExpiryMarker) {
-      size = {size.bytes + sibling.value.size(), size.elements + 1, sibling.type};
+      size = {size.bytes + sibling.value.size(), size.elements + 1,
+              size.type == kTypeLost ? kTypeLost : sibling.type};
     }
   }
   return size;

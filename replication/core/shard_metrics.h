@@ -11,6 +11,7 @@ namespace kindred::core {
 struct ScrubStatus {
   uint64_t replicas = 0;
   uint64_t verified = 0;      // The replicas that were verified within the last period.
+  uint64_t unreadable = 0;    // The replicas whose last verification ended with read errors.
   uint64_t damaged_keys = 0;  // The keys that are known to be damaged.
   uint64_t lost_keys = 0;     // Those among them of which no replica has a good copy.
   std::string lost_key = {};  // The start of the name of one lost key.
@@ -18,6 +19,7 @@ struct ScrubStatus {
   void add(const ScrubStatus& other) {
     replicas += other.replicas;
     verified += other.verified;
+    unreadable += other.unreadable;
     damaged_keys += other.damaged_keys;
     lost_keys += other.lost_keys;
     lost_key = std::max(lost_key, other.lost_key);
@@ -25,7 +27,8 @@ struct ScrubStatus {
   uint64_t percent() const { return replicas == 0 ? 100 : verified * 100 / replicas; }
 
   static void fields(auto& io, auto& self) {
-    io(self.replicas, self.verified, self.damaged_keys, self.lost_keys, self.lost_key);
+    io(self.replicas, self.verified, self.unreadable, self.damaged_keys, self.lost_keys,
+       self.lost_key);
   }
 };
 

@@ -148,6 +148,9 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
   if constexpr (kIsOneOf<Message, Prepare, Accept>) {
     voter_.receive(from, message, now);
   } else if constexpr (kIsOneOf<Message, Prepared, Accepted>) {
+    if (is_running_member()) {
+      admissions_.note_directory(message.sender.node, message.sender.directory, now);
+    }
     proposer_.receive(message);
   } else if constexpr (kIsOneOf<Message, Refused>) {
     proposer_.receive(message, now);
@@ -269,7 +272,9 @@ void Membership::link_refused(const Address& address, LocalTime now) {
 
 void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime now) {
   liveness_.set_bootstrapped(is_bootstrapped);
-  if (is_running_member() && is_bootstrapped == store_.record().replicas_bootstrapping) {
+  // Until it is readmitted, a new directory may be unaware of partitions that the old one holds.
+  if (is_running_member() && is_bootstrapped == store_.record().replicas_bootstrapping &&
+      (!is_bootstrapped || self_.is_voter())) {
     store_.record().replicas_bootstrapping = !is_bootstrapped;
     store_.persist();
     if (self_.config().find_member(self_.id())->is_replacement) {

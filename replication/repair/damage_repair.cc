@@ -85,10 +85,10 @@ void DamageRepair::on_loaded(bool ok, const core::LocalKeyState& held, Now now) 
 
 void DamageRepair::begin_asking(Now now) {
   const core::LocalReplica& replica = core_.replicas.at(key().partition);
-  if (!replica.is_assigned() || (replica.missed_round != 0 && attempt_->own == nullptr)) {
+  if (attempt_->own == nullptr ? !replica.is_assigned() || replica.missed_round != 0
+                               : replica.state == core::ReplicaState::kNone) {
     // The partition's current replicas have copied this one, or its data is outdated.
-    core_.replicas.retire_actor(key().partition);
-    return conclude_record(/*has_good_copy=*/true, now);
+    return discard_spare(now);
   }
   for (const NodeId node : core_.topology.holders(key().partition)) {
     if (node != core_.self) {
@@ -152,10 +152,11 @@ void DamageRepair::on_listed(const replica::CaughtUp& answer, Now now) {
       patch.of_all.add(element);
     }
   }
-  patch.is_incomplete = patch.is_incomplete || answer.is_damaged;
+  patch.of_peer.is_partial = patch.of_peer.is_partial || answer.is_damaged;
+  patch.of_all.is_partial = patch.of_all.is_partial || answer.is_damaged;
   patch.is_known = patch.is_known || answer.head.context.covers(patch.gap.oldest);
-  if (answer.counts && has_seen_all(answer.head, own.head()) &&
-      std::ranges::count(attempt.newer_peers, attempt.peers.back()) == 0) {
+  const bool is_newer = answer.counts && has_seen_all(answer.head, own.head());
+  if (is_newer && std::ranges::count(attempt.newer_peers, attempt.peers.back()) == 0) {
     attempt.newer_peers.push_back(attempt.peers.back());
   }
   if (patch.of_peer.fills(patch.gap)) {
@@ -163,9 +164,16 @@ void DamageRepair::on_listed(const replica::CaughtUp& answer, Now now) {
   } else if (!answer.next.empty() && !patch.is_exact()) {
     return ask(answer.next, now);
   }
+  patch.is_covered = patch.is_covered || (is_newer && !patch.of_peer.is_partial);
   patch.of_peer = {};
   attempt.patch = answer.ok ? attempt.patch + 1 : attempt.patches.size();
   ask({}, now);
+}
+
+/// Removes a key that this replica need not keep.
+void DamageRepair::discard_spare(Now now) {
+  core_.replicas.retire_actor(key().partition);
+  conclude_record(/*has_good_copy=*/true, now);
 }
 
 /// Removes a corrupt record, so that the replica's bootstrap can store the key again. If the key
@@ -191,15 +199,18 @@ void DamageRepair::conclude_pages(Now now) {
         (attempt.has_peers && attempts_ + 1 < core::DamagedKeys::kQuickAttempts)) {
       return finish(Result::kTryAgain, later);
     }
-    if (std::ranges::all_of(attempt.patches, &Patch::is_usable)) {
-      return attempts_ < kPatientAttempts ? finish(Result::kTryAgain, later) : rebuild(later);
+    const bool is_usable = std::ranges::all_of(attempt.patches, &Patch::is_usable);
+    if (attempts_ >= kPatientAttempts && (is_usable || entry->blocks_log)) {
+      return rebuild(later);
     }
-    // The readable pages stay in service, unless the key would stop its entire partition.
-    entry->blocks_log ? mark_lost(later) : finish(Result::kLost, later);
+    finish(is_usable ? Result::kTryAgain : Result::kLost, later);
   };
   const std::vector<NodeId>& newer = attempt_->newer_peers;
   if (newer.empty()) {
     return give_up(now);
+  }
+  if (!core_.replicas.at(key().partition).is_assigned()) {
+    return discard_spare(now);  // A handoff would have nothing to deliver.
   }
   catch_ups_.replace(key(), newer[attempts_ % newer.size()], now,
                      [this, give_up](const replica::CaughtUp& result, Now later) {
@@ -209,11 +220,18 @@ void DamageRepair::conclude_pages(Now now) {
 }
 
 /// Writes the collection into new pages, from its readable elements and the patches. That also
-/// restores the branches and the second tree.
+/// restores the branches and the second tree. If elements are missing, the key is marked as lost.
 void DamageRepair::rebuild(Now now) {
   const bool is_exact = std::ranges::all_of(attempt_->patches, &Patch::is_exact);
+  std::optional<Sibling> lost;
+  if (!std::ranges::all_of(attempt_->patches, &Patch::is_usable)) {
+    // The timestamp is as low as possible, so that a SET or DEL that waits in the log removes it.
+    lost = lost_version(
+        1 + std::max({core_.round_marks.stamp_floor(key().partition),
+                      core_.topology.dead().up_to(key()), attempt_->own->head().floor.stamp}));
+  }
   const auto patches = std::make_shared<const Patches>(std::move(attempt_->patches));
-  const auto change = [patches](const core::LocalKeyState& current) {
+  const auto change = [patches, lost](const core::LocalKeyState& current) {
     if (current.large == nullptr) {
       return current;
     }
@@ -233,13 +251,18 @@ void DamageRepair::rebuild(Now now) {
         state.siblings.push_back(element);
       }
     }
+    if (lost && !read.gaps.empty()) {
+      state.context.raise(lost->dot.actor, lost->dot.stamp);
+      state.siblings.push_back(*lost);
+    }
     types::sort_by_dot({state.siblings.data(), state.siblings.size()});
     return core::LocalKeyState{std::move(state)};
   };
-  const auto then = [this](const core::Updated& updated, Now later) {
-    finish(updated.status == StoreStatus::kFailed ? Result::kTryAgain : Result::kRepaired, later);
+  const auto then = [this, result = lost ? Result::kLost : Result::kRepaired](
+                        const core::Updated& updated, Now later) {
+    finish(updated.status == StoreStatus::kFailed ? Result::kTryAgain : result, later);
   };
-  if (!is_exact) {
+  if (!is_exact && !lost) {
     // The patches may hold elements that this replica had removed, and lack some that a peer has
     // overwritten. The replica must merge with the others before it counts again.
     core_.round_marks.withdraw_vote(key().partition);
@@ -260,19 +283,26 @@ void DamageRepair::rebuild(Now now) {
       });
 }
 
-/// Replaces the key by a version of the type kTypeLost. Its timestamp is as low as possible, so
-/// that it overwrites nothing, and any SET or DEL removes it.
+Sibling DamageRepair::lost_version(Stamp stamp) {
+  return {.dot = {stamp, core_.replicas.new_actor()},
+          .value = {},
+          .type = kTypeLost,
+          .is_register = true};
+}
+
+/// Replaces a corrupt record by a lost version. That has a current timestamp, because a write that
+/// is still under way may carry the floor of an old SET or DEL.
 void DamageRepair::mark_lost(Now now) {
   const KeyRef lost = key();
-  if (!core_.storage.accepts_writes() || !core_.store.discard(lost)) {
+  const Stamp stamp = core_.stamp(now, lost.partition, {}, core_.topology.dead().up_to(lost));
+  if (stamp == 0 || !core_.store.discard(lost)) {
     return finish(Result::kTryAgain, now);
   }
   core_.replicas.retire_actor(lost.partition);
   sweep_.recount_keys(lost.partition);
-  const Dot dot{core_.round_marks.stamp_floor(lost.partition) + 1, core_.replicas.new_actor()};
   State state;
-  state.context.raise(dot.actor, dot.stamp);
-  state.siblings.push_back({.dot = dot, .value = {}, .type = kTypeLost, .is_register = true});
+  state.siblings.push_back(lost_version(stamp));
+  state.context.raise(state.siblings.front().dot.actor, stamp);
   const StoreStatus status =
       core_.store.commit_state(lost, {}, state, core_.config.durability, /*token=*/0, now);
   finish(status == StoreStatus::kFailed ? Result::kTryAgain : Result::kLost, now);
@@ -295,7 +325,7 @@ void DamageRepair::finish(Result result, Now now) {
     ++core_.metrics.damage_repairs;
     ++core_.replicas.at(repaired.partition).damage_repairs;
   }
-  if (result == Result::kRepaired || result == Result::kIntact) {
+  if (result != Result::kTryAgain) {
     core_.logs->on_key_changed(repaired);  // The leader's snapshot may refer to the old pages.
   }
   leadership_.wake_procedure(repaired.partition);

@@ -30,6 +30,7 @@ class DamageRepair {
   struct Listed {
     std::map<Dot, Sibling> elements;
     uint64_t sum = 0;
+    bool is_partial = false;  // True if a page in the range was damaged.
 
     void add(const Sibling& element);
     bool fills(const pages::Gap& gap) const {
@@ -41,10 +42,11 @@ class DamageRepair {
     Listed of_peer = {};    // What the peer that is being asked has listed.
     Listed of_all = {};     // What all peers have listed, or exactly the gap's elements once found.
     bool is_known = false;  // True if some peer has seen the gap's oldest element.
-    bool is_incomplete = false;  // True if some peer has a damaged page in the same range.
+    bool is_covered =
+        false;  // True if a peer that has seen all local writes read the entire range.
 
     bool is_exact() const { return of_all.fills(gap); }
-    bool is_usable() const { return is_exact() || (is_known && !is_incomplete); }
+    bool is_usable() const { return is_exact() || is_covered || (is_known && !of_all.is_partial); }
   };
   using Patches = std::vector<Patch>;
   struct Attempt {
@@ -65,10 +67,13 @@ class DamageRepair {
   void begin_asking(Now now);
   void ask(const std::string& from, Now now);
   void on_listed(const replica::CaughtUp& answer, Now now);
+  void discard_spare(Now now);
   void conclude_record(bool has_good_copy, Now now);
   void conclude_pages(Now now);
   void rebuild(Now now);
   void mark_lost(Now now);
+  /// Returns a version of the type kTypeLost. Any SET or DEL with a later timestamp removes it.
+  Sibling lost_version(Stamp stamp);
   void finish(Result result, Now now);
 
   core::ShardCore& core_;

@@ -295,6 +295,7 @@ void Scrubber::verify_pages(Now now) {
 void Scrubber::finish(Now now) {
   const bool ok = scrub_->failures < kScrubFailuresMax;
   ++(ok ? core_.metrics.scrubbed_replicas : core_.metrics.failed_scrubs);
+  ok ? void(unreadable_.erase(scrub_->partition)) : void(unreadable_.insert(scrub_->partition));
   core_.round_marks.save_scrubbed(scrub_->partition, scrub_->began_ms);
   scrub_.reset();
   for (Request& request : requests_) {
@@ -312,8 +313,10 @@ core::ScrubStatus Scrubber::status(Now now) const {
     if (const auto& replica = core_.replicas.at(static_cast<uint16_t>(p)); replica.is_assigned()) {
       const uint64_t period_ms = core_.config.scrub_period_ms;
       ++status.replicas;
+      const bool is_unreadable = unreadable_.contains(static_cast<uint16_t>(p));
+      status.unreadable += is_unreadable ? 1 : 0;
       status.verified +=
-          replica.scrubbed_ms != 0 &&
+          !is_unreadable && replica.scrubbed_ms != 0 &&
                   (period_ms == 0 || replica.scrubbed_ms + period_ms >= now.cluster_ms)
               ? 1
               : 0;

@@ -5,6 +5,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "replication/core/shard_core.h"
 
@@ -88,6 +89,7 @@ class Scrubber {
   core::ShardCore& core_;
   uint64_t counter_;
   std::optional<Scrub> scrub_;
+  std::set<uint16_t> unreadable_;  // The partitions whose last scrub failed.
   std::list<Request> requests_;
   std::map<std::pair<NodeId, MessageId>, Served> served_;
   uint64_t first_tick_ms_ = 0;

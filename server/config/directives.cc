@@ -401,6 +401,9 @@ constexpr Directive kDirectives[] = {
     {"restore", "DIRECTORY", "", kStart, kOnce,
      "Backup to copy into an empty dir at startup. Every node of the backup must be restored, and together they "
      "form a new cluster.", kText<&Config::restore>},
+    {"salvage-only-copies", "yes|no", "no", kStart, kOnce,
+     "Whether to salvage corrupt engine files even if some keys have no other replica. Unreadable keys are then "
+     "reported as missing.", kChoice<&Config::salvage_only_copies, kYesOrNo>},
     {"node-name", "NAME", "", kStart, kOnce,
      "Unique name of the node. An empty node replaces the stopped member of that name. By default a random name is generated and stored in dir.",
      {set_name<&Config::node_name>, print_text<&Config::node_name>}},

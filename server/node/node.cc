@@ -357,6 +357,16 @@ void Node::restart_node(const NextRun& next, const std::string& why) {
   if (next_run_ || state_.is_stopping || state_.has_failed) {
     return;
   }
+  if (const std::string why_not = storage_.why_not_salvage(channel_.cluster_config().get());
+      next.salvages && !why_not.empty()) {
+    // A running node continues, because only the reads of the damaged parts fail.
+    if (scans_missing_ != 0) {
+      fatal(why + "; " + why_not);
+    } else if (!std::exchange(has_logged_damage_, true)) {
+      log_.warning(why + "; " + why_not);
+    }
+    return;
+  }
   log_.warning(why + "; restarting the node");
   next_run_ = next;
   stop();

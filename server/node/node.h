@@ -168,6 +168,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   uint64_t restored_replicas_ = 0;
   uint64_t catalogs_compared_us_ = 0;
   std::optional<NextRun> next_run_;
+  bool has_logged_damage_ = false;
   std::optional<io::BackgroundThread> background_;
 };
 

@@ -76,6 +76,10 @@ bool awaits_repair(const NodeSummary& node) {
   return node.report != nullptr && node.report->scrub.damaged_keys > node.report->scrub.lost_keys;
 }
 
+bool has_unreadable_data(const NodeSummary& node) {
+  return node.report != nullptr && node.report->scrub.unreadable != 0;
+}
+
 bool has_wrong_clock(const NodeSummary& node) {
   return node.report != nullptr && (node.report->clock_offset_ms > kClockSkewMs ||
                                     node.report->clock_offset_ms < -kClockSkewMs);
@@ -117,6 +121,15 @@ constexpr NodeRule kNodeRules[] = {
      .remedy =
          "The repair is automatic, but needs the other replicas to be up. Check the disk, and "
          "replace it if this recurs."},
+    {.code = "data-unreadable",
+     .severity = Severity::kWarning,
+     .applies = has_unreadable_data,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "stored data that could not be read and verified",
+     .effect = "Some keys have fewer good copies, and requests for them may fail.",
+     .remedy = "Read the node's log, and check the disk. Replace it, or run `RING REPAIR` once it "
+               "works again."},
     {.code = "disk-failed",
      .severity = Severity::kWarning,
      .applies = refuses_writes,
@@ -486,8 +499,9 @@ Finding check_lost_keys(const ClusterReport& report) {
       .code = "data-lost",
       .severity = Severity::kCritical,
       .title = "Some keys are damaged, and no replica has a good copy.",
-      .effect = fmt::format(
-          "Commands that need their data fail with DAMAGED. One such key is `{}`.", sum.lost_key),
+      .effect = fmt::format("Commands that need their data fail with DAMAGED, and their partitions "
+                            "may be unable to move. One such key is `{}`.",
+                            sum.lost_key),
       .remedy =
           "Overwrite each key with `SET`, or `DEL` it and restore it from a backup. Check "
           "the disks.",

@@ -320,13 +320,17 @@ class SmallFilesTest(DisksTest):
                 with self.subTest(file=path.name, kept_bytes=kept_bytes):
                     self.assertRegex(node.log(), f"{path.name}' is (empty|damaged).*load the .* again")
 
-    def test_a_lone_node_says_to_keep_its_damaged_files(self):
+    def test_a_lone_node_drops_damaged_files_only_on_request(self):
         node, = self.make(1)
         self.cluster.start()
         self.assertTrue(sets(node, "k", "v"))
         self.assertEqual(node.stop(), 0)
         (node.data / "data-rocksdb" / "CURRENT").write_bytes(b"damaged")
-        self.cluster.start()
+        node.start()
+        self.assertNotEqual(node.wait_for_exit(), 0)
+        self.assertIn("--salvage-only-copies yes", node.log())
+        node.start(["--salvage-only-copies", "yes"])
+        node.wait_ready()
         self.assertIn("keep them, as they are the only copy", node.log())
         self.assertNotIn("may be deleted", node.log())
 

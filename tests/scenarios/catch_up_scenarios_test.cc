@@ -556,6 +556,27 @@ TEST_F(DamagedPages, SamePageEverywhereIsAnErrorUntilTheKeyIsDeleted) {
   EXPECT_TRUE(scrub(1).ok);
 }
 
+TEST_F(DamagedPages, CommittedWriteToALostPageKeepsTheErrorAndTheReadableElements) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return exchange_test::leader_body<AppendRequest>(message) != nullptr;
+  };
+  submit(1, on_members(What::kRemove, 0, kMembers / 2));
+  world_.pass_ms(20);
+  for (NodeId node = 1; node <= 3; ++node) {
+    damage(node, 2500);
+  }
+  world_.drops = nullptr;
+  world_.pass_ms(20'000);
+  for (NodeId node = 1; node <= 3; ++node) {
+    EXPECT_EQ(code_of(node, on_members(What::kCount)), OutcomeCode::kDamaged);
+    EXPECT_TRUE(has_lost_version(stored(node)));
+    EXPECT_NEAR(static_cast<double>(stored(node).siblings.size()), kMembers / 2.0, 100);
+  }
+  EXPECT_EQ(code_of(2, modify(Modification::kDelete)), OutcomeCode::kOk);
+  EXPECT_EQ(run(3, on_members(What::kPut)), 1);
+  EXPECT_TRUE(scrub(1).ok);
+}
+
 TEST_F(DamagedPages, RecordThatIsCorruptEverywhereDoesNotReadAsAbsent) {
   std::string name;
   record::encode_stored_key(key_, &name);

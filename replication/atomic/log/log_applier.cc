@@ -142,7 +142,7 @@ core::UpdateOptions LogApplier::options_for(Item& item, uint64_t key_hash, Store
     return !lifetime.expired();
   };
   core::DamagedKeys& damage = context_.core.store.damage();
-  const bool is_at_risk = leader_ == context_.core.self && damage.is_lost(key_hash);
+  const bool is_at_risk = damage.is_lost(key_hash);
   options.then = guard_([=, this, &item, &damage](const core::Updated& updated, Now now) {
     // A key that is still wanted was reported again, so the update has met the damage.
     if (is_at_risk && updated.status == StoreStatus::kFailed &&

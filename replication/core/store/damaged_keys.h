@@ -27,7 +27,7 @@ class DamagedKeys {
     KeyHolder key;
     Damage damage = Damage::kPages;
     bool is_lost = false;     // Every replica was asked, and none has a good copy.
-    bool blocks_log = false;  // The leader cannot apply a committed write to the lost key.
+    bool blocks_log = false;  // A committed write cannot be applied to the lost key.
     uint32_t attempts = 0;
     uint64_t due_us = 0;  // The earliest time of the next attempt.
   };

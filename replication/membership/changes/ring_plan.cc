@@ -227,12 +227,6 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
            " FORCE to discard their "
            "data";
   }
-  if (!may_lose && is_needed_against_former_replicas(*config, change.node)) {
-    return "ERR without " + member_text(*member) +
-           ", some partitions would have lost a majority of their replicas; bring it back until "
-           "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING REMOVE " +
-           member->name + " FORCE, which can lose acknowledged writes";
-  }
   ClusterConfig next = *config;
   if (change.kind == ChangeKind::kReplace) {
     if (std::string error = add_member(change.joining, &next); !error.empty()) {
@@ -427,10 +421,24 @@ std::string apply_change(const StagedChange& change, bool may_lose, ClusterConfi
 std::string apply_changes(std::span<const StagedChange> changes, bool may_lose,
                           ClusterConfig* config) {
   ClusterConfig next = *config;
+  ClusterConfig marked = *config;  // The members that the batch removes are marked as replaced.
   for (const StagedChange& change : changes) {
     if (std::string error = change_members(change, may_lose, &next); !error.empty()) {
       return error;
     }
+    const auto gone = std::ranges::find(marked.members, change.node, &Member::id);
+    if (may_lose || gone == marked.members.end() ||
+        (change.kind != ChangeKind::kRemove && change.kind != ChangeKind::kReplace)) {
+      continue;
+    }
+    if (is_needed_against_former_replicas(marked, gone->id)) {
+      return "ERR without " + member_text(*gone) +
+             ", some partitions would have lost a majority of their replicas; bring it back until "
+             "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING "
+             "REMOVE " +
+             gone->name + " FORCE, which can lose acknowledged writes";
+    }
+    gone->is_replacement = true;
   }
   std::string error = change_replicas(changes, config->members, &next);
   if (error.empty()) {
@@ -477,8 +485,7 @@ bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node)
       const std::size_t before_removals =
           std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size());
       const std::size_t replicas = std::max(list.size(), has_lost_peer ? before_removals : 0);
-      // Nothing can stop the only replica of a partition, so waiting would gain nothing.
-      if (replicas > 1 && contains(list, node) &&
+      if (contains(list, node) &&
           2 * static_cast<std::size_t>(std::ranges::count_if(list, remains)) < replicas) {
         return true;
       }

@@ -63,6 +63,14 @@ void ConfigProposer::receive(const Prepared& prepared) {
     return;
   }
   const Voter voter{prepared.sender.node, prepared.sender.directory};
+  const Member* proposed = own_proposal_->find_member(voter.node);
+  if (!is_own_sent_ && own_proposal_ != acceptor_.cluster_config && proposed != nullptr &&
+      proposed->directory != voter.directory && self_.config().find_member(voter.node) != nullptr &&
+      self_.config().find_member(voter.node)->directory == voter.directory) {
+    // The directory that the proposal would replace has returned, so compose it again.
+    abandon();
+    return schedule(0);
+  }
   const bool has_majority =
       attempt_->prepared(voter, prepared.ballot, prepared.accepted, prepared.cluster_config);
   if (!has_majority) {

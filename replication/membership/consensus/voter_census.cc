@@ -118,9 +118,9 @@ std::string VoterCensus::why_replacement_waits(const Member& member) const {
     return "too few members can vote to reject its old data directory; " + advice();
   }
   if (standing == Standing::kReplaced && is_needed_against_former_replicas(config, member.id)) {
-    return "other replicas of its partitions were replaced or removed too, and the old data "
-           "directories could still form a majority; if they are lost for good, run RING RECOVER "
-           "on a member that kept its directory";
+    return "its old data directory, alone or with others that were replaced or removed, is a "
+           "majority of some partition; start it with that directory or, if that is lost for good, "
+           "run RING RECOVER on a member that kept its own";
   }
   if (standing != Standing::kVoter || !member.is_replacement) {
     return {};

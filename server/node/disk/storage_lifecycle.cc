@@ -25,11 +25,13 @@ namespace {
 
 /// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
 /// another directory during recovery.
+bool are_all_keys_replicated(const membership::ClusterConfig* cluster_config) {
+  return cluster_config != nullptr && cluster_config->ring.list_length() > 1 &&
+         std::ranges::count(cluster_config->keyspaces, 1, &Keyspace::replicas) == 0;
+}
+
 std::string advice_on_damaged_files(const membership::ClusterConfig* cluster_config) {
-  const bool all_are_replicated =
-      cluster_config != nullptr && cluster_config->ring.list_length() > 1 &&
-      std::ranges::count(cluster_config->keyspaces, 1, &Keyspace::replicas) == 0;
-  return all_are_replicated
+  return are_all_keys_replicated(cluster_config)
              ? "they may be deleted once this node's replicas are bootstrapped from the other "
                "members (filling_copies in INFO is 0)"
              : "keep them, as they are the only copy of keys that no other node holds; unreadable "
@@ -186,6 +188,15 @@ repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
+std::string StorageLifecycle::why_not_salvage(
+    const membership::ClusterConfig* cluster_config) const {
+  return config_->salvage_only_copies || cluster_config == nullptr ||
+                 are_all_keys_replicated(cluster_config)
+             ? ""
+             : "some keys have no other replica, so restore a backup, or start the node with "
+               "--salvage-only-copies yes to keep the readable keys and lose the others";
+}
+
 // Opens one engine. If its files are damaged, quarantines them and copies the readable records into
 // new files.
 std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
@@ -197,6 +208,10 @@ std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
   }
   const bool is_damaged =
       inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption;
+  if (const std::string why = why_not_salvage(loaded_record_.cluster_config.get());
+      error.empty() && is_damaged && !why.empty()) {
+    error = "its files are damaged: " + opened.status.text() + "; " + why;
+  }
   if (error.empty() && is_damaged) {
     log_.warning("Damaged files of the storage engine '" + name +
                  "': " + (inherited_.salvages ? "detected at runtime" : opened.status.text()) +

@@ -60,6 +60,8 @@ class StorageLifecycle {
   /// Returns null unless the disk was unwritable at startup.
   storage::HeldWrites* held_writes() { return held_writes_ ? &*held_writes_ : nullptr; }
   bool are_writes_held() const { return held_writes_ && held_writes_->is_held(); }
+  /// Returns why corrupt files may not be salvaged and what to do instead, or an empty string.
+  std::string why_not_salvage(const membership::ClusterConfig* cluster_config) const;
   uint64_t salvaged_ranges_lost() const { return salvaged_ranges_lost_; }
 
   const std::optional<record::ShutdownMarker>& shutdown_marker() const { return shutdown_marker_; }

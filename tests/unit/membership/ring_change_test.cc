@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
@@ -459,6 +460,31 @@ TEST_F(RingChanges, ASecondReplicaOfAPartitionIsRemovedOnlyAfterTheFirstIsRestor
   world_.hang(3, false);
   ASSERT_TRUE(settles({0, 1, 2, 3}));
   EXPECT_EQ(remove(3), "ok");
+}
+
+TEST_F(RingChanges, OneBatchDoesNotRemoveAMajorityOfTheReplicas) {
+  found(3);
+  ClusterConfig config = cluster_config(0);
+  const StagedChange both[] = {{ChangeKind::kRemove, world_.machine(1).self(), {}},
+                               {ChangeKind::kRemove, world_.machine(2).self(), {}}};
+  EXPECT_THAT(apply_changes(both, /*may_lose=*/false, &config), HasSubstr(" FORCE"));
+  EXPECT_EQ(apply_changes(both, /*may_lose=*/true, &config), "");
+}
+
+TEST_F(RingChanges, ADirectoryThatReturnsDoesNotVoteForItsOwnReplacement) {
+  found(3);
+  world_.crash(1);
+  world_.crash(2);
+  const auto kept = world_.disk(1);
+  world_.wipe(1);
+  world_.start(1);
+  world_.run_ms(5'000);
+  ASSERT_FALSE(world_.machine(1).is_admitted());
+  world_.wipe(1, kept);
+  world_.start(1);
+  world_.run_ms(10'000);
+  EXPECT_EQ(world_.driver(1).fatal.value_or(""), "");
+  EXPECT_TRUE(world_.machine(1).is_admitted());
 }
 
 TEST_F(RingChanges, AReplacementNamesTheReplicasThatItWaitsFor) {

@@ -179,9 +179,9 @@ void World::restart(std::size_t node) {
   start(node);
 }
 
-void World::wipe(std::size_t node) {
+void World::wipe(std::size_t node, std::optional<NodeRecord> other_disk) {
   crash(node);
-  nodes_[node].disk.reset();
+  nodes_[node].disk = std::move(other_disk);
 }
 
 void World::move(std::size_t node, std::size_t index) {

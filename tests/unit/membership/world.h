@@ -61,8 +61,8 @@ class World {
   void crash(std::size_t node);
   /// Crashes the node and starts it again from its disk.
   void restart(std::size_t node);
-  /// Crashes the node and erases its disk.
-  void wipe(std::size_t node);
+  /// Crashes the node, and erases its disk or replaces it by another.
+  void wipe(std::size_t node, std::optional<membership::NodeRecord> other_disk = {});
   /// Gives a stopped node the address `address(index)`.
   void move(std::size_t node, std::size_t index);
   /// Gives the stopped node `to` a copy of another node's disk.

@@ -95,6 +95,7 @@ TEST_F(DiagnosisTest, EachConditionOfANodeRaisesExactlyItsProblem) {
   const std::pair<std::string_view, void (*)(NodeReport&)> cases[] = {
       {"disk-failed", [](NodeReport& node) { node.condition.refuses_writes = true; }},
       {"data-damaged", [](NodeReport& node) { node.scrub.damaged_keys = 1; }},
+      {"data-unreadable", [](NodeReport& node) { node.scrub.unreadable = 1; }},
       {"disk-low", [](NodeReport& node) { node.disk_total_bytes = 1000; }},
       {"memory-high", [](NodeReport& node) { node.memory_bytes = node.memory_limit_bytes = 100; }},
       {"clients-high", [](NodeReport& node) { node.clients = node.clients_max = 100; }},
