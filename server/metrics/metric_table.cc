@@ -403,8 +403,8 @@ constexpr MetricSpec kMetrics[] = {
      of_shard<&ShardMetrics::scrubbed_replicas>},
     {"kindred_scrubs_failed_total", kCounter, "scrubs_failed", "Verifications of a replica that ended because of read errors.",
      of_shard<&ShardMetrics::failed_scrubs>},
-    {"kindred_scrubbed_percent", kGauge, "scrubbed_percent", "Percentage of the node's replicas that were verified within scrub-period-ms.",
-     [](Metrics f) { return number(f.node.sum.scrub.percent()); }},
+    {"kindred_scrubbed_ratio", kGauge, "scrubbed_percent", "Share of the node's replicas that were verified within scrub-period-ms.",
+     [](Metrics f) { return number(f.node.sum.scrub.percent()) / 100; }},
 };
 // clang-format on
 

@@ -150,7 +150,7 @@ TEST(KeyspaceWordsTest, ReportsParseErrors) {
   EXPECT_EQ(
       refusal({"a", "color", "red"}),
       "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-      "quorum-scope, leader-datacenter, evict");
+      "quorum-scope, leader-datacenter, evict, sloppy");
 }
 
 TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {

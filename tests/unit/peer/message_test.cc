@@ -86,8 +86,8 @@ class MessageTest : public ::testing::Test {
         ReplicateAck{2, AckStatus::kBootstrapping, Durability::kLogged, {5, 6}, 0, 9, true});
     messages_.emplace_back(Fetch{3, 7, key_, true, true, false});
     messages_.emplace_back(
-        FetchReply{4, {}, FetchStatus::kBootstrapping, true, true, 0xd16e57, record_});
-    messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, false, 0xd16e57, {}});
+        FetchReply{4, {}, FetchStatus::kBootstrapping, true, true, true, 0xd16e57, record_});
+    messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, false, false, 0xd16e57, {}});
     messages_.emplace_back(Forward{6, 8, &operation_, true});
     messages_.emplace_back(ForwardReply{7, ForwardStatus::kDone, &outcome_});
     messages_.emplace_back(ForwardReply{8, ForwardStatus::kRefused, nullptr});

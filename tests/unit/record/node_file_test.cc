@@ -197,7 +197,7 @@ TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   cluster.protocol_version = 300;  // No flipped bit turns this into a version that is converted.
   const std::string bytes = encode(cluster);
   ClusterConfig decoded;
-  EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
+  EXPECT_EQ(decode_cluster(summed(bytes + "123456789"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
   newer[8] = 8;
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
