@@ -50,7 +50,7 @@ class CollectionsTest(unittest.TestCase):
 
     def test_writes_on_both_sides_of_a_network_partition_survive(self):
         """Simulate a network partition by pausing one group of nodes and then the other."""
-        cluster = self.start(5)
+        cluster = self.start(5, {"sloppy-quorum": "yes"})
         first, second = cluster.nodes[:3], cluster.nodes[3:]
         client = self.client(first[0])
         for number in range(KEYS):

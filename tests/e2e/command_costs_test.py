@@ -12,6 +12,7 @@ import command_cost_cases as cases
 import redis
 from harness.cluster import Cluster
 from harness.placement import as_map
+from harness.placement import do_replicas_agree
 from harness.wait import wait_until
 
 SIZES = (50, 10_000)
@@ -139,7 +140,7 @@ class Database:
         return {name: after[name] - before[name] for name in COUNTERS}
 
     def _wait_for_replicas(self, key):
-        wait_until(lambda: len({call("DGET", key, "LOCAL")[0] for call in self._calls}) == 1, 60,
+        wait_until(lambda: do_replicas_agree(self._calls[0]("DEXPLAIN", key)), 60,
                    f"the replicas of {key} to agree")
 
     def _counters(self):

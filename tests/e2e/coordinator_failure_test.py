@@ -105,9 +105,10 @@ class CoordinatorFailure(unittest.TestCase):
         self.stop_after_prepare()
         self.coordinator.kill()
         wait_until(lambda: metric(self.others, "in_doubt_transactions") == 2, 30, "both participants are in doubt")
-        self.assertRaisesRegex(redis.ResponseError, "^TRYAGAIN.*nothing was applied", self.client.incr, self.counter)
-        self.assertEqual(self.client.get(self.counter), "1")
-        self.assertEqual(self.client.hset(self.cart, "milk", 2), 1)
+        for command in (("INCR", self.counter), ("GET", self.counter), ("HSET", self.cart, "milk", 1)):
+            self.assertRaisesRegex(redis.ResponseError, "^TRYAGAIN.*nothing was applied", self.client.execute_command, *command)
+        self.assertEqual(self.client.execute_command("DGET", self.counter)[1], ["1"])
+        self.client.execute_command("DPUT", self.cart, "", 2, "FIELD", "milk")
         self.assertEqual(self.client.incr(f"{{{self.counter}}}neighbour"), 1)
         self.resume_followers()
         wait_until(lambda: metric(self.others, "prepared_transactions") == 0, 30, "the transaction is resolved")

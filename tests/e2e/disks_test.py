@@ -280,7 +280,7 @@ class SmallFilesTest(DisksTest):
         path.write_bytes(content)
 
     def test_flipped_bytes(self):
-        node, = self.make(1)
+        node, = self.make(1, {"salvage-only-copies": "yes"})
         self.cluster.start()
         wanted = {f"k{number}": random.randbytes(100) for number in range(200)}
         in_batches(node, [("SET", *item) for item in wanted.items()])

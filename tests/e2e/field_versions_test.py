@@ -5,6 +5,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster
+from harness.placement import as_map
 
 SIBLINGS_MAX = 4
 SIZES = (3, 400)
@@ -32,16 +33,20 @@ class FieldVersionsTest(unittest.TestCase):
     def versions(self, key, field):
         return self.ask("DGET", key, "FIELD", field)[1]
 
-    def test_a_collection_reports_its_size_and_is_deleted_by_context(self):
+    def context_of(self, key):
+        return as_map(self.ask("DINSPECT", key))["context"]
+
+    def test_a_collection_is_not_a_string_but_is_deleted_by_context(self):
         for command, size in itertools.product(("HSET", "SADD", "ZADD", "RPUSH"), SIZES):
             key = self.made(command, size)
-            for _ in range(3):
-                context, values = self.ask("DGET", key)
-                self.assertEqual(values, [str(size)])
-            self.assertEqual(self.ask("DMGET", key, "none"), [[context, values], ["", []]])
+            context = self.context_of(key)
+            for words in (("DGET", key), ("DPUT", key, "", "v"), ("DPUT", key, context, "v")) * 3:
+                self.assertRaisesRegex(redis.ResponseError, "^WRONGTYPE", self.ask, *words)
+            wrong, absent = self.ask("DMGET", key, "none")
+            self.assertEqual((str(wrong).split()[0], absent), ("WRONGTYPE", ["", []]))
             self.ask(command, key, *(("7", "7") if command in ("HSET", "ZADD") else ("7",)))
             self.ask("DDEL", key, context)
-            self.assertEqual(self.ask("DGET", key)[1], ["1"])
+            self.assertEqual(self.ask({"H": "HLEN", "S": "SCARD", "Z": "ZCARD", "R": "LLEN"}[command[0]], key), 1)
 
     def test_a_write_replaces_what_its_context_covers_of_that_field(self):
         for size in SIZES:
@@ -52,7 +57,7 @@ class FieldVersionsTest(unittest.TestCase):
             self.ask("DPUT", key, read, "b", "FIELD", "f1")
             self.assertEqual(self.versions(key, "f1"), ["a", "b"])
             self.assertEqual(self.ask("HGET", key, "f1"), "b")
-            self.assertEqual(self.ask("DGET", key)[1], [str(size)])
+            self.assertEqual(self.ask("HLEN", key), size)
             second = self.ask("DPUT", key, first, "c", "FIELD", "f1", "W", 3)
             self.assertEqual(self.ask("DGET", key, "FIELD", "f1", "LOCAL")[1], ["b", "c"])
             self.assertEqual(self.ask("DDEL", key, "", "FIELD", "f1"), "")
@@ -91,11 +96,10 @@ class FieldVersionsTest(unittest.TestCase):
         for size in SIZES:
             key = self.made("HSET", size)
             self.ask("EXPIRE", key, 1000)
-            for options, shown in (((), str(size)), (("FIELD", "f0"), "old")):
-                _, [(value, dot, _, left_ms)], quorum = self.ask("DGET", key, *options, "WITHMETA")
-                self.assertEqual((value, quorum), (shown, "strict"))
-                self.assertRegex(dot, "^[0-9a-f]{16}@[0-9]+$")
-                self.assertGreater(left_ms, 900_000)
+            _, [(value, dot, _, left_ms)], quorum = self.ask("DGET", key, "FIELD", "f0", "WITHMETA")
+            self.assertEqual((value, quorum), ("old", "strict"))
+            self.assertRegex(dot, "^[0-9a-f]{16}@[0-9]+$")
+            self.assertGreater(left_ms, 900_000)
             with self.assertRaisesRegex(redis.ResponseError, "its own expiry time"):
                 self.ask("DPUT", key, "", "v", "FIELD", "f0", "EX", 10)
 
@@ -114,7 +118,7 @@ class FieldVersionsTest(unittest.TestCase):
     def test_other_types_have_no_fields(self):
         self.ask("XADD", "stream", "*", "f0", "v")
         for key in ("stream", self.made("SET", 1), self.made("PFADD", 3), *(self.made("RPUSH", size) for size in SIZES)):
-            context = self.ask("DGET", key)[0]
+            context = self.context_of(key)
             for words in (("DGET", key), ("DPUT", key, context, "v"), ("DDEL", key, context)):
                 with self.assertRaisesRegex(redis.ResponseError, "WRONGTYPE"):
                     self.ask(*words, "FIELD", "f0")

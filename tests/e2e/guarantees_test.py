@@ -7,7 +7,7 @@ import unittest
 import redis
 from harness.clients import connect, metric, race, repeat_during
 from harness.network_partitions import PartitionableCluster
-from harness.placement import Placement, as_map
+from harness.placement import Placement, do_replicas_agree
 from harness.wait import wait_until
 
 REPEATS = 20
@@ -50,9 +50,9 @@ class FiveNodesCase(unittest.TestCase):
 
     @classmethod
     def make_sloppy(cls, pattern):
-        cls.cluster.nodes[0].call("KEYSPACE", "SET", pattern, "SLOPPY", "on")
+        connect(cls.cluster.nodes[0]).execute_command("KEYSPACE", "SET", pattern, "SLOPPY", "on")
         for node in cls.cluster.nodes:
-            wait_until(lambda: pattern.encode() in str(node.call("KEYSPACE", "LIST")).encode(), 30, "the keyspace is known")
+            wait_until(lambda: pattern in str(connect(node).execute_command("KEYSPACE", "LIST")), 30, "the keyspace is known")
 
 
 class AvailableTests:
@@ -310,7 +310,7 @@ class Outages(FiveNodesCase):
         self.heal()
 
         for key in (session, bitmap, deleted, log, conflict, again):
-            wait_until(lambda: as_map(self.large[0].call("DEXPLAIN", key))["agree"], 60, f"the replicas of {key} agree")
+            wait_until(lambda: do_replicas_agree(large.execute_command("DEXPLAIN", key)), 60, f"the replicas of {key} agree")
         self.assertEqual(small.hgetall(session), {"user": "ada", "page": "cart"})
         self.assertEqual((small.bitcount(bitmap), small.exists(deleted)), (2, 0))
         self.assertEqual((small.strlen(log), small.ttl(log) > 900), (20_001, True))

@@ -124,8 +124,8 @@ class HandoffTest(unittest.TestCase):
         wait_until(lambda: all(self.sees(node, len(others)) for node in others), 30,
                    "the owners are taken for down")
         client = redis.Redis(port=others[0].port)
-        self.assertTrue(client.set(key, "v"))
-        self.assertEqual(redis.Redis(port=others[1].port).get(key), b"v")
+        client.execute_command("DPUT", key, "", "v")
+        self.assertEqual(redis.Redis(port=others[1].port).execute_command("DGET", key)[1], [b"v"])
         meta = client.execute_command("DGET", key, "WITHMETA")
         self.assertEqual(meta[2], b"sloppy")
         self.cluster.start()

@@ -58,7 +58,8 @@ class IsolationTest(unittest.TestCase):
                             ("DGET", "{t}h", "FIELD", 7), ("DMGET", "{t}s", "{t}h"),
                             ("DPUT", "{t}s", "nonsense", "x"))
         self.assertEqual(replies[5][1], [b"old", b"new"])
-        self.assertEqual([one[1] for one in replies[6]], [[b"set", b"put"], [b"300"]])
+        self.assertEqual(replies[6][0][1], [b"set", b"put"])
+        self.assertIn("WRONGTYPE", str(replies[6][1]))
         self.assertIn("BADCONTEXT", str(replies[7]))
         self.assertGreater(self.ask("TTL", "{t}s"), 0)
         self.assertEqual(self.exec(("DDEL", "{t}h", replies[4], "FIELD", 7), ("HGET", "{t}h", 7))[1], b"old")

@@ -71,7 +71,7 @@ class LargeCollectionsTest(CollectionsCase):
 
     def test_both_sides_of_a_network_partition_stay_available(self):
         """Simulate a network partition by pausing one group of nodes and then the other."""
-        cluster = self.start(5)
+        cluster = self.start(5, {"sloppy-quorum": "yes"})
         keys = range(6)
         names = [str(number) for number in range(300)]
         for key in keys:

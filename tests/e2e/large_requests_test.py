@@ -9,6 +9,7 @@ from endure.large_requests import LargeRequests
 from harness.clients import connect, metric
 from harness.cluster import Cluster
 from harness.memory import peak_resident_bytes
+from harness.placement import do_replicas_agree
 from harness.wait import wait_until
 
 MB = 1 << 20
@@ -145,7 +146,7 @@ class SmallQuestionsTest(unittest.TestCase):
     def test_small_questions_do_not_read_a_large_set(self):
         self.client.sadd("big", *range(20_000))
         replicas = [connect(node, decode_responses=False, socket_timeout=120) for node in self.cluster.nodes]
-        wait_until(lambda: len({one.execute_command("DGET", "big", "LOCAL")[0] for one in replicas}) == 1, 60,
+        wait_until(lambda: do_replicas_agree(replicas[0].execute_command("DEXPLAIN", "big")), 60,
                    "all replicas have applied the write")
         for small in ("{big}small", "small"):
             self.client.sadd(small, 7, "x")

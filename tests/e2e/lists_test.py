@@ -54,7 +54,7 @@ class ListsTest(unittest.TestCase):
 
     def test_both_sides_of_a_network_partition_push_and_one_pops(self):
         """Simulate a network partition by pausing one group of nodes and then the other."""
-        cluster = self.start(5)
+        cluster = self.start(5, {"sloppy-quorum": "yes"})
         first, second = cluster.nodes[:3], cluster.nodes[3:]
         for number in range(KEYS):
             self.client(first[0]).rpush(f"jobs:{number}", "old", "next")

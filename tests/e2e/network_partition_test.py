@@ -99,7 +99,7 @@ def may_hold(halves, key, name):
 
 class NetworkPartitionTest(unittest.TestCase):
     def test_both_halves_change_the_same_keys_at_once(self):
-        self.cluster = PartitionableCluster(5, {"request-timeout-ms": 3000})
+        self.cluster = PartitionableCluster(5, {"request-timeout-ms": 3000, "sloppy-quorum": "yes"})
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
         self.write_old_elements()

@@ -118,7 +118,7 @@ class TransferTest(RestoreCase):
         self.assertEqual(connect(target, username="reader", password="password").get("job:1"), "moved")
 
     def test_writes_that_exist_only_as_hints_are_restored(self):
-        nodes = self.start_source(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1})
+        nodes = self.start_source(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1, "sloppy-quorum": "yes"})
         placement = Placement(self.source)
         keys = [key for node in nodes for key in placement.keys("key", 4, lambda replicas: replicas == [node])]
         self.client.mset(dict.fromkeys(keys[::2], "old"))

@@ -18,6 +18,7 @@ sys.path[:0] = [str(ROOT / folder) for folder in ("tests", "examples/cart", "exa
 
 import cart  # noqa: E402
 from harness.clients import connect  # noqa: E402
+from harness.placement import do_replicas_agree
 from harness.wait import wait_until  # noqa: E402
 from harness.wan import WanCluster, parse_sites  # noqa: E402
 from sessions import Sessions  # noqa: E402
@@ -104,15 +105,12 @@ class WebServer:
 
 
 def wait_for_agreement(cluster, keys):
-    """Waits until each key has been equal on all its replicas. DGET LOCAL repairs nothing."""
+    """Waits until each key has been equal on all its replicas."""
     def agree():
-        states = []
-        for node in cluster.nodes:
-            pipeline = connect(node, decode_responses=False).pipeline(transaction=False)
-            for key in keys:
-                pipeline.execute_command("DGET", key, "LOCAL")
-            states.append(pipeline.execute())
-        keys[:] = [key for key, *found in zip(keys, *states) if found.count(found[0]) != len(found)]
+        pipeline = connect(cluster.nodes[0], decode_responses=False).pipeline(transaction=False)
+        for key in keys:
+            pipeline.execute_command("DEXPLAIN", key)
+        keys[:] = [key for key, reply in zip(keys, pipeline.execute()) if not do_replicas_agree(reply, len(cluster.nodes))]
         return not keys
 
     wait_until(agree, AGREEMENT_S, "all replicas agree")

@@ -1,6 +1,7 @@
 """Tracks the expected contents of hashes and sets in each storage layout."""
 
 import redis
+from harness.placement import as_map
 from harness.wait import wait_until
 
 SMALL = 5  # The collection is stored in one record.
@@ -57,16 +58,17 @@ class KnownCollections:
                 raise AssertionError(f"{key} at {node.name} differs in {len(wrong)} elements: {wrong[:5]}")
 
     def held_by(self, node):
-        """Returns the keys whose replica on that node has the right size and the last change, without read repair."""
+        """Returns the keys whose replica on that node has the last change, without read repair."""
         client = _client(node)
         return [key for key in self.keys if self._is_held(client, key)]
 
     def wait_for_replicas(self, nodes, copies=None):
-        """Waits until the given number of nodes, by default all, hold each key."""
+        """Waits until the given number of nodes, by default all, hold equal replicas of each key."""
         copies = copies or len(nodes)
         clients = [_client(node) for node in nodes]
         for key in self.keys:
-            wait_until(lambda: sum(self._is_held(client, key) for client in clients) == copies, 60,
+            wait_until(lambda: sum(self._is_held(client, key) for client in clients) == copies
+                       and (copies == 1 or as_map(clients[0].execute_command("DEXPLAIN", key))["agree"]), 60,
                        f"{copies} of {[node.name for node in nodes]} hold {key}")
 
     def _add(self, client, key, names):
@@ -83,7 +85,7 @@ class KnownCollections:
 
         wanted = self._elements[key]
         try:
-            return local() == [str(len(wanted))] and all(
+            return all(
                 local("FIELD", name) == ([wanted[name]] if name in wanted else [])
                 for name in {"old:0", f"old:{self._changes}", f"new:{self._changes}"})
         except redis.ResponseError:  # The node has no replica of the key.

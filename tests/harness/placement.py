@@ -11,6 +11,12 @@ def as_map(reply):
     return dict(zip(reply[::2], reply[1::2]))
 
 
+def do_replicas_agree(explanation, count=3):
+    """Evaluates the reply to DEXPLAIN, which repairs nothing."""
+    *_, replicas, _, agree = explanation
+    return len(replicas) == count and agree == 1
+
+
 class Placement:
     def __init__(self, cluster):
         self._client = connect(cluster.nodes[0])

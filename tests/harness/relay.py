@@ -73,13 +73,13 @@ class _Network:
 
     async def isolate(self, hosts, spared):
         self._isolated, self._spared = set(hosts), set(spared)
-
-    async def heal(self):
-        self._isolated, self._spared = set(), set()
-        while self.broken:
-            end = self.broken.pop()
+        for end in [end for end in self.broken if not self.is_partitioned(end.host, end.other.host)]:
+            self.broken.remove(end)
             end.transport.abort()
             end.other.transport.abort()
+
+    async def heal(self):
+        await self.isolate((), ())
 
     async def wan_bytes(self):
         return self._wan_bytes

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/atomic/log/majority.h"
+
 namespace kindred::coordinator {
 
 namespace {
@@ -35,7 +37,11 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
   }
   // A later atomic command must see a Redis command that a majority has stored, even if its quorum
   // is sloppy. That majority can elect a leader, so the write waits for one until its deadline.
-  const bool must_order = is_strict && !(op.is_versioned && op.is_sloppy());
+  // The exception is a partition whose elections need more replicas, after a forced removal.
+  const uint16_t partition = op.key.partition();
+  const bool can_elect = atomic::majority_size(core_, partition) <=
+                         core_.topology.replica_count_of(partition) / 2U + 1;
+  const bool must_order = is_strict && (!op.is_sloppy() || (!op.is_versioned && can_elect));
   switch (order.phase) {
     case Phase::kOrdered:
       return Next::kComplete;

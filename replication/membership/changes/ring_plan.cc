@@ -485,7 +485,8 @@ bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node)
       const std::size_t before_removals =
           std::min<std::size_t>(config.replicas_for_quorum(partition), config.members.size());
       const std::size_t replicas = std::max(list.size(), has_lost_peer ? before_removals : 0);
-      if (contains(list, node) &&
+      // A keyspace with N = 1 must not delay the repair of the replicated keys.
+      if ((replicas > 1 || config.replicas == 1) && contains(list, node) &&
           2 * static_cast<std::size_t>(std::ranges::count_if(list, remains)) < replicas) {
         return true;
       }

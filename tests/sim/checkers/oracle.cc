@@ -252,7 +252,7 @@ SeenWrites Oracle::stored(uint32_t key, const State& state, ActorId actor,
     seen_writes = join(seen_writes, writes_[cause.put].past);
   }
   siblings_max_ = std::max<uint64_t>(siblings_max_, state.siblings.size());
-  check_values(key, state, "a replica");
+  check_values(key, state, "a replica", /*is_proposal=*/cause.is_logged);
   check_claims(key, state.context, seen_writes, "a replica");
   return seen_writes;
 }
@@ -297,7 +297,7 @@ size_t Oracle::unlogged_versions(uint32_t key, std::string_view value) const {
   }));
 }
 
-void Oracle::check_values(uint32_t key, const State& state, const char* where) {
+void Oracle::check_values(uint32_t key, const State& state, const char* where, bool is_proposal) {
   KeyHistory& history = keys_[key];
   for (const Sibling& sibling : state.siblings) {
     const uint32_t number = number_of(key, sibling.dot);
@@ -306,6 +306,11 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where) {
                   text(sibling.dot) + " '" + std::string(sibling.value.bytes()) + "'");
     }
     DotRecord& dot = history.dots[number];
+    // A deposed leader may execute a retry that its successor has applied. That cannot commit.
+    if (plan_.keys[key] == KeyClass::kLog && !is_proposal &&
+        !std::exchange(dot.has_taken_effect, true)) {
+      check_tokens(std::string(sibling.value.bytes()));
+    }
     if (dot.has_value) {
       if (dot.value != sibling.value.bytes()) {
         return fail("one dot for two values: " + text(sibling.dot) + " '" + dot.value + "' and '" +
@@ -316,9 +321,6 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where) {
     dot.has_value = true;
     dot.value.assign(sibling.value.bytes());
     const KeyClass key_class = plan_.keys[key];
-    if (key_class == KeyClass::kLog) {
-      check_tokens(dot.value);
-    }
     if (key_class == KeyClass::kCounter || key_class == KeyClass::kLog ||
         key_class == KeyClass::kContested || key_class == KeyClass::kElements) {
       continue;

@@ -69,6 +69,7 @@ struct DotRecord {
   uint32_t write = kNone;
   uint32_t modify = kNone;  // The read-modify-write that computed this version.
   bool has_value = false;
+  bool has_taken_effect = false;  // True once a replica has stored it, or a read has shown it.
   bool is_put = false;
   bool is_logged = false;  // True if the version is in a log entry, which may be uncommitted.
   std::string value;
@@ -240,7 +241,7 @@ class Oracle {
   uint32_t add_dot(uint32_t key, const Dot& dot, const StoreCause& cause);
   void bind_reply(Write& write, const Dot& dot);
   void bind(uint32_t key, uint32_t dot_number, uint32_t write_number);
-  void check_values(uint32_t key, const State& state, const char* where);
+  void check_values(uint32_t key, const State& state, const char* where, bool is_proposal = false);
   void check_tokens(const std::string& value);
   bool is_visible_at(const Write& write, uint32_t site) const;
   bool precedes(const Write& earlier, const Write& later) const;
