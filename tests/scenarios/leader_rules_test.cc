@@ -34,6 +34,27 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   EXPECT_EQ(read(3), "1");
 }
 
+TEST_F(LeaderRules, ReplicaCutOffFromANewerLeaderDoesNotReadPastItsEntries) {
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 3 && !carries_entries(message);
+  };
+  run(1, increment());
+  take_down(3);
+  advance_epoch();
+  configure_quorum({});
+  run(1, increment(kOther));
+  configure_quorum({.read = 1, .write = 3});
+  heal();
+  break_link(1, 3);
+  shard(3).set_alive(1, /*alive=*/false, world_.now);
+  shard(1).set_alive(3, /*alive=*/false, world_.now);
+  pass_ms(1000);
+  ASSERT_TRUE(stored(3).never_written());
+  EXPECT_NE(await(submit(3, get())).code, OutcomeCode::kOk);
+  heal();
+  EXPECT_EQ(read(3), "1");
+}
+
 /// Node 3 has acknowledged a write, and has had to discard its entry without applying it.
 class SkippedEntries : public LeaderRules {
  protected:

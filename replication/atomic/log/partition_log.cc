@@ -328,8 +328,8 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
 }
 
 /// Returns true if a newer leader that this replica cannot reach directly has already committed or
-/// discarded this replica's uncommitted entries. Reads need not wait for those entries, because
-/// every read quorum includes a replica that knows the result.
+/// discarded this replica's uncommitted entries. A read of a majority need not wait for those
+/// entries, because it includes a replica that knows the result.
 bool PartitionLog::is_cut_off(Now now) const {
   if (committed_term_ <= entries_.last().term) {
     return false;
@@ -338,10 +338,18 @@ bool PartitionLog::is_cut_off(Now now) const {
   return route.next_hop != route.leader;
 }
 
+/// Returns true if a read of the key may depend on this replica for a write that a majority holds.
+bool PartitionLog::has_minority_reads(const KeyRef& key) const {
+  const core::Topology& topology = context_.core.topology;
+  const core::QuorumDefaults quorum = topology.quorum_of(topology.keyspace_of(key.key));
+  const uint8_t replicas = topology.replica_count_of(topology.with_partition(key).partition);
+  return quorum.scope != QuorumScope::kLocal && 2 * quorum_size(quorum.read, replicas) <= replicas;
+}
+
 void PartitionLog::release_waiters(bool gives_up, Now now) {
   const LogIndex committed = entries_.committed().index;
   const LogIndex readable = context_.core.storage.accepts_writes() ? applied() : committed;
-  const LogIndex last = is_cut_off(now) ? committed : entries_.last().index;
+  const bool is_cut = is_cut_off(now);
   // A waiter is not removed when its request times out. Release all waiters if there are too many,
   // so that they cannot pile up behind a hung disk.
   const bool releases_all = (gives_up && readable == committed) ||
@@ -351,6 +359,9 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
     if (waiter.awaits_peers()) {
       watch_prepared(waiter, now);
     }
+    const bool skips_tail =
+        is_cut && (waiter.key.hash() == 0 || !has_minority_reads(waiter.key.ref()));
+    const LogIndex last = skips_tail ? committed : entries_.last().index;
     const bool is_decided = !waiter.awaits_peers() && std::min(waiter.through, last) <= readable;
     if (is_decided || releases_all) {
       waiter.then(is_decided && !waiter.has_given_up, now);

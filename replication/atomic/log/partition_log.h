@@ -148,6 +148,7 @@ class PartitionLog {
   void watch_prepared(Waiter& waiter, Now now);
   std::optional<LogIndex> take_entries(const AppendRequest& other, Now now);
   bool is_cut_off(Now now) const;
+  bool has_minority_reads(const KeyRef& key) const;
   bool contradicts(const AppendRequest& other) const;
   void advance_base(const AppendRequest& other, Now now);
   void start_from(const LogBase& base);

@@ -249,6 +249,8 @@ void Scanner::complete(Scan& scan, Now now) {
     // retry with a larger page.
     scan.count = std::min<uint32_t>(scan.count * 2 + 16, 1U << 24);
     scan.page_bytes = std::min<uint32_t>(scan.page_bytes * 2, 1U << 30);
+    scan.deadline_us += core_.topology.farthest_us();  // The retry costs another round trip.
+    deadlines_.add(scan.id, scan.deadline_us);
     scan.sources.clear();
     return advance(scan, now);
   }

@@ -1,11 +1,13 @@
 #include "replication/core/replicas/live_count.h"
 
+#include <algorithm>
 #include <bit>
 #include <tuple>
 
 #include "replication/causal/field_ttl.h"
 #include "replication/causal/write.h"
 #include "replication/core/replicas/replica_tree.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::core {
 
@@ -47,6 +49,15 @@ size_t histogram_bucket(size_t size) {
 
 }  // namespace
 
+KeySize as_shown(const KeySize& size) {
+  if (size.type != kTypeChunk) {
+    return size;
+  }
+  const uint64_t headers =
+      size.elements * types::kChunkKeyBytes + types::ChunkHeader::kEncodedBytes;
+  return {size.bytes - std::min(size.bytes, headers), 1, kTypeString};
+}
+
 KeyStats key_stats_of_written(const State& state) {
   KeyStats stats;
   if (state.siblings.size() == 1 && state.siblings.front().type == kTypeString) {
@@ -55,7 +66,7 @@ KeyStats key_stats_of_written(const State& state) {
     stats.expiry_time_ms = state.siblings.front().expire_at_ms;
   } else if (!state.siblings.empty()) {
     stats.siblings = versions_of(state);
-    stats.size = key_size(state);
+    stats.size = as_shown(key_size(state));
     const ExpiryTimes expiry(state);
     stats.expiry_time_ms = latest_expiry_ms(state, expiry);
     stats.field_expiry_ms =

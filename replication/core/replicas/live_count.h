@@ -35,6 +35,8 @@ struct KeyStats {
   /// The earliest expiry time of a hash field, which may be kRetiredFieldMs, or 0 for none.
   uint64_t field_expiry_ms = 0;
 };
+/// Returns a stored size as clients see it: a chunked string is one value, without any headers.
+[[nodiscard]] KeySize as_shown(const KeySize& size);
 [[nodiscard]] KeyStats key_stats_of_written(const State& state);
 [[nodiscard]] inline KeyStats key_stats(const State& state) {
   return state.never_written() ? KeyStats{} : key_stats_of_written(state);
@@ -52,7 +54,7 @@ constexpr bool needs_pruning(size_t clock, size_t siblings) {
 inline uint64_t live_bytes_of(std::string_view key, const KeyStats& stats) {
   constexpr uint64_t kBytesPerKey = 64;
   constexpr uint64_t kBytesPerElement = 16;
-  const bool is_string = stats.size.type == kTypeString || stats.size.type == kTypeChunk;
+  const bool is_string = stats.size.type == kTypeString;
   const uint64_t overhead = kBytesPerKey + (is_string ? 0 : kBytesPerElement * stats.size.elements);
   return stats.live ? key.size() + stats.size.bytes + overhead : 0;
 }

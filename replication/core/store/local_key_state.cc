@@ -11,11 +11,6 @@ namespace {
 /// state as a collection summary.
 constexpr Round kRoundOfSummaries = 1;
 
-/// Clients see a chunked string as one value.
-KeySize as_shown(const KeySize& size) {
-  return size.type == kTypeChunk ? KeySize{size.bytes, 1, kTypeString} : size;
-}
-
 LocalKeyState merge_into_state(const LocalKeyState& held, const State& other) {
   pages::charge_work(held.state.siblings.size() + other.siblings.size());
   const bool needs_elements = held.large != nullptr && !held.large->is_replaced_by(other);

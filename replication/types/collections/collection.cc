@@ -71,11 +71,6 @@ bool Collection::has_same_origin(const Collection& other) const {
 }
 
 KeySize Collection::key_size() const {
-  if (type() == kTypeChunk) {
-    const uint64_t overhead = primary_.size() * kChunkKeyBytes + ChunkHeader::kEncodedBytes;
-    return {value_bytes_ - std::min(value_bytes_, overhead), static_cast<uint32_t>(primary_.size()),
-            type()};
-  }
   return {value_bytes_, static_cast<uint32_t>(primary_.size()), type()};
 }
 

@@ -1,12 +1,12 @@
 #pragma once
 
 #include <boost/container/deque.hpp>
-#include <boost/container/flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 
 #include "replication/causal/dot.h"
 #include "replication/ports/operation.h"
@@ -30,7 +30,7 @@ class WriteHistory {
   };
   using Writes = boost::container::deque<Write>;
   /// The watermarks by partition. An entry's key only serves to address the partition.
-  using Watermarks = boost::container::flat_map<uint16_t, Write>;
+  using Watermarks = std::unordered_map<uint16_t, Write>;
 
   /// The number of writes that are remembered by key, before and after a connection's first WAIT.
   static constexpr size_t kFirstWritesMax = 32;

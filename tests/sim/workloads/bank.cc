@@ -229,7 +229,14 @@ class BankClient final : public WorkloadClient {
   }
 
   void commit_after_healing() {
-    if (checker().has_committed_after_healing() || now_us() > cluster_.end_us() + kRecoveryUsMax) {
+    // Simulated programs roll back until their keys have migrated, which is slow across a WAN.
+    if (std::ranges::any_of(cluster_.members(), [](const SimNode* node) {
+          return node->cluster_config() && node->cluster_config()->key_migration.is_under_way();
+        })) {
+      recovering_since_us_ = now_us();
+    }
+    if (checker().has_committed_after_healing() ||
+        now_us() > std::max(cluster_.end_us(), recovering_since_us_) + kRecoveryUsMax) {
       return;
     }
     node_ = choose_node();
@@ -363,6 +370,7 @@ class BankClient final : public WorkloadClient {
   const size_t workload_;  // The index of the bank, which is always the plan's last workload.
   Number node_ = 0;
   uint64_t answered_us_ = 0;
+  uint64_t recovering_since_us_ = 0;
 };
 
 }  // namespace

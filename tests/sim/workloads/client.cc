@@ -319,7 +319,7 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
     copies.needed = std::min(copies.needed, most);
     copies.durable_needed = std::min(copies.durable_needed, most);
   }
-  cluster_.count_replicas(key, dot, asked.at_us, &copies);
+  cluster_.count_replicas(key, dot, reply.outcome.dot.stamp, asked.at_us, &copies);
   cluster_.oracle().check_replica_counts(asked.write, copies);
 }
 

@@ -238,7 +238,7 @@ void SimCluster::ask_scan(Number number, const ScanRequest& request,
                   with_client_timeout<const ScanPage&>(std::move(done), [] { return ScanPage{}; }));
 }
 
-void SimCluster::count_replicas(uint32_t key, uint32_t dot, uint64_t since_us,
+void SimCluster::count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_t since_us,
                                 ReplicaCounts* copies) {
   const bool was_lost =
       lost_us_ >= since_us ||
@@ -258,8 +258,11 @@ void SimCluster::count_replicas(uint32_t key, uint32_t dot, uint64_t since_us,
       is_held = is_held || disk.at(place).visible.logs(key, dot);
       is_durable = is_durable || disk.synced(place).logs(key, dot);
     }
-    copies->held += is_held ? 1 : 0;
-    copies->durable += is_durable ? 1 : 0;
+    // A node rightly discards a write that a flush has overtaken.
+    const auto config = node->cluster_config();
+    const bool is_flushed = config != nullptr && stamp <= config->flush_stamp;
+    copies->held += is_held || is_flushed ? 1 : 0;
+    copies->durable += is_durable || is_flushed ? 1 : 0;
   }
 }
 
@@ -749,12 +752,7 @@ void SimCluster::check_counts(const membership::ClusterConfig& cluster_config) {
       apply_flush(state, cluster_config.flush_stamp);
       if (state.has_live_sibling(now_ms)) {
         ++live;
-        // A paged string counts without the headers of its chunks.
-        const bool is_split =
-            node->disk().at(i).visible.file != nullptr && key_size(state).type == kTypeChunk;
-        const core::KeyStats stats =
-            is_split ? core::key_stats(types::Collection(state)) : core::key_stats(state);
-        live_bytes += core::live_bytes_of(key_refs_[i].key, stats);
+        live_bytes += core::live_bytes_of(key_refs_[i].key, core::key_stats(state));
       }
     }
     if (counted != live && node->count_is_exact && !oracle_.failed()) {

@@ -81,7 +81,8 @@ class SimCluster {
                 std::function<void(const ScanPage&)> done);
   /// Counts the nodes that hold a dot. If a replica may have lost data since `since_us`, the counts
   /// are set to their maximum so that the check passes.
-  void count_replicas(uint32_t key, uint32_t dot, uint64_t since_us, ReplicaCounts* copies);
+  void count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_t since_us,
+                      ReplicaCounts* copies);
   /// Records that the node may have lost acknowledged writes.
   void note_loss(SimNode& node);
   /// Records that the node may have lost acknowledged writes of one partition.
