@@ -95,10 +95,13 @@ TEST_F(SkippedEntries, AreVerifiedAfterARestart) {
   EXPECT_EQ(read(3), "1");
 }
 
-TEST_F(SkippedEntries, FailOnlyReadsOfTheirKeysWithoutAMajority) {
+TEST_F(SkippedEntries, FailReadsWithoutAMajority) {
   take_down(3);
   EXPECT_NE(await(submit(3, get())).code, OutcomeCode::kOk);
-  EXPECT_EQ(read(3, 2), "5");
+}
+
+TEST_F(SkippedEntries, AreVerifiedEvenIfTheReplicaNeverReceivedThem) {
+  EXPECT_EQ(read(3, kOther), "2");
 }
 
 TEST_F(SkippedEntries, AreFetchedAfterARestartAndThenForgotten) {

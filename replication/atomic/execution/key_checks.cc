@@ -40,7 +40,7 @@ void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, 
               });
 }
 
-void KeyChecks::gather(const KeyRef& key, Sources sources, Callback then, Now now) {
+void KeyChecks::gather(const KeyRef& key, const Sources& sources, Callback then, Now now) {
   MessageId id = 0;
   Check& check = add(&id, key, std::move(then));
   check.asked_us = now.mono_us + 1;

@@ -35,7 +35,7 @@ class KeyChecks {
   };
   /// Merges what `sources` hold of `key` into the local replica. It waits for them for at most a
   /// quarter of the request timeout, so `then` always receives true.
-  void gather(const KeyRef& key, Sources sources, Callback then, Now now);
+  void gather(const KeyRef& key, const Sources& sources, Callback then, Now now);
   /// Drops the partition's checks without calling their callbacks.
   void cancel(uint16_t partition);
   void on_reply(NodeId from, const FetchReply& reply, Now now);

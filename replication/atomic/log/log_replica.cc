@@ -346,7 +346,7 @@ core::PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
       through = entry.position.index;
     }
   });
-  bool is_prepared = key != nullptr && log_.gap().is_suspect(key->hash);
+  bool is_prepared = key != nullptr && log_.is_suspect(*key);
   log_.for_each_prepared([&](const PrepareRecord& record) {
     is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
   });

@@ -279,8 +279,13 @@ void PartitionLog::wait(const core::PartitionLogs::Pending& pending,
   }
 }
 
+bool PartitionLog::is_suspect(const KeyRef& key) const {
+  // A later entry may have been applied on top of a skipped one, which a minority could all lack.
+  return gap_.is_suspect(key.hash) || (gap_.is_open() && has_minority_reads(key));
+}
+
 void PartitionLog::require_check(Waiter& waiter) const {
-  if (waiter.key.hash() != 0 && gap_.is_suspect(waiter.key.hash())) {
+  if (waiter.key.hash() != 0 && is_suspect(waiter.key.ref())) {
     waiter.check = std::make_shared<LogGap::Check>();
   }
 }

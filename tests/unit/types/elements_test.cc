@@ -63,6 +63,12 @@ TEST(Elements, SetReplacesOlderElementsOnAllReplicas) {
   set.modification = Modification::kSet;
   set.value = Value::borrowed("text");
   b.run(set, kNowMs + 1);
+  // The elements stay replaced if the string is gone before it meets them.
+  KeyReplica lagging = a;
+  KeyReplica deleting = b;
+  deleting.simple(Modification::kDelete);
+  exchange(lagging, deleting);
+  EXPECT_EQ(lagging.shown(), "");
   exchange(a, b);
   EXPECT_EQ(a.shown(), "");
   ASSERT_NE(winner(a.state, kNowMs), nullptr);
