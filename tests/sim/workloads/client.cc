@@ -49,11 +49,13 @@ void Client::think() {
   });
 }
 
-/// In a run without faults, clients wait until all nodes see each other, so that no request fails
-/// because the cluster is still starting.
+/// In a run without faults, clients wait until all nodes serve and see each other, so that no
+/// request fails because the cluster is still starting.
 bool Client::may_begin() {
-  has_begun_ = has_begun_ || !cluster_.plan().is_peaceful() ||
-               (cluster_.all_see_each_other() && cluster_.site_checker().has_started());
+  has_begun_ = has_begun_ || !(cluster_.plan().is_peaceful() || cluster_.plan().is_fault_free) ||
+               (cluster_.all_see_each_other() &&
+                std::ranges::all_of(cluster_.members(), &SimNode::is_serving) &&
+                cluster_.site_checker().has_started());
   return has_begun_;
 }
 

@@ -168,7 +168,9 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPa
     if (!without_faults && prng.chance(plan.slow_chance)) {
       delay += prng.below(plan.slow_us_max);
     }
-    if (plan.keeps_request_order && !packet->may_repeat) {
+    // Across a WAN, resending a reordered pipeline takes so long that it counts as a fault.
+    if ((plan.keeps_request_order || (plan.is_fault_free && plan.has_sites())) &&
+        !packet->may_repeat) {
       Link& link = links_[from][to];
       const uint64_t now_us = cluster_.queue().now_us();
       if (std::exchange(link.request_sent_us, now_us) != now_us) {
