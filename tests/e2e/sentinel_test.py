@@ -61,8 +61,14 @@ class SentinelTest(unittest.TestCase):
         events.get_message(timeout=30)
         self.assertEqual(redis_cli(self.entry.port, "RING", "DRAIN", "FORCE"), "OK")
         successor = agreed_entry_node(self.others, self.cluster.nodes)
-        self.assertEqual(events.get_message(timeout=30)["data"],
-                         f"mymaster 127.0.0.1 {self.entry.port} 127.0.0.1 {successor.port}")
+        # Just after startup, a node may name another one until it hears that the successor has bootstrapped.
+        named = self.entry
+        while named is not successor:
+            switches = {f"mymaster 127.0.0.1 {named.port} 127.0.0.1 {node.port}": node
+                        for node in self.others if node is not named}
+            announced = events.get_message(timeout=30)["data"]
+            self.assertIn(announced, switches)
+            named = switches[announced]
 
         redis_cli(self.entry.port, "RING", "UNDRAIN")
         hung = agreed_entry_node(self.cluster.nodes)
