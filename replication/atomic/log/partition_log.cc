@@ -343,7 +343,7 @@ bool PartitionLog::is_cut_off(Now now) const {
   return route.next_hop != route.leader;
 }
 
-/// Returns true if a read of the key may depend on this replica for a write that a majority holds.
+/// Returns true if the key's read quorum is smaller than a majority of its replicas.
 bool PartitionLog::has_minority_reads(const KeyRef& key) const {
   const core::Topology& topology = context_.core.topology;
   const core::QuorumDefaults quorum = topology.quorum_of(topology.keyspace_of(key.key));

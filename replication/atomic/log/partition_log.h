@@ -75,7 +75,8 @@ class PartitionLog {
   /// Returns true if this replica has skipped entries, and cannot fetch their writes before a
   /// leader has committed more of the log.
   bool awaits_gap_end() const { return entries_.committed() < gap_.mark().end; }
-  /// Returns true if the key must be merged from a majority before a read, because of LogGap.
+  /// Returns true if this replica has skipped log entries, and must therefore fetch the key from a
+  /// majority before serving a read of it.
   bool is_suspect(const KeyRef& key) const;
   /// Continues to fetch the writes of skipped entries, if there are any.
   void close_gap(Now now);

@@ -229,7 +229,8 @@ class BankClient final : public WorkloadClient {
   }
 
   void commit_after_healing() {
-    // Simulated programs roll back until their keys have migrated, which is slow across a WAN.
+    // Simulated scripts fail while their keys move between partitions, so the time that is allowed
+    // for recovery starts when the move ends.
     if (std::ranges::any_of(cluster_.members(), [](const SimNode* node) {
           return node->cluster_config() && node->cluster_config()->key_migration.is_under_way();
         })) {

@@ -168,7 +168,8 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPa
     if (!without_faults && prng.chance(plan.slow_chance)) {
       delay += prng.below(plan.slow_us_max);
     }
-    // Across a WAN, resending a reordered pipeline takes so long that it counts as a fault.
+    // TCP keeps requests in order. Reordering them across a WAN causes timeouts, so a run without
+    // faults does not do it.
     if ((plan.keeps_request_order || (plan.is_fault_free && plan.has_sites())) &&
         !packet->may_repeat) {
       Link& link = links_[from][to];

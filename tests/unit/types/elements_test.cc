@@ -63,7 +63,7 @@ TEST(Elements, SetReplacesOlderElementsOnAllReplicas) {
   set.modification = Modification::kSet;
   set.value = Value::borrowed("text");
   b.run(set, kNowMs + 1);
-  // The elements stay replaced if the string is gone before it meets them.
+  // After SET and DEL on one replica, the old hash of another replica must not come back.
   KeyReplica lagging = a;
   KeyReplica deleting = b;
   deleting.simple(Modification::kDelete);
