@@ -82,7 +82,8 @@ nav:
       - Architecture overview: design/overview.md
       - Versions and causality: design/versions.md
       - Quorum reads and writes: design/requests.md
-      - Partition leaders: design/leader.md
+      - Leaders: design/leader.md
+      - Log groups: design/log-groups.md
       - Transactions: design/transactions.md
       - Two-phase commit: design/two-phase-commit.md
       - Atomic commands across sites: design/site-consistency.md

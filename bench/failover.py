@@ -31,9 +31,9 @@ def main():
     results = []
     for size in options.nodes or (3, 5):
         with servers.Subject("failover", (), nodes=size).servers() as cluster:
-            for victim, fault in zip(cluster.nodes, options.fault or FAULTS):
+            for fault in options.fault or FAULTS:
                 print(f"{fault} of one of {size} nodes", flush=True)
-                failover = Failover(cluster, victim, fault, options.seconds)
+                failover = Failover(cluster, fault, options.seconds)
                 problems = failover.run()
                 results += [not problems, report("atomic commands", failover.atomic, ATOMIC_MAX_MS),
                             report("GET and SET", failover.plain, PLAIN_MAX_MS)]

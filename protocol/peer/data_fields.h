@@ -238,7 +238,7 @@ void data_fields(auto& io, MaybeConst<LeaderMessage> auto& message) {
   if (is_relayed) {
     io.field(message.route);
   }
-  io.leader_body(message.body, message.partition);
+  io.leader_body(message.body);
 }
 
 void data_fields(auto& io, MaybeConst<Await> auto& message) {

@@ -58,7 +58,6 @@ class BodyWriter {
   void operator()(const auto&... values) { (write(values), ...); }
   void wide(auto... numbers) { (output_.wide(numbers), ...); }
   void shared(const Value& value) { write(value); }
-  void any_key(const KeyHolder& key) { write(key); }
   void choice(auto value, auto /*last*/) { output_.varint(static_cast<uint8_t>(value)); }
   void check(const auto& /*is_valid*/) {}
 
@@ -103,8 +102,8 @@ class BodyReader {
   template <typename T>
   using Of = T;
 
-  BodyReader(record::ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition)
-      : bytes_(bytes), partitions_(partitions), slots_(partitions.slots_of(partition)) {}
+  BodyReader(record::ByteReader& bytes, const KeyPartitions& partitions)
+      : bytes_(bytes), partitions_(partitions) {}
 
   template <size_t kIndex = 0>
   void read_body(uint64_t index, LeaderMessageBody* body) {
@@ -120,7 +119,6 @@ class BodyReader {
   void operator()(auto&... values) { (read(values), ...); }
   void wide(auto&... numbers) { ((numbers = bytes_.u64()), ...); }
   void shared(Value& value) { value = Value::kept(bytes_.sized()); }
-  void any_key(KeyHolder& key) { key.assign(record::make_key(bytes_.sized(), partitions_)); }
   template <typename Enum>
   void choice(Enum& value, Enum last) {
     value = read_enum(bytes_, Enum{}, last);
@@ -137,9 +135,6 @@ class BodyReader {
       bytes_.fail();
     }
   }
-  bool is_in_partition(const KeyRef& key) const {
-    return key.slot >= slots_.first && key.slot <= slots_.last;
-  }
 
   template <std::unsigned_integral T>
   void read(T& number) {
@@ -148,11 +143,7 @@ class BodyReader {
     expect(uint64_t{number} == value);
   }
   void read(Value& value) { value = Value::copied(bytes_.sized()); }
-  void read(KeyHolder& holder) {
-    const KeyRef key = record::make_key(bytes_.sized(), partitions_);
-    expect(is_in_partition(key));
-    holder.assign(key);
-  }
+  void read(KeyHolder& holder) { holder.assign(record::make_key(bytes_.sized(), partitions_)); }
   void read(CausalContext& context) {
     for (size_t left = bytes_.count(sizeof(Dot)); left > 0; --left) {
       expect(context.append_entry({bytes_.u64(), bytes_.u64()}));
@@ -169,7 +160,7 @@ class BodyReader {
   void read(std::shared_ptr<const OwnedOperation>& result) {
     if (bytes_.boolean()) {
       Operation operation;
-      expect(load_operation(bytes_, partitions_, &operation) && is_in_partition(operation.key));
+      expect(load_operation(bytes_, partitions_, &operation));
       result = std::make_shared<OwnedOperation>(operation);
     }
   }
@@ -206,7 +197,6 @@ class BodyReader {
 
   record::ByteReader& bytes_;
   const KeyPartitions& partitions_;
-  const SlotRange slots_;
 };
 
 }  // namespace
@@ -220,8 +210,8 @@ char* store_leader_body(char* to, const LeaderMessageBody& body) {
 }
 
 bool load_leader_body(record::ByteReader& bytes, const KeyPartitions& partitions,
-                      uint16_t partition, LeaderMessageBody* body) {
-  BodyReader(bytes, partitions, partition).read_body(bytes.varint(), body);
+                      LeaderMessageBody* body) {
+  BodyReader(bytes, partitions).read_body(bytes.varint(), body);
   return bytes.complete();
 }
 

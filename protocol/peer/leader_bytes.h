@@ -15,10 +15,10 @@ namespace kindred::peer {
 [[nodiscard]] size_t leader_body_bytes_max(const LeaderMessageBody& body);
 /// Encodes `body` at `to` and returns a pointer past the last byte written.
 char* store_leader_body(char* to, const LeaderMessageBody& body);
-/// Decodes the rest of `bytes` into `body`. Returns false if the input is malformed or contains a
-/// key outside the hash slots of `partition`. The body stays valid after the input is released:
-/// small values are copied, and large ones keep a reference to the buffer in which they arrived.
+/// Decodes the rest of `bytes` into `body`. Returns false if the input is malformed. The body stays
+/// valid after the input is released: small values are copied, and large ones keep a reference to
+/// the buffer in which they arrived.
 [[nodiscard]] bool load_leader_body(record::ByteReader& bytes, const KeyPartitions& partitions,
-                                    uint16_t partition, LeaderMessageBody* body);
+                                    LeaderMessageBody* body);
 
 }  // namespace kindred::peer

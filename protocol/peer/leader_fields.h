@@ -7,7 +7,7 @@
 
 // The fields of each LeaderMessageBody in the order of their encoding. Besides the calls that
 // log_fields.h describes, io.choice(value, last) visits an enumeration that ranges from 0 to
-// `last`, and io.any_key(key) visits a key that need not be in the message's partition.
+// `last`.
 namespace kindred::log_fields {
 
 /// Returns true if `entries` are consecutive log entries and the first directly follows the entry
@@ -20,6 +20,11 @@ inline bool continue_log(std::span<const SharedEntry> entries, LogPosition previ
     previous = entry->position;
   }
   return true;
+}
+
+template <typename Io>
+void fields(Io& io, Of<Io, PartitionRounds>& rounds) {
+  io(rounds.partition, rounds.committed, rounds.clean);
 }
 
 template <typename Io>
@@ -48,14 +53,14 @@ template <typename Io>
 void fields(Io& io, Of<Io, VoteReply>& reply) {
   io.choice(reply.status, VoteReply::Status::kUnable);
   io(reply.term, reply.is_recovering, reply.promise, reply.committed);
-  io(reply.base, reply.entries, reply.horizon, reply.replies, reply.observed_sets);
+  io(reply.base, reply.entries, reply.horizon, reply.replies, reply.observed_sets, reply.rounds);
   io.check([&] { return continue_log(reply.entries, reply.base.position); });
 }
 
 template <typename Io>
 void fields(Io& io, Of<Io, AppendRequest>& request) {
   io(request.term, request.probe, request.base, request.inherited, request.previous);
-  io(request.committed, request.can_execute, request.entries);
+  io(request.committed, request.can_execute, request.has_released, request.rounds, request.entries);
   io.check([&] { return continue_log(request.entries, request.previous); });
 }
 
@@ -76,7 +81,7 @@ void fields(Io& io, Of<Io, TransactionStep>& step) {
 
 template <typename Io>
 void fields(Io& io, Of<Io, LockedKey>& key) {
-  io(key.is_copied, key.fingerprint, key.expired_ms, key.context);
+  io(key.is_copied, key.fingerprint, key.expired_ms, key.context, key.above);
   io.shared(key.record);
 }
 
@@ -84,13 +89,12 @@ template <typename Io>
 void fields(Io& io, Of<Io, StepReply>& reply) {
   io.choice(reply.status, StepReply::Status::kCommitted);
   io.wide(reply.incarnation);
-  io(reply.has_waited, reply.above, reply.keys);
+  io(reply.has_waited, reply.keys);
 }
 
 template <typename Io>
 void fields(Io& io, Of<Io, KeyVersion>& version) {
-  io.any_key(version.key);
-  io(version.context);
+  io(version.key, version.context);
   io.wide(version.holder);
 }
 
@@ -122,7 +126,7 @@ void fields(Io& io, Of<Io, ExecuteRequest>& request) {
   io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
   io.wide(request.requester, request.leader, request.after, request.finished_below);
   io(request.term, request.id, request.attempt, request.is_in_doubt, request.interruptions);
-  io(request.replicas, request.synced, request.dot, request.step, request.site);
+  io(request.grouping, request.replicas, request.synced, request.dot, request.step, request.site);
   /// The operation must be the last field, because its value extends to the end of the message.
   io(request.operation);
   io.check([&] {

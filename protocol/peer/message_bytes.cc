@@ -47,7 +47,7 @@ struct MessageSizer {
     KINDRED_ASSERT(outcome != nullptr, "A completed request has an outcome.");
     bytes += outcome_bytes_max(*outcome);
   }
-  void leader_body(const LeaderMessageBody* body, uint16_t /*partition*/) {
+  void leader_body(const LeaderMessageBody* body) {
     KINDRED_ASSERT(body != nullptr, "A leader message has a body.");
     bytes += leader_body_bytes_max(*body);
   }
@@ -99,9 +99,7 @@ struct MessageEncoder {
   void field(const Dot& dot) { to = record::store_dot(to, dot); }
   void field(const Operation* operation) { to = store_operation(to, *operation); }
   void field(const Outcome* outcome) { to = store_outcome(to, *outcome); }
-  void leader_body(const LeaderMessageBody* body, uint16_t /*partition*/) {
-    to = store_leader_body(to, *body);
-  }
+  void leader_body(const LeaderMessageBody* body) { to = store_leader_body(to, *body); }
   void check(bool /*holds*/) {}
   void check_slot(const KeyRef& /*key*/, uint16_t /*partition*/) {}
 

@@ -86,9 +86,9 @@ struct MessageDecoder {
     outcome = &storage.outcome;
     check(reader.ok() && load_outcome(reader, &storage.outcome));
   }
-  void leader_body(const LeaderMessageBody*& body, uint16_t index) {
+  void leader_body(const LeaderMessageBody*& body) {
     body = &storage.leader_body;
-    check(reader.ok() && load_leader_body(reader, partitions, index, &storage.leader_body));
+    check(reader.ok() && load_leader_body(reader, partitions, &storage.leader_body));
   }
   void check(bool holds) {
     if (!holds) {

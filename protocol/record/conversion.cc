@@ -8,6 +8,8 @@ bool convert_cluster(membership::ClusterConfig* cluster) {
     return cluster->protocol_version > kProtocolOfKindred010;
   }
   cluster->protocol_version = membership::kSupportedProtocols.oldest;
+  // Each partition has had a log of its own. They are merged once all members are up.
+  cluster->log_groups = {.per_replica_set = 1, .lanes = 1};
   // A list that names only the basic databases means that the others have never been flushed.
   if (cluster->databases.size() == kBasicDatabases) {
     for (unsigned id = kBasicDatabases; id < kDatabases; ++id) {

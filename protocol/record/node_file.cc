@@ -13,7 +13,7 @@ namespace kindred::record {
 namespace {
 
 constexpr std::string_view kNodeFileMagic = "KINDREDC";
-constexpr uint16_t kNodeFileVersion = 7;
+constexpr uint16_t kNodeFileVersion = 8;
 // The smallest encoded member has two ids, four empty strings, two ports and a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
@@ -175,6 +175,23 @@ void write_settings(ByteWriter& writer, const membership::ClusterConfig& cluster
       if (keyspace.evict.has_value()) {
         writer.boolean(*keyspace.evict);
       }
+    }
+  }
+}
+
+void write_log_groups(ByteWriter& writer, const membership::LogGroups& groups) {
+  writer.u32(groups.per_replica_set);
+  writer.u32(groups.lanes);
+  writer.u64(groups.epoch);
+  writer.varint(groups.entries.size());
+  for (const membership::LogGroups::Entry& entry : groups.entries) {
+    writer.u16(entry.group);
+    writer.varint(entry.since);
+    writer.varint(entry.adopted);
+    writer.varint(entry.observed_sets);
+    writer.varint(entry.sources.size());
+    for (const uint16_t source : entry.sources) {
+      writer.u16(source);
     }
   }
 }
@@ -418,6 +435,24 @@ void read_settings(ByteReader& reader, membership::ClusterConfig* cluster) {
   }
 }
 
+void read_log_groups(ByteReader& reader, membership::LogGroups* groups) {
+  constexpr size_t kEntryBytesMin = 6;
+  groups->per_replica_set = reader.u32();
+  groups->lanes = reader.u32();
+  groups->epoch = reader.u64();
+  groups->entries.resize(reader.count(kEntryBytesMin, UINT16_MAX + 1));
+  for (membership::LogGroups::Entry& entry : groups->entries) {
+    entry.group = reader.u16();
+    entry.since = reader.varint();
+    entry.adopted = reader.varint();
+    entry.observed_sets = reader.varint();
+    entry.sources.resize(reader.count(sizeof(uint16_t), groups->entries.size()));
+    for (uint16_t& source : entry.sources) {
+      source = reader.u16();
+    }
+  }
+}
+
 void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
   cluster->cluster_id = reader.u64();
   cluster->generation = reader.u32();
@@ -490,9 +525,8 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_databases(writer, cluster);
   visit_site_fields(cluster, SiteFieldWriter{writer});
   write_settings(writer, cluster);
-  if (cluster.last_swap != 0) {
-    writer.u64(cluster.last_swap);
-  }
+  writer.u64(cluster.last_swap);
+  write_log_groups(writer, cluster.log_groups);
   writer.u64(hash64(*out));
 }
 
@@ -516,6 +550,9 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   if (version != kClusterFormatWithoutSettings) {
     read_settings(reader, cluster);
     cluster->last_swap = reader.remaining() != 0 ? reader.u64() : 0;
+  }
+  if (version == kNodeFileVersion) {
+    read_log_groups(reader, &cluster->log_groups);
   }
   if (!reader.complete()) {
     return ClusterBytes::kDamaged;

@@ -32,13 +32,13 @@ void EarlyElections::tick(Now now) {
   }
   bool has_searched = false;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-    const auto partition = static_cast<uint16_t>(p);
+    const auto group = static_cast<uint16_t>(p);
     // A new leader contacts only the replicas. Other nodes have to ask whether the term has
     // changed.
     const bool may_be_outdated =
-        passes_left_ == kElectionPassesMax && !core_.topology.is_served_here(partition);
-    if (is_electable(partition) && (may_be_outdated || !has_preferred_leader(partition))) {
-      locator_.verify(partition, now);
+        passes_left_ == kElectionPassesMax && !core_.topology.is_served_here(group);
+    if (is_electable(group) && (may_be_outdated || !has_preferred_leader(group))) {
+      locator_.verify(group, now);
       has_searched = true;
     }
   }
@@ -46,17 +46,18 @@ void EarlyElections::tick(Now now) {
   pass_at_us_ = now.mono_us + kPassIntervalUs;
 }
 
-/// A moving partition is left alone, because each phase of the move ends the leader's term.
-bool EarlyElections::is_electable(uint16_t partition) const {
+/// A moving group is left alone, because each phase of the move ends the leader's term.
+bool EarlyElections::is_electable(uint16_t group) const {
   const core::Topology& topology = core_.topology;
-  return topology.is_mine(partition) && topology.partition_distance_us(partition) != 0 &&
-         !topology.is_moving(partition) && !core_.draining && is_majority_up(core_, partition);
+  return topology.is_mine(group) && topology.log_group(group) == group &&
+         topology.partition_distance_us(group) != 0 && !topology.is_moving(group) &&
+         !core_.draining && is_majority_up(core_, group);
 }
 
-bool EarlyElections::has_preferred_leader(uint16_t partition) const {
-  for (const NodeId node : core_.topology.owners(partition)) {
+bool EarlyElections::has_preferred_leader(uint16_t group) const {
+  for (const NodeId node : core_.topology.owners(group)) {
     if (core_.topology.is_up(node) && !core_.topology.is_departing(node)) {
-      return node == locator_.known_leader(partition);
+      return node == locator_.known_leader(group);
     }
   }
   return true;

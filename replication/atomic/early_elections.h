@@ -7,7 +7,7 @@
 
 namespace kindred::atomic {
 
-/// Finds or elects the leaders of partitions with distant replicas before any request needs them,
+/// Finds or elects the leaders of groups with distant replicas before any request needs them,
 /// because an election takes several round trips (docs/design/distance.md). This only saves time.
 /// A request still starts an election if there is no leader.
 class EarlyElections {
@@ -15,14 +15,14 @@ class EarlyElections {
   /// The arguments must outlive the object.
   EarlyElections(core::ShardCore& core, LeaderLocator& locator) : core_(core), locator_(locator) {}
 
-  /// Schedules a check of all partitions. Call it after an event that may have changed leaders.
+  /// Schedules a check of all groups. Call it after an event that may have changed leaders.
   void schedule();
   void tick(Now now);
   bool needs_tick() const { return passes_left_ > 0; }
 
  private:
-  bool is_electable(uint16_t partition) const;
-  bool has_preferred_leader(uint16_t partition) const;
+  bool is_electable(uint16_t group) const;
+  bool has_preferred_leader(uint16_t group) const;
 
   core::ShardCore& core_;
   LeaderLocator& locator_;

@@ -56,44 +56,47 @@ Stamp Forwarder::submit(Submission submission, Now now) {
     source_ = core_.ports.random();
   }
   last_sequence_ = std::max(last_sequence_ + 1, stamp_at_ms(now.cluster_ms));
+  if (submission.message.step == nullptr) {
+    submission.message.grouping = core_.topology.log_groups().epoch;
+  }
   submission.message.requester = core_.self;
   submission.message.id = {source_, last_sequence_};
-  const uint16_t partition = submission.partition;
-  Queue& queue = queues_[partition];
+  const uint16_t group = submission.group;
+  Queue& queue = queues_[group];
   Request& request =
       queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
   request.submitted_us = request.progress_us = now.mono_us;
-  if (const LeaderLocator::Route route = locator_.route(partition, now); route) {
-    send(partition, queue, request, route, now);
+  if (const LeaderLocator::Route route = locator_.route(group, now); route) {
+    send(group, queue, request, route, now);
   }
   return last_sequence_;
 }
 
-void Forwarder::set_site(uint16_t partition, Stamp sequence, std::shared_ptr<const SiteView> view,
+void Forwarder::set_site(uint16_t group, Stamp sequence, std::shared_ptr<const SiteView> view,
                          Now now) {
-  const auto found = queues_.find(partition);
+  const auto found = queues_.find(group);
   if (found == queues_.end() || !found->second.contains(sequence)) {
     return;
   }
   if (view == nullptr) {
-    return finish(partition, sequence, Result::kExpired, nullptr, now);
+    return finish(group, sequence, Result::kExpired, nullptr, now);
   }
   Queue& queue = found->second;
   auto next = queue.find(sequence);
   next->second.message.site = std::move(view);
   next->second.awaits_site = false;
   // The requests that follow may have been waiting only for this one. review() finds any others.
-  const LeaderLocator::Route route = locator_.route(partition, now);
+  const LeaderLocator::Route route = locator_.route(group, now);
   for (; route && next != queue.end() && !next->second.awaits_site &&
          next->second.message.attempt == 0;
        ++next) {
-    send(partition, queue, next->second, route, now);
+    send(group, queue, next->second, route, now);
   }
 }
 
 /// Sends the request to the leader. To preserve order, it does nothing if the preceding request is
 /// still pending and has not been sent along the same route.
-void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
+void Forwarder::send(uint16_t group, Queue& queue, Request& request,
                      const LeaderLocator::Route& route, Now now) {
   if (request.awaits_site || (request.stays_here && route.leader != core_.self)) {
     return;
@@ -124,19 +127,19 @@ void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
   request.sent_by = route;
   request.poll_at_us = now.mono_us + status_poll_us(core_);
   request.is_poll_unanswered = request.awaits_predecessor = false;
-  network_.send(route.next_hop, partition, message, transfer_of(request));
+  network_.send(route.next_hop, group, message, transfer_of(request));
 }
 
-void Forwarder::poll(uint16_t partition, Request& request, Now now) {
+void Forwarder::poll(uint16_t group, Request& request, Now now) {
   if (std::exchange(request.is_poll_unanswered, true)) {
-    locator_.verify(partition, now);
+    locator_.verify(group, now);
   }
   request.poll_at_us = now.mono_us + status_poll_us(core_);
   ExecuteRequest query = request.message;
   query.operation = nullptr;
   query.step = nullptr;
   query.site = nullptr;
-  network_.send(request.sent_by.next_hop, partition, std::move(query), transfer_of(request));
+  network_.send(request.sent_by.next_hop, group, std::move(query), transfer_of(request));
 }
 
 /// Extends the request's deadline while a large message is making progress. The next status query
@@ -158,18 +161,18 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
 }
 
 /// Extends the deadline while a replica is busy, unless the client has chosen how long to wait.
-void Forwarder::extend_while_busy(uint16_t partition, Request& request) const {
+void Forwarder::extend_while_busy(uint16_t group, Request& request) const {
   const auto& asked = request.message.operation;
-  const uint64_t start_us = core_.busy.timeout_start_us(partition, request.progress_us);
+  const uint64_t start_us = core_.busy.timeout_start_us(group, request.progress_us);
   if (start_us > request.progress_us &&
       (asked == nullptr || asked->operation.quorum.timeout_ms == 0)) {
     request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(start_us));
   }
 }
 
-void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now) {
+void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
   using Status = ExecuteReply::Status;
-  const auto queue = queues_.find(partition);
+  const auto queue = queues_.find(group);
   if (queue == queues_.end() || reply.id.source != source_) {
     return;
   }
@@ -184,13 +187,13 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
   switch (reply.status) {
     case Status::kDone:
       if (reply.outcome->code == OutcomeCode::kNotAReplica) {
-        // The key has moved to a new layer, and no attempt was executed before that.
-        return finish(partition, reply.id.sequence, Result::kReturned, nullptr, now);
+        // No attempt was executed before the groups changed.
+        return finish(group, reply.id.sequence, Result::kRegrouped, nullptr, now);
       }
       core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
-      return finish(partition, reply.id.sequence, Result::kDone, &reply, now);
+      return finish(group, reply.id.sequence, Result::kDone, &reply, now);
     case Status::kUnknown:
-      return finish(partition, reply.id.sequence, Result::kUnknown, nullptr, now);
+      return finish(group, reply.id.sequence, Result::kUnknown, nullptr, now);
     case Status::kInProgress:
       request.is_poll_unanswered = false;
       // Extend the deadline only after half of the timeout has passed, so that a request still
@@ -215,13 +218,13 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       [[fallthrough]];
     case Status::kDeposed:
       request.abandon_attempt();
-      return locator_.invalidate(partition, request.message.term);
+      return locator_.invalidate(group, request.message.term);
   }
 }
 
-void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
+void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const ExecuteReply* reply,
                        Now now) {
-  Queue& queue = queues_.at(partition);
+  Queue& queue = queues_.at(group);
   const auto request = queue.extract(sequence);
   // If this request ends before the one that it follows, make the next request follow that earlier
   // one, so that the remaining requests stay in order.
@@ -234,50 +237,52 @@ void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const 
     }
   }
   if (queue.empty()) {
-    queues_.erase(partition);
+    queues_.erase(group);
   }
   request.mapped().then(result, reply, now);
 }
 
-void Forwarder::end_failed_requests(uint16_t partition, Now now) {
-  const bool is_leaderless = locator_.is_leaderless(partition, now);
-  const bool cannot_elect = !is_majority_up(core_, partition);
-  Queue& queue = queues_.at(partition);
+void Forwarder::end_failed_requests(uint16_t group, Now now) {
+  const bool is_leaderless = locator_.is_leaderless(group, now);
+  const bool cannot_elect = !is_majority_up(core_, group);
+  const membership::LogGroups& groups = core_.topology.log_groups();
+  const bool has_log = groups.has_log(group);
+  Queue& queue = queues_.at(group);
   std::map<Stamp, Result> ended;
   for (auto& [sequence, request] : queue) {
     if (now.mono_us >= std::min(request.poll_at_us, request.deadline_us)) {
       extend_for_transfer(request, now);
-      extend_while_busy(partition, request);
+      extend_while_busy(group, request);
     }
     const Stamp after = request.message.after;
-    const bool has_moved =
-        core_.topology.has_layers() && request.message.step == nullptr &&
-        core_.topology.with_partition(request.message.operation->key.ref()).partition != partition;
     // Decide whether to hand the request back for execution without a leader. To preserve order, it
     // is handed back together with the preceding request, and never before it.
     const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
                             (is_leaderless && !queue.contains(after) &&
                              (request.may_fall_back || !core_.storage.accepts_writes()));
-    // A request in doubt stays even if its key has moved, because only this partition's leader
-    // knows whether it was executed.
-    if (cannot_elect || ((has_moved || falls_back) && !request.is_in_doubt())) {
+    // When the groups change, a request in doubt stays for as long as the log exists, because only
+    // its leader knows whether the request was executed. Steps are addressed to the log itself.
+    const uint64_t grouping = request.message.grouping;
+    if (!has_log || groups.log(group).since > grouping ||
+        (grouping != groups.epoch && request.message.step == nullptr && !request.is_in_doubt())) {
+      ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kRegrouped;
+    } else if (cannot_elect || (falls_back && !request.is_in_doubt())) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kReturned;
     } else if (now.mono_us >= request.deadline_us) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kExpired;
     }
   }
   for (const auto& [sequence, result] : ended) {
-    finish(partition, sequence, result, nullptr, now);
+    finish(group, sequence, result, nullptr, now);
   }
 }
 
-void Forwarder::review(uint16_t partition, Now now) {
-  if (queues_.contains(partition)) {
-    end_failed_requests(partition, now);
+void Forwarder::review(uint16_t group, Now now) {
+  if (queues_.contains(group)) {
+    end_failed_requests(group, now);
   }
-  const auto found = queues_.find(partition);
-  const auto route =
-      found == queues_.end() ? LeaderLocator::Route{} : locator_.route(partition, now);
+  const auto found = queues_.find(group);
+  const auto route = found == queues_.end() ? LeaderLocator::Route{} : locator_.route(group, now);
   if (!route) {
     return;
   }
@@ -287,12 +292,12 @@ void Forwarder::review(uint16_t partition, Now now) {
     const Stamp after = request.message.after;
     if (request.sent_by == route) {
       if (now.mono_us >= request.poll_at_us) {
-        poll(partition, request, now);
+        poll(group, request, now);
       }
     } else if (request.awaits_predecessor && queue.contains(after) && !resent.contains(after)) {
       request.deadline_us = std::max(request.deadline_us, queue.at(after).deadline_us);
     } else {
-      send(partition, queue, request, route, now);
+      send(group, queue, request, route, now);
       resent.insert(sequence);
     }
   }
@@ -300,9 +305,9 @@ void Forwarder::review(uint16_t partition, Now now) {
 
 void Forwarder::tick(Now now) {
   for (auto next = queues_.begin(); next != queues_.end();) {
-    const uint16_t partition = next->first;
-    review(partition, now);
-    next = queues_.upper_bound(partition);
+    const uint16_t group = next->first;
+    review(group, now);
+    next = queues_.upper_bound(group);
   }
 }
 

@@ -18,15 +18,15 @@ inline constexpr Stamp kFenceWindow = stamp_at_ms(100);
 /// cluster configuration `epoch`.
 void note_interruption(core::ShardCore& core, ExecuteRequest& request, Epoch epoch, Now now);
 
-/// Sends this node's requests to their partitions' leaders, and retries them by id when a leader
+/// Sends this node's requests to their groups' leaders, and retries them by id when a leader
 /// changes or a message is lost.
 class Forwarder {
  public:
   enum class Result : uint8_t {
     kDone,
-    /// The request was not executed, because the partition has no leader or the key now belongs to
-    /// another partition.
-    kReturned,
+    kReturned,  // The request was not executed, because the group has no leader.
+    /// The request was not executed, because the groups have changed. Submit it again.
+    kRegrouped,
     kExpired,  // The request was not executed, because no leader was found before the deadline.
     kUnknown,  // The request may or may not have been executed.
   };
@@ -35,14 +35,14 @@ class Forwarder {
   using Callback = std::function<void(Result result, const ExecuteReply* reply, Now now)>;
 
   struct Submission {
-    uint16_t partition = 0;
+    uint16_t group = 0;
     /// The request to send. The caller sets `operation`, `step`, `purpose`, `dot`, `replicas`,
     /// `synced` and `after`, and the Forwarder sets the other fields.
     ExecuteRequest message;
     /// The monotonic time at which the request times out. It is extended while the leader reports
     /// progress.
     uint64_t deadline_us = 0;
-    /// If true, the request ends with kReturned as soon as the partition is considered leaderless,
+    /// If true, the request ends with kReturned as soon as the group is considered leaderless,
     /// instead of waiting for its deadline.
     bool may_fall_back = false;
     /// If true, the request keeps its position in the queue, but is not sent before set_site().
@@ -55,16 +55,16 @@ class Forwarder {
   Forwarder(core::ShardCore& core, LeaderNetwork& network, LeaderLocator& locator)
       : core_(core), network_(network), locator_(locator) {}
 
-  /// Queues a request for its partition's leader and returns its sequence number. A later request
+  /// Queues a request for its group's leader and returns its sequence number. A later request
   /// that must execute after this one puts that number in ExecuteRequest::after.
   Stamp submit(Submission submission, Now now);
   /// Completes and sends a request that awaits its SiteView. If `view` is null, the request
   /// expires.
-  void set_site(uint16_t partition, Stamp sequence, std::shared_ptr<const SiteView> view, Now now);
-  void on_reply(uint16_t partition, const ExecuteReply& reply, Now now);
-  /// Goes through the partition's pending requests. It sends those that have not been sent to the
+  void set_site(uint16_t group, Stamp sequence, std::shared_ptr<const SiteView> view, Now now);
+  void on_reply(uint16_t group, const ExecuteReply& reply, Now now);
+  /// Goes through the group's pending requests. It sends those that have not been sent to the
   /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.
-  void review(uint16_t partition, Now now);
+  void review(uint16_t group, Now now);
   void tick(Now now);
   bool needs_tick() const { return !queues_.empty(); }
 
@@ -88,14 +88,13 @@ class Forwarder {
   };
   using Queue = std::map<Stamp, Request>;  // Requests indexed by sequence number.
 
-  void send(uint16_t partition, Queue& queue, Request& request, const LeaderLocator::Route& route,
+  void send(uint16_t group, Queue& queue, Request& request, const LeaderLocator::Route& route,
             Now now);
-  void poll(uint16_t partition, Request& request, Now now);
+  void poll(uint16_t group, Request& request, Now now);
   void extend_for_transfer(Request& request, Now now) const;
-  void extend_while_busy(uint16_t partition, Request& request) const;
-  void end_failed_requests(uint16_t partition, Now now);
-  void finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
-              Now now);
+  void extend_while_busy(uint16_t group, Request& request) const;
+  void end_failed_requests(uint16_t group, Now now);
+  void finish(uint16_t group, Stamp sequence, Result result, const ExecuteReply* reply, Now now);
   MessageId transfer_of(const Request& request) const;
 
   core::ShardCore& core_;
@@ -103,7 +102,7 @@ class Forwarder {
   LeaderLocator& locator_;
   uint64_t source_ = 0;
   Stamp last_sequence_ = 0;
-  /// The pending requests of each partition. Empty queues are removed.
+  /// The pending requests of each group. Empty queues are removed.
   std::map<uint16_t, Queue> queues_;
 };
 

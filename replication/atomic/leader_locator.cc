@@ -14,9 +14,9 @@ constexpr uint64_t kSearchLingerUs = 500'000;
 
 }  // namespace
 
-LeaderLocator::Route LeaderLocator::known_route(uint16_t partition) {
-  const Known& known = known_[partition];
-  if (known.leader == 0 || known.epoch != core_.topology.epoch(partition)) {
+LeaderLocator::Route LeaderLocator::known_route(uint16_t group) {
+  const Known& known = known_[group];
+  if (known.leader == 0 || known.epoch != core_.topology.epoch(group)) {
     return {};
   }
   if (monitor_.watch(known.leader)) {
@@ -27,45 +27,45 @@ LeaderLocator::Route LeaderLocator::known_route(uint16_t partition) {
              : Route{};
 }
 
-LeaderLocator::Route LeaderLocator::route(uint16_t partition, Now now) {
-  const Route found = known_route(partition);
+LeaderLocator::Route LeaderLocator::route(uint16_t group, Now now) {
+  const Route found = known_route(group);
   if (!found) {
-    verify(partition, now);
+    verify(group, now);
   }
   return found;
 }
 
-NodeId LeaderLocator::known_leader(uint16_t partition) const {
-  const auto found = known_.find(partition);
-  return found != known_.end() && found->second.epoch == core_.topology.epoch(partition)
+NodeId LeaderLocator::known_leader(uint16_t group) const {
+  const auto found = known_.find(group);
+  return found != known_.end() && found->second.epoch == core_.topology.epoch(group)
              ? found->second.leader
              : 0;
 }
 
-void LeaderLocator::verify(uint16_t partition, Now now) {
-  const auto [search, is_new] = searches_.try_emplace(partition);
+void LeaderLocator::verify(uint16_t group, Now now) {
+  const auto [search, is_new] = searches_.try_emplace(group);
   search->second.wanted_us = now.mono_us;
   if (is_new) {
     search->second.began_us = now.mono_us;
-    ask(partition, search->second, now);
+    ask(group, search->second, now);
   }
 }
 
-void LeaderLocator::invalidate(uint16_t partition, Term term) {
-  if (Known& known = known_[partition]; known.term == term) {
+void LeaderLocator::invalidate(uint16_t group, Term term) {
+  if (Known& known = known_[group]; known.term == term) {
     known.leader = 0;
   }
 }
 
-void LeaderLocator::learn(uint16_t partition, Term term, NodeId leader, NodeId relay) {
-  Known& known = known_[partition];
-  const Epoch epoch = core_.topology.epoch(partition);
+void LeaderLocator::learn(uint16_t group, Term term, NodeId leader, NodeId relay) {
+  Known& known = known_[group];
+  const Epoch epoch = core_.topology.epoch(group);
   if (term < known.term && known.epoch == epoch && known.leader != 0 &&
-      !searches_.contains(partition)) {
+      !searches_.contains(group)) {
     return;
   }
-  if (searches_.erase(partition) > 0 || known.term != term) {
-    changed_.push_back(partition);
+  if (searches_.erase(group) > 0 || known.term != term) {
+    changed_.push_back(group);
   }
   // Use the relay only if the leader cannot be reached directly. Otherwise, if the leader died
   // later, the route through the relay would still look healthy.
@@ -73,11 +73,11 @@ void LeaderLocator::learn(uint16_t partition, Term term, NodeId leader, NodeId r
   known = {epoch, term, leader, needs_relay ? relay : 0};
 }
 
-bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
-  if (!is_majority_up(core_, partition)) {
+bool LeaderLocator::is_leaderless(uint16_t group, Now now) {
+  if (!is_majority_up(core_, group)) {
     return true;
   }
-  const auto found = searches_.find(partition);
+  const auto found = searches_.find(group);
   if (found == searches_.end()) {
     return false;
   }
@@ -85,12 +85,12 @@ bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
   search.wanted_us = now.mono_us;
   const uint64_t wait_us = core_.topology.request_timeout_us() / 2;
   return search.lacks_majority ||
-         (now.mono_us > core_.busy.timeout_start_us(partition, search.began_us) + wait_us &&
-          !known_route(partition));
+         (now.mono_us > core_.busy.timeout_start_us(group, search.began_us) + wait_us &&
+          !known_route(group));
 }
 
-NodeId LeaderLocator::next_to_ask(uint16_t partition, const Search& search) const {
-  for (const NodeId node : core_.topology.holders(partition)) {
+NodeId LeaderLocator::next_to_ask(uint16_t group, const Search& search) const {
+  for (const NodeId node : core_.topology.holders(group)) {
     if (monitor_.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
       return node;
     }
@@ -98,39 +98,39 @@ NodeId LeaderLocator::next_to_ask(uint16_t partition, const Search& search) cons
   return 0;
 }
 
-void LeaderLocator::ask(uint16_t partition, Search& search, Now now) {
+void LeaderLocator::ask(uint16_t group, Search& search, Now now) {
   search.retry_at_us = now.mono_us + kSearchRetryUs;
-  search.asked = next_to_ask(partition, search);
+  search.asked = next_to_ask(group, search);
   if (search.asked == 0 && !search.declined.empty()) {
     if (std::exchange(search.is_last_resort, true)) {
-      return back_off(partition, search, now);
+      return back_off(group, search, now);
     }
     search.declined.clear();
-    search.asked = next_to_ask(partition, search);
+    search.asked = next_to_ask(group, search);
   }
-  if (search.asked == 0 || !is_majority_up(core_, partition)) {
+  if (search.asked == 0 || !is_majority_up(core_, group) ||
+      !core_.topology.log_groups().has_log(group)) {
     return;
   }
   search.retry_at_us += core_.topology.distance_us(search.asked);
-  const Known& known = known_[partition];
+  const Known& known = known_[group];
   const bool has_failed = known.leader == 0 || !monitor_.is_reachable(known.leader);
-  network_.send(search.asked, partition,
+  network_.send(search.asked, group,
                 FindLeader{has_failed ? known.term : 0, search.is_last_resort});
 }
 
 /// Pauses the search for a random time, because no replica can currently become the leader.
-void LeaderLocator::back_off(uint16_t partition, Search& search, Now now) {
+void LeaderLocator::back_off(uint16_t group, Search& search, Now now) {
   search.lacks_majority = true;
   search.asked = 0;
   search.is_last_resort = false;
   search.declined.clear();
   search.retry_at_us = now.mono_us + kSearchRetryUs + core_.ports.random() % (2 * kSearchRetryUs);
-  changed_.push_back(partition);
+  changed_.push_back(group);
 }
 
-void LeaderLocator::on_reply(NodeId from, uint16_t partition, const FindLeaderReply& reply,
-                             Now now) {
-  const auto found = searches_.find(partition);
+void LeaderLocator::on_reply(NodeId from, uint16_t group, const FindLeaderReply& reply, Now now) {
+  const auto found = searches_.find(group);
   if (found == searches_.end()) {
     return;
   }
@@ -138,22 +138,22 @@ void LeaderLocator::on_reply(NodeId from, uint16_t partition, const FindLeaderRe
   if (reply.status == FindLeaderReply::Status::kFound) {
     const bool can_relay = reply.relay != core_.self && monitor_.is_reachable(reply.relay);
     if (can_relay || monitor_.is_reachable(reply.leader)) {
-      return learn(partition, reply.term, reply.leader, reply.relay);
+      return learn(group, reply.term, reply.leader, reply.relay);
     }
   }
   if (from != search.asked) {
     return;
   }
   if (search.is_last_resort && reply.status == FindLeaderReply::Status::kNoMajority) {
-    return back_off(partition, search, now);
+    return back_off(group, search, now);
   }
   // Ask the next replica, which may be healthier or able to reach more voters.
   search.declined.push_back(from);
-  ask(partition, search, now);
+  ask(group, search, now);
 }
 
 void LeaderLocator::restart_searches(Now now) {
-  for (auto& [partition, search] : searches_) {
+  for (auto& [group, search] : searches_) {
     search = {now.mono_us, search.wanted_us, 0, 0, {}};
   }
 }
@@ -163,9 +163,9 @@ void LeaderLocator::tick(Now now) {
   std::erase_if(searches_, [now, linger_us](const auto& one) {
     return now.mono_us > one.second.wanted_us + linger_us;
   });
-  for (auto& [partition, search] : searches_) {
+  for (auto& [group, search] : searches_) {
     if ((search.asked != 0 && !monitor_.watch(search.asked)) || now.mono_us >= search.retry_at_us) {
-      ask(partition, search, now);
+      ask(group, search, now);
     }
   }
 }

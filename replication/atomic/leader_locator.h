@@ -12,8 +12,8 @@
 
 namespace kindred::atomic {
 
-/// Caches the leader of each partition, and asks the partition's replicas if the leader is unknown.
-/// Such a query starts an election if there is no leader. Nodes also use this for partitions that
+/// Caches the leader of each group, and asks the group's replicas if the leader is unknown.
+/// Such a query starts an election if there is no leader. Nodes also use this for groups that
 /// they do not store.
 class LeaderLocator {
  public:
@@ -30,27 +30,27 @@ class LeaderLocator {
   LeaderLocator(core::ShardCore& core, LeaderNetwork& network, PeerMonitor& monitor)
       : core_(core), network_(network), monitor_(monitor) {}
 
-  /// Returns the route to the partition's leader. If none is known, it starts a search and returns
+  /// Returns the route to the group's leader. If none is known, it starts a search and returns
   /// an empty route. Call it on every tick while waiting, to keep the search alive.
-  Route route(uint16_t partition, Now now);
-  /// Returns the partition's last known leader, or 0. It starts no search.
-  NodeId known_leader(uint16_t partition) const;
-  /// Starts a search for the partition's leader even if one is known. This triggers an election if
+  Route route(uint16_t group, Now now);
+  /// Returns the group's last known leader, or 0. It starts no search.
+  NodeId known_leader(uint16_t group) const;
+  /// Starts a search for the group's leader even if one is known. This triggers an election if
   /// the leader has failed, and otherwise makes it contact this node's replica.
-  void verify(uint16_t partition, Now now);
-  /// Forgets the leader of `term`, because it no longer leads the partition.
-  void invalidate(uint16_t partition, Term term);
-  /// Records the partition's leader. `relay` is a node that can reach the leader, or 0 if none is
+  void verify(uint16_t group, Now now);
+  /// Forgets the leader of `term`, because it no longer leads the group.
+  void invalidate(uint16_t group, Term term);
+  /// Records the group's leader. `relay` is a node that can reach the leader, or 0 if none is
   /// known.
-  void learn(uint16_t partition, Term term, NodeId leader, NodeId relay);
+  void learn(uint16_t group, Term term, NodeId leader, NodeId relay);
   /// Whether requests should stop waiting for a leader. The search goes on in the background.
-  bool is_leaderless(uint16_t partition, Now now);
-  /// Returns the partitions whose leader has changed, or whose search for one has succeeded or
+  bool is_leaderless(uint16_t group, Now now);
+  /// Returns the groups whose leader has changed, or whose search for one has succeeded or
   /// failed, since the last call.
   std::vector<uint16_t> take_changed() { return std::exchange(changed_, {}); }
   bool has_changed() const { return !changed_.empty(); }
 
-  void on_reply(NodeId from, uint16_t partition, const FindLeaderReply& reply, Now now);
+  void on_reply(NodeId from, uint16_t group, const FindLeaderReply& reply, Now now);
   /// Restarts all searches for leaders. Call it when a node comes up or the cluster configuration
   /// changes, because failed searches may then succeed.
   void restart_searches(Now now);
@@ -74,10 +74,10 @@ class LeaderLocator {
     bool lacks_majority = false;
   };
 
-  Route known_route(uint16_t partition);
-  NodeId next_to_ask(uint16_t partition, const Search& search) const;
-  void ask(uint16_t partition, Search& search, Now now);
-  void back_off(uint16_t partition, Search& search, Now now);
+  Route known_route(uint16_t group);
+  NodeId next_to_ask(uint16_t group, const Search& search) const;
+  void ask(uint16_t group, Search& search, Now now);
+  void back_off(uint16_t group, Search& search, Now now);
 
   core::ShardCore& core_;
   LeaderNetwork& network_;

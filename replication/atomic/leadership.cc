@@ -1,6 +1,7 @@
 #include "replication/atomic/leadership.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 #include <variant>
 
@@ -22,12 +23,6 @@ bool may_overflow(const LogRecord& record) {
   const Term entry_term = record.entry != nullptr ? record.entry->position.term : 0;
   return std::max({record.promise.term, entry_term, base.term, base.index, record.gap.end.term}) >
          UINT64_MAX / 2;
-}
-
-bool has_effects(std::span<const SharedEntry> entries) {
-  return std::ranges::any_of(entries, [](const SharedEntry& entry) {
-    return !entry->effects.empty() || !entry->prepared.empty();
-  });
 }
 
 }  // namespace
@@ -57,85 +52,54 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
                splitter_,
                version_queries_,
                version_waits_,
-               std::move(exchange)} {
+               std::move(exchange),
+               [this](uint16_t group) {
+                 return find(group) != nullptr ? &find(group)->log() : nullptr;
+               }} {
   core.logs = this;
 }
 
 Leadership::~Leadership() = default;
 
-LogReplica& Leadership::open(uint16_t partition) {
+LogReplica& Leadership::open(uint16_t group) {
   replicas_.resize(core_.replicas.size());
   idle_.resize(replicas_.size());
-  idle_[partition].reset();
-  if (replicas_[partition] == nullptr) {
-    replicas_[partition] = std::make_unique<LogReplica>(context_, partition);
+  idle_[group].reset();
+  if (replicas_[group] == nullptr) {
+    replicas_[group] = std::make_unique<LogReplica>(context_, group);
   }
-  context_.wake(partition);
-  return *replicas_[partition];
+  context_.wake(group);
+  return *replicas_[group];
 }
 
 Term Leadership::term_of(uint16_t partition) const {
-  const LogReplica* replica = find(partition);
+  const LogReplica* replica = find(core_.topology.log_group(partition));
   return replica != nullptr ? replica->log().promise().term : 0;
 }
 
-bool Leadership::holds(uint16_t partition) const {
-  const core::ReplicaState state = core_.replicas.at(partition).state;
-  return state != core::ReplicaState::kNone && state != core::ReplicaState::kHandingOff;
+bool Leadership::holds(uint16_t group) const {
+  return core_.replicas.at(group).is_assigned() && core_.topology.log_groups().has_log(group);
 }
 
-/// Visits the log of `partition` and the logs of older partitions with the same hash slots. When a
-/// keyspace gets its own replication factor, its keys move to a new set of partitions, called a
-/// layer, but their latest entries remain in the old partitions' logs.
+/// Visits the logs that may write the partition: that of its group, and then the group's sources.
 template <typename Visit>
-void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
-  if (replicas_.empty()) {
-    return;
+void Leadership::for_each_log(uint16_t partition, Visit visit) const {
+  const uint16_t group = core_.topology.log_group(partition);
+  if (const LogReplica* own = find(group); own != nullptr) {
+    visit(*own);
   }
-  const auto stride = static_cast<int>(core_.topology.partitions().slot_partitions());
-  for (int layered = partition; layered >= 0; layered -= stride) {
-    if (const LogReplica* replica = find(static_cast<uint16_t>(layered)); replica != nullptr) {
-      visit(*replica);
+  for (const uint16_t source :
+       core_.topology.log_groups().log(group).sources | std::views::reverse) {
+    if (const LogReplica* former = find(source); former != nullptr) {
+      visit(*former);
     }
   }
 }
 
-/// Returns the cached state of an idle replica, or null if it is not idle. It also returns null for
-/// a partition that was split from another, whose log may still affect its keys.
+/// Returns the cached state of the partition's log, or null unless that is idle and has no sources.
 const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
-  const bool is_first_layer = partition < core_.topology.partitions().slot_partitions();
-  return is_first_layer && partition < idle_.size() && idle_[partition] ? &*idle_[partition]
-                                                                        : nullptr;
-}
-
-/// Returns true if a newly split partition must not start its log yet. The original partition first
-/// has to truncate its entries from before the split, including any prepared transactions on the
-/// keys that moved.
-bool Leadership::awaits_split(uint16_t partition, Now now) {
-  LogReplica* own = find(partition);
-  if (own != nullptr && own->log().promise().term != 0) {
-    return false;
-  }
-  const auto has_moved_key = [&](const SharedEntry& entry) {
-    return mentions_any(*entry, [&](const KeyRef& key) {
-      return core_.topology.with_partition(key).partition == partition;
-    });
-  };
-  bool awaits = false;
-  for_each_layer(partition, [&](const LogReplica& earlier) {
-    const PartitionLog& log = earlier.log();
-    const LogPosition base = log.entries().base().position;
-    if (!earlier.is_settled() || base.term != log.promise().term ||
-        std::ranges::any_of(log.entries().entries_after(base.index), has_moved_key)) {
-      locator_.verify(log.partition(), now);
-      awaits = true;
-    } else if (own != nullptr) {
-      // The new log does not know which SETs were read by atomic commands before the split. Mark
-      // that period as forgotten, so that none of those SETs is repeated.
-      own->log().history().forget({.sets = log.entries().base().horizon.sets});
-    }
-  });
-  return awaits;
+  const uint16_t group = core_.topology.log_group(partition);
+  return group < idle_.size() && idle_[group] ? &*idle_[group] : nullptr;
 }
 
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
@@ -151,6 +115,10 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   }
   if (partition >= core_.replicas.size()) {
     return;
+  }
+  if (message.epoch == core_.topology.epoch(partition) &&
+      core_.replicas.at(partition).is_assigned()) {
+    core_.round_marks.observe_commit(partition, message.rounds.committed);
   }
   const LeaderMessageBody& body = *message.body;
   if (const auto* request = std::get_if<ExecuteRequest>(&body)) {
@@ -180,53 +148,74 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
 
 void Leadership::receive_request(NodeId from, const LeaderMessage& message,
                                  const ExecuteRequest& request, Now now) {
-  const uint16_t partition = message.partition;
+  const uint16_t group = message.partition;
   // While a large request or its reply is in transit, answer status queries with kInProgress. The
   // small query or its answer could overtake the large message and make it appear lost.
   if (request.is_query() && now.mono_us < core_.large_work.extended_deadline_us(message.id)) {
-    return network_.send(from, partition,
+    return network_.send(from, group,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
   }
-  if (message.epoch == core_.topology.epoch(partition)) {
+  if (message.epoch == core_.topology.epoch(group)) {
     if (request.leader != core_.self) {
       if (from == request.requester && monitor_.is_reachable(request.leader)) {
-        return network_.send(request.leader, partition, request, message.id);
+        return network_.send(request.leader, group, request, message.id);
       }
-    } else if (LogReplica* replica = find(partition);
+    } else if (LogReplica* replica = find(group);
                replica != nullptr && replica->on_execute(from, message.id, request, now)) {
-      return context_.wake(partition);
+      return context_.wake(group);
     }
   }
   const auto status =
       request.is_query() ? ExecuteReply::Status::kDeposed : ExecuteReply::Status::kRefused;
-  network_.send(from, partition,
+  network_.send(from, group,
                 ExecuteReply{request.requester, request.id, request.attempt, status, nullptr});
 }
 
+/// Returns false if the entries were sent before the last tombstone cleanup (reap round) of one of
+/// their partitions, and could therefore bring back deleted data. The sender is then told of it.
+bool Leadership::are_clean(NodeId from, std::span<const SharedEntry> entries,
+                           std::span<const PartitionRounds> rounds) {
+  for (const PartitionRounds& one : rounds) {
+    if (one.partition < core_.replicas.size() && core_.replicas.at(one.partition).is_assigned()) {
+      core_.round_marks.observe_commit(one.partition, one.committed);
+    }
+  }
+  std::optional<uint16_t> unclean;
+  for (const SharedEntry& entry : entries) {
+    for_each_key(*entry, [&](const KeyRef& key) {
+      const uint16_t partition = core_.topology.with_partition(key).partition;
+      const auto sent =
+          std::ranges::lower_bound(rounds, partition, {}, &PartitionRounds::partition);
+      const Round clean = sent != rounds.end() && sent->partition == partition ? sent->clean : 0;
+      if (clean < core_.round_marks.rounds(partition).committed &&
+          core_.replicas.at(partition).is_assigned()) {
+        unclean = partition;
+      }
+    });
+  }
+  if (unclean) {
+    network_.send(from, *unclean, Heartbeat{.is_reply = true});
+  }
+  return !unclean;
+}
+
 void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, Now now) {
-  const uint16_t partition = message.partition;
-  core_.round_marks.observe_commit(partition, message.rounds.committed);
-  // Entries that were sent before the last tombstone cleanup (reap round) could bring back deleted
-  // data, so messages with such writes are ignored below.
-  const bool is_clean = message.rounds.clean >= core_.round_marks.rounds(partition).committed;
-  LogReplica& replica = open(partition);
+  LogReplica& replica = open(message.partition);
   replica.check_role(now);
   const LeaderMessageBody& body = *message.body;
   if (const auto* append = std::get_if<AppendRequest>(&body)) {
-    if (append->term < kTermMax && (is_clean || !has_effects(append->entries))) {
+    if (append->term < kTermMax && are_clean(from, append->entries, append->rounds)) {
       replica.on_append(from, *append, now);
     }
   } else if (const auto* progress = std::get_if<AppendReply>(&body)) {
     replica.on_append_reply(from, *progress, now);
   } else if (const auto* vote = std::get_if<VoteReply>(&body)) {
-    if (vote->promise.term < kTermMax && (is_clean || !has_effects(vote->entries))) {
+    if (vote->promise.term < kTermMax && are_clean(from, vote->entries, vote->rounds)) {
       replica.on_vote_reply(from, *vote, now);
     }
   } else if (const auto* found = std::get_if<FindLeaderReply>(&body)) {
     replica.log().learn_commit(found->committed, now);
-  } else if (awaits_split(partition, now)) {
-    return;
   } else if (const auto* search = std::get_if<FindLeader>(&body)) {
     replica.on_find_leader(from, *search, now);
   } else if (const auto* request = std::get_if<VoteRequest>(&body);
@@ -236,29 +225,65 @@ void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, N
 }
 
 void Leadership::on_stored(StoreToken token, bool ok) {
-  const uint16_t partition = LogContext::partition_of(token);
+  const uint16_t group = LogContext::group_of(token);
   if (!ok && core::TableId::kind_of(token) == core::IdKind::kLogApply) {
     ++core_.metrics.storage_failures;
-    core_.replicas.retire_actor(partition);
+    // The token does not tell which partition the write was for.
+    for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+      const auto partition = static_cast<uint16_t>(p);
+      if (core_.topology.log_groups().may_write(group, partition)) {
+        core_.replicas.retire_actor(partition);
+      }
+    }
   }
-  if (LogReplica* replica = find(partition); replica != nullptr) {
+  if (LogReplica* replica = find(group); replica != nullptr) {
     replica->log().on_stored(token, ok);
-    active_[partition] = true;
+    active_[group] = true;
     if (ok) {
       // Run immediately only after a success. A failed write is retried at the next tick.
-      context_.wake(partition);
+      context_.wake(group);
+    }
+  }
+}
+
+/// Spares the groups whose transfers have just ended the gap that they would otherwise open, if
+/// this replica has applied everything that the sources had for them.
+void Leadership::note_followed_transfers(const membership::LogGroups& before) {
+  const auto is_applied = [&](uint16_t source) {
+    const LogReplica* replica = find(source);
+    return replica != nullptr && replica->log().has_applied_release();
+  };
+  for (uint16_t group = 0; group < before.entries.size(); ++group) {
+    const membership::LogGroups::Entry& earlier = before.log(group);
+    const auto is_settled = [&](uint16_t source) {
+      return std::ranges::count(groups_.log(group).sources, source) != 0 || is_applied(source);
+    };
+    if (LogReplica* replica = find(group); replica != nullptr && before.epoch == groups_.epoch &&
+                                           !replica->log().has_missed_transfer(earlier.adopted) &&
+                                           std::ranges::all_of(earlier.sources, is_settled)) {
+      replica->log().note_followed_transfer();
     }
   }
 }
 
 void Leadership::on_new_cluster(Now now) {
+  const membership::LogGroups before = std::exchange(groups_, core_.topology.log_groups());
+  note_followed_transfers(before);
   idle_.assign(idle_.size(), std::nullopt);
   early_elections_.schedule();
   locator_.restart_searches(now);
-  for (const auto& replica : replicas_) {
-    if (replica != nullptr) {
+  for (uint32_t number = 0; number < core_.replicas.size(); ++number) {
+    const auto group = static_cast<uint16_t>(number);
+    const membership::LogGroups::Entry& log = groups_.log(group);
+    if (LogReplica* replica = find(group); replica != nullptr) {
       replica->check_role(now);
-      context_.wake(replica->log().partition());
+      context_.wake(group);
+      if (!groups_.has_log(group) || log.since != before.log(group).since) {
+        discard(group, now);
+      }
+    }
+    if ((!log.sources.empty() || log.adopted != 0) && holds(group)) {
+      open(group);  // It drives the transfer, and knows whether this replica has missed one.
     }
   }
 }
@@ -272,7 +297,7 @@ void Leadership::on_liveness_changed(NodeId peer, Now now) {
   for (const auto& replica : replicas_) {
     if (replica != nullptr && replica->leader() != nullptr) {
       replica->leader()->followers().contact(peer);
-      context_.wake(replica->log().partition());
+      context_.wake(replica->log().group());
     }
   }
 }
@@ -280,7 +305,7 @@ void Leadership::on_liveness_changed(NodeId peer, Now now) {
 void Leadership::on_yield() {
   for (const auto& replica : replicas_) {
     if (replica != nullptr && replica->leader() != nullptr) {
-      context_.wake(replica->log().partition());
+      context_.wake(replica->log().group());
     }
   }
 }
@@ -289,12 +314,23 @@ size_t Leadership::count_transferable() const {
   const auto stays = [this](NodeId node) { return !core_.topology.is_departing(node); };
   return static_cast<size_t>(std::ranges::count_if(replicas_, [&](const auto& replica) {
     return replica != nullptr && replica->executor() != nullptr &&
-           std::ranges::any_of(core_.topology.others_up(replica->log().partition()), stays);
+           std::ranges::any_of(core_.topology.others_up(replica->log().group()), stays);
   }));
 }
 
+std::vector<membership::ReleasedLog> Leadership::released_logs() const {
+  std::vector<membership::ReleasedLog> released;
+  for (const auto& replica : replicas_) {
+    if (replica != nullptr && replica->log().release() != nullptr &&
+        !replica->log().is_release_held() && groups_.is_source(replica->log().group())) {
+      released.push_back(*replica->log().release());
+    }
+  }
+  return released;
+}
+
 bool Leadership::leads(uint16_t partition) const {
-  LogReplica* replica = find(partition);
+  LogReplica* replica = find(groups_.group_of(partition));
   return replica != nullptr && replica->executor() != nullptr;
 }
 
@@ -304,9 +340,12 @@ bool Leadership::restore(const KeyRef& key, const State& state) {
   if (!record || may_overflow(*record) || layer >= core_.topology.partitions().layers()) {
     return false;
   }
-  open(core_.topology.partitions().in_layer(key.partition, layer))
-      .log()
-      .restore(static_cast<uint32_t>(key.hash), std::move(*record));
+  const uint16_t group = core_.topology.partitions().in_layer(key.partition, layer);
+  if (!groups_.is_current(group, core::Topology::number_of(record->promise.epoch))) {
+    obsolete_records_.emplace_back(key);
+    return true;
+  }
+  open(group).log().restore(static_cast<uint32_t>(key.hash), std::move(*record));
   return true;
 }
 
@@ -321,48 +360,74 @@ void Leadership::deliver(StepMail mail) {
 }
 
 void Leadership::wake_procedure(uint16_t partition) {
-  if (LogReplica* replica = find(partition); replica != nullptr && replica->executor() != nullptr) {
+  const uint16_t group = groups_.group_of(partition);
+  if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
     replica->executor()->wake_procedure();
-    context_.wake(partition);
+    context_.wake(group);
   }
 }
 
-void Leadership::run_replica(uint16_t partition, Now now) {
-  LogReplica* replica = find(partition);
+/// Forgets a log that has ended or that this node no longer stores. If its records survive, the
+/// next startup discards them again.
+void Leadership::discard(uint16_t group, Now now) {
+  const std::unique_ptr<LogReplica> replica = std::move(replicas_[group]);
+  active_.erase(group);
+  if (core_.storage.accepts_writes()) {
+    replica->log().erase_records();
+  }
+  replica->log().abandon_waiters(now);
+}
+
+void Leadership::run_replica(uint16_t group, Now now) {
+  LogReplica* replica = find(group);
   if (replica == nullptr) {
     return;
   }
-  idle_[partition].reset();
-  if (holds(partition)) {
+  idle_[group].reset();
+  if (holds(group)) {
     replica->run(now);
-    if (replica->is_idle()) {
-      idle_[partition] = IdleReplica{replica->log().promise().term, replica->acks_as_leader()};
-      active_.erase(partition);
-    } else {
-      active_[partition] = replica->is_busy();
+    if (!replica->is_idle()) {
+      active_[group] = replica->is_busy();
+      return;
+    }
+    active_.erase(group);
+    if (const GroupLog& log = replica->log();
+        log.config().sources.empty() && !log.awaits_gap_end()) {
+      idle_[group] = IdleReplica{log.promise().term, replica->acks_as_leader()};
     }
     return;
   }
-  // This node no longer stores the partition, so discard its log. That is safe because a move ends
-  // only after the new replicas have caught up with the log.
+  // This node no longer stores the group, so discard its log. That is safe because a move ends only
+  // after the new replicas have caught up with the log.
   replica->log().release_waiters(/*gives_up=*/true, now);
-  active_[partition] = true;
+  active_[group] = true;
   if (core_.storage.accepts_writes()) {
-    replica->log().erase_records();
-    replicas_[partition].reset();
-    active_.erase(partition);
+    discard(group, now);
   }
 }
 
 bool Leadership::run(Now now) {
+  // This precedes all writes of the logs, which may reuse these keys.
+  for (; !obsolete_records_.empty(); obsolete_records_.pop_back()) {
+    if (core_.storage.accepts_writes() &&
+        core_.ports.store(obsolete_records_.back().ref(), {}, Durability::kMemory, 0) ==
+            StoreStatus::kFailed) {
+      ++core_.metrics.storage_failures;
+    }
+  }
   if (!core_.woken_retries.empty()) {
     for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
-      const uint16_t partition = LogContext::partition_of(ticket);
-      if (LogReplica* replica = find(partition);
-          replica != nullptr && replica->executor() != nullptr) {
+      const uint16_t group = LogContext::group_of(ticket);
+      if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
         replica->executor()->release(ticket);
-        context_.wake(partition);
+        context_.wake(group);
       }
+    }
+  }
+  if (std::exchange(role_changes_, core_.replicas.role_changes()) !=
+      core_.replicas.role_changes()) {
+    for (const auto& [group, is_busy] : active_) {
+      context_.wake(group);  // A partition may be about to be erased.
     }
   }
   version_waits_.run(now);
@@ -372,8 +437,8 @@ bool Leadership::run(Now now) {
   }
   steps_.run(now);
   version_queries_.run(now);
-  for (const uint16_t partition : locator_.take_changed()) {
-    forwarder_.review(partition, now);
+  for (const uint16_t group : locator_.take_changed()) {
+    forwarder_.review(group, now);
   }
   for (const LeaderNetwork::Local& local : network_.take_local()) {
     receive(
@@ -384,8 +449,8 @@ bool Leadership::run(Now now) {
   std::vector<uint16_t> runnable = std::exchange(context_.runnable, {});
   std::ranges::sort(runnable);
   runnable.erase(std::unique(runnable.begin(), runnable.end()), runnable.end());
-  for (const uint16_t partition : runnable) {
-    run_replica(partition, now);
+  for (const uint16_t group : runnable) {
+    run_replica(group, now);
   }
   return true;
 }
@@ -406,10 +471,10 @@ void Leadership::tick(Now now) {
   if (cleans_up) {
     cleanup_at_us_ = now.mono_us + kCleanupTickUs;
   }
-  for (const auto& [partition, is_busy] : active_) {
+  for (const auto& [group, is_busy] : active_) {
     if (is_busy || cleans_up) {
-      replicas_[partition]->tick(now);
-      context_.wake(partition);
+      replicas_[group]->tick(now);
+      context_.wake(group);
     }
   }
 }
@@ -467,26 +532,26 @@ bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) co
   });
 }
 
-core::PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
+core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
   if (find_idle(partition) != nullptr) {
     return {};
   }
   Pending found;
-  for_each_layer(partition, [&](const LogReplica& replica) {
+  for_each_log(partition, [&](const LogReplica& replica) {
     if (!found) {
-      found = replica.pending(key);
+      found = replica.pending(partition, key);
     }
   });
   return found;
 }
 
 void Leadership::wait(const Pending& entries, Callback then) {
-  open(entries.partition).log().wait(entries, std::move(then));
+  open(entries.group).log().wait(entries, std::move(then));
 }
 
 bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
   bool is_found = false;
-  for_each_layer(key.partition, [&](const LogReplica& replica) {
+  for_each_log(key.partition, [&](const LogReplica& replica) {
     is_found = replica.log().merge_stranded(key, state) || is_found;
   });
   return is_found;
@@ -498,47 +563,58 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
     ack->is_leader = idle->is_leader;
     return;
   }
-  for_each_layer(key.partition,
-                 [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
+  for_each_log(key.partition,
+               [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
   version_responder_.on_key_changed(key);
-  if (LogReplica* replica = find(key.partition);
-      replica != nullptr && !idle_[key.partition] && replica->executor() != nullptr) {
+  const uint16_t group = core_.topology.log_group(key.partition);
+  if (LogReplica* replica = find(group);
+      replica != nullptr && !idle_[group] && replica->executor() != nullptr) {
     replica->executor()->working_set().on_key_changed(key);
   }
 }
 
+// Any log may have the key, because a lagging replica can hold entries from before a transfer.
 bool Leadership::may_apply(const KeyRef& key) const {
-  bool is_found = false;
-  for_each_layer(key.partition, [&](const LogReplica& replica) {
-    is_found = is_found || replica.log().may_apply(key);
-  });
-  LogReplica* own = find(key.partition);
+  const auto has_key = [&](uint16_t group) {
+    return find(group) != nullptr && find(group)->log().may_apply(key);
+  };
+  LogReplica* own = find(core_.topology.log_group(key.partition));
   const WorkingKey* used = own != nullptr && own->executor() != nullptr
                                ? own->executor()->working_set().find(key)
                                : nullptr;
-  return is_found || (used != nullptr && used->may_be_written());
+  return (used != nullptr && used->may_be_written()) ||
+         std::ranges::any_of(active_ | std::views::keys, has_key) ||
+         std::ranges::any_of(context_.runnable, has_key);
+}
+
+/// Returns the log that a bootstrap of the partition must catch up with. Each log in use has at
+/// least one such partition, and the replica's votes do not count until that is bootstrapped.
+uint16_t Leadership::bootstrapped_log(uint16_t partition) const {
+  return groups_.has_log(partition) ? partition : groups_.group_of(partition);
 }
 
 bool Leadership::bootstrap_position(uint16_t partition, LogPosition* position, Now now) {
-  if (const LogReplica* replica = find(partition); replica != nullptr) {
+  const uint16_t group = bootstrapped_log(partition);
+  if (const LogReplica* replica = find(group); replica != nullptr) {
     if (!replica->is_settled()) {
-      locator_.verify(partition, now);
+      locator_.verify(group, now);
       return false;
     }
     *position = replica->log().entries().committed();
   }
-  return !awaits_split(partition, now);
+  return true;
 }
 
 bool Leadership::has_reached(uint16_t partition, const LogPosition& position, Now now) {
-  const LogReplica* replica = find(partition);
+  const uint16_t group = bootstrapped_log(partition);
+  const LogReplica* replica = find(group);
   if ((replica != nullptr ? replica->log().store().durable_last() : LogPosition{}) >= position) {
     return true;
   }
-  locator_.verify(partition, now);
+  locator_.verify(group, now);
   return false;
 }
 

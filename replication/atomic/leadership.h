@@ -16,16 +16,16 @@
 #include "replication/atomic/sites/site_requests.h"
 #include "replication/atomic/sites/version_responder.h"
 #include "replication/atomic/string_splitter.h"
-#include "replication/core/partition_logs.h"
+#include "replication/core/group_logs.h"
 
 namespace kindred::atomic {
 
 class LogReplica;
 
 /// The entry point of this module. It manages leader election and log replication for one shard's
-/// partitions (docs/design/leader.md), and routes each event to the partition's LogReplica, which
+/// log groups (docs/design/leader.md), and routes each event to the group's LogReplica, which
 /// it creates on first use. Use it only on the shard's thread.
-class Leadership final : public core::PartitionLogs {
+class Leadership final : public core::GroupLogs {
  public:
   /// Registers the new object as `core.logs`. All reference arguments must outlive it.
   Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
@@ -46,12 +46,14 @@ class Leadership final : public core::PartitionLogs {
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
   void on_distance_changed() { early_elections_.schedule(); }
-  /// Wakes the idle leaders of a drained node, so that they hand their partitions over.
+  /// Wakes the idle leaders of a drained node, so that they hand their groups over.
   void on_yield();
   /// Implements Shard::transferable_leaderships().
   size_t count_transferable() const;
   /// Implements Shard::leads().
   bool leads(uint16_t partition) const;
+  /// Returns the sources of transfers that have released their partitions.
+  std::vector<membership::ReleasedLog> released_logs() const;
   /// Restores a log record that was found in storage at startup. Returns false if the record is
   /// invalid.
   bool restore(const KeyRef& key, const State& state);
@@ -85,28 +87,32 @@ class Leadership final : public core::PartitionLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
-  /// A compact copy of the leadership state that GET and SET need while a partition's log is idle.
+  /// A compact copy of the leadership state that GET and SET need while a group's log is idle.
   /// Reading it from the LogReplica would cost each request several cache misses.
   struct IdleReplica {
     Term term = 0;
     bool is_leader = false;
   };
 
-  LogReplica* find(uint16_t partition) const {
-    return partition < replicas_.size() ? replicas_[partition].get() : nullptr;
+  LogReplica* find(uint16_t group) const {
+    return group < replicas_.size() ? replicas_[group].get() : nullptr;
   }
-  LogReplica& open(uint16_t partition);
+  LogReplica& open(uint16_t group);
   Term term_of(uint16_t partition) const;
-  bool holds(uint16_t partition) const;
+  bool holds(uint16_t group) const;
   template <typename Visit>
-  void for_each_layer(uint16_t partition, Visit visit) const;
+  void for_each_log(uint16_t partition, Visit visit) const;
   const IdleReplica* find_idle(uint16_t partition) const;
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
-  bool awaits_split(uint16_t partition, Now now);
+  uint16_t bootstrapped_log(uint16_t partition) const;
+  void note_followed_transfers(const membership::LogGroups& before);
+  void discard(uint16_t group, Now now);
+  bool are_clean(NodeId from, std::span<const SharedEntry> entries,
+                 std::span<const PartitionRounds> rounds);
   void receive_request(NodeId from, const LeaderMessage& message, const ExecuteRequest& request,
                        Now now);
   void receive_as_replica(NodeId from, const LeaderMessage& message, Now now);
-  void run_replica(uint16_t partition, Now now);
+  void run_replica(uint16_t group, Now now);
 
   core::ShardCore& core_;
   LeaderNetwork network_;
@@ -122,15 +128,19 @@ class Leadership final : public core::PartitionLogs {
   VersionQueries version_queries_{core_, network_};
   SiteRequests site_requests_{core_, forwarder_, version_queries_};
   LogContext context_;
-  /// The log replicas, indexed by partition. An element is null until it is first used.
+  /// The log replicas, indexed by group. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;
-  /// The cached state of idle replicas, indexed by partition. An element is cleared before its
+  /// The cached state of idle replicas, indexed by group. An element is cleared before its
   /// replica's log or role can change.
   std::vector<std::optional<IdleReplica>> idle_;
-  /// The partitions whose logs are not idle. The value is true if the partition needs every tick,
+  /// The groups whose logs are not idle. The value is true if the group needs every tick,
   /// and false if it only needs occasional cleanup.
   boost::container::flat_map<uint16_t, bool> active_;
   uint64_t cleanup_at_us_ = 0;
+  uint64_t role_changes_ = 0;     // The LocalReplicas::role_changes() at the last run().
+  membership::LogGroups groups_;  // The groups as of the last on_new_cluster().
+  /// The stored records of logs that have ended, which the next run() erases.
+  std::vector<KeyHolder> obsolete_records_;
 };
 
 }  // namespace kindred::atomic

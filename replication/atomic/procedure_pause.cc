@@ -17,7 +17,7 @@ bool ProcedurePause::settle(const Ring& ring) {
     if (wait != Wait::kNotStarted) {
       continue;
     }
-    const core::PartitionLogs::Pending pending = logs_.pending(static_cast<uint16_t>(partition));
+    const core::GroupLogs::Pending pending = logs_.pending(static_cast<uint16_t>(partition));
     const auto owners = ring.owners(partition);
     const bool can_advance = std::ranges::count_if(owners, is_paused) > std::ssize(owners) / 2;
     wait = pending && can_advance ? Wait::kRunning : Wait::kDone;

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/core/partition_logs.h"
+#include "replication/core/group_logs.h"
 
 namespace kindred::atomic {
 
@@ -14,7 +14,7 @@ namespace kindred::atomic {
 class ProcedurePause {
  public:
   /// `nodes` are the nodes that pause together. `logs` must outlive this object.
-  ProcedurePause(core::PartitionLogs& logs, std::vector<NodeId> nodes)
+  ProcedurePause(core::GroupLogs& logs, std::vector<NodeId> nodes)
       : logs_(logs), nodes_(std::move(nodes)) {}
 
   /// Records a message of the leader protocol.
@@ -31,7 +31,7 @@ class ProcedurePause {
  private:
   enum class Wait : uint8_t { kNotStarted, kRunning, kDone };
 
-  core::PartitionLogs& logs_;
+  core::GroupLogs& logs_;
   const std::vector<NodeId> nodes_;
   bool is_intact_ = true;
   /// The progress of settle() for each partition. Its callbacks can outlive this object.

@@ -6,10 +6,10 @@
 // LargeRecordPorts::progress_us() in place of a key hash, and never collide with a message id.
 namespace kindred::atomic {
 
-/// Returns the id under which progress on a partition's large log entries is reported. Partitions
+/// Returns the id under which progress on a group's large log entries is reported. Groups
 /// with the same hash slots share an id, so pass the result of KeyPartitions::first_layer().
-constexpr uint64_t log_progress_id(uint32_t partition) {
-  return (uint64_t{1} << 63) | partition;
+constexpr uint64_t log_progress_id(uint32_t group) {
+  return (uint64_t{1} << 63) | group;
 }
 
 /// The id under which progress on any record of 16 MB or more is reported. Such records slow nodes

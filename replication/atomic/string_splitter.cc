@@ -53,7 +53,7 @@ void StringSplitter::tick(Now now) {
     split.modification = Modification::kSplitString;
     split.key = core_.topology.with_partition(key.ref());
     Forwarder::Submission submission;
-    submission.partition = split.key.partition;
+    submission.group = core_.topology.log_group(split.key.partition);
     submission.message.operation = std::make_shared<const OwnedOperation>(split);
     submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
     submission.may_fall_back = true;

@@ -22,6 +22,9 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& clu
       partitions_(std::move(partitions)),
       groups_(cluster.keyspaces),
       other_groups_(cluster.key_migration.other) {
+  for (const membership::LogGroups::Entry& entry : cluster.log_groups.entries) {
+    log_groups_.push_back(entry.group);
+  }
   for (unsigned index = 0; index < kDatabases; ++index) {
     const auto id = static_cast<DatabaseId>(index);
     ids_[cluster.database(id).number] = id;

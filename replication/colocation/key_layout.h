@@ -26,6 +26,9 @@ class KeyLayout {
   /// Computes the slot, hash and partition of a stored name. The result points into `key`.
   KeyRef make_key(std::string_view key) const { return codec_.make_key(key, partitions_); }
   const KeyPartitions& partitions() const { return partitions_; }
+  uint16_t log_group(uint16_t partition) const {
+    return partition < log_groups_.size() ? log_groups_[partition] : partition;
+  }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
   /// Returns a fingerprint of the layout. It changes when SWAPDB renumbers the databases, and when
   /// a key migration starts or ends.
@@ -59,6 +62,7 @@ class KeyLayout {
 
   KeyCodec codec_;
   KeyPartitions partitions_;
+  std::vector<uint16_t> log_groups_;  // Indexed by partition.
   KeyGroups groups_;
   KeyGroups other_groups_;
   std::array<DatabaseId, kDatabases> ids_{};

@@ -77,14 +77,25 @@ struct LeaderlessBatch {
 
 /// A request's position in the queue for its connection and partition (see PipelineQueues).
 struct PipelinePosition {
-  /// A value of `runs_at` that stands for the partition's current leader.
+  /// A value of `runs_at` that stands for the group's current leader.
   static constexpr NodeId kLeader = ~NodeId{0};
 
   /// The client connection, or kNoConnection if the request is not in a queue.
   ConnectionId connection = kNoConnection;
-  /// The partition computed from the key's hash slot alone. A key whose pattern has its own
-  /// replication factor is stored in a different partition.
-  uint16_t partition = 0;
+  /// Names the queue: a log group if `is_ordered`, and otherwise a partition. It depends only on
+  /// the key's hash slot, although a pattern with its own replication factor has its own
+  /// partitions.
+  uint16_t queue = 0;
+  bool is_ordered = false;  // True if the request is ordered with the others of its log group.
+  /// True while requests of an earlier phase are unanswered. The request is in no queue meanwhile.
+  bool awaits_phase = false;
+  uint32_t grouping = 0;  // The low bits of the LogGroups::epoch that determined `queue`.
+  /// The neighbours among all requests of the connection.
+  CoordinatedOp* earlier = nullptr;
+  CoordinatedOp* later = nullptr;
+  /// The next connection in the same hash bucket. They are chained through their last requests.
+  CoordinatedOp* next_connection = nullptr;
+  /// The neighbours in the queue.
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
   /// The next queue in the same hash bucket. Queues are chained through their last requests.
@@ -95,6 +106,9 @@ struct PipelinePosition {
   /// True if a later request in the queue has finished and may have taken effect.
   bool is_overtaken = false;
 
+  bool has_phase_of(const PipelinePosition& other) const {
+    return is_ordered == other.is_ordered && grouping == other.grouping;
+  }
   bool is_under_way() const { return runs_at != 0; }
   bool is_alone() const { return before == nullptr && behind == nullptr && !is_overtaken; }
 };
@@ -365,6 +379,7 @@ struct CoordinatedOp {
   PipelinePosition pipeline;
 
   // The following fields belong to LeaderRequests.
+  uint16_t leader_group = 0;  // The group to whose leader the request was last sent.
   Stamp leader_sequence = 0;  // The sequence number that the Forwarder assigned to the request.
   /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
   Stamp fence = 0;

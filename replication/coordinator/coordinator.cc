@@ -108,8 +108,12 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
                           op.mode != types::LeaderlessMode::kRefused &&
                           (op.is_sloppy() || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
-  requests_.pipelines().enter(
-      op, static_cast<uint16_t>(core_.topology.partitions().first_layer(partition)));
+  const auto by_slot = static_cast<uint16_t>(core_.topology.partitions().first_layer(partition));
+  const bool is_ordered = op.kind == OpKind::kModify
+                              ? !op.is_local()
+                              : !op.is_versioned && asks_for_majority(core_, op);
+  requests_.pipelines().enter(op, is_ordered ? core_.topology.log_group(by_slot) : by_slot,
+                              is_ordered, core_.topology.log_groups().epoch);
   request_router_.route(op, operation, now);
   // A request that this node could answer alone has already finished and needs no timer.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
@@ -139,7 +143,7 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   begin(op, operation, now);
 }
 
-void Coordinator::wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pending& entries,
+void Coordinator::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries,
                                Now arrival) {
   // If a prepared two-phase transaction holds the key, send the request to the leader, the only
   // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
@@ -239,16 +243,19 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
 void Coordinator::on_new_partitions() {
   for (const uint64_t id : requests_.ids()) {
     CoordinatedOp& op = *requests_.find(id);
-    const uint16_t partition = core_.topology.with_partition(op.key.ref()).partition;
-    if (partition != op.key.partition()) {
-      op.leader_sequence = 0;  // The new partition's leader does not know this request.
-    }
-    op.key.set_partition(partition);
+    op.key.set_partition(core_.topology.with_partition(op.key.ref()).partition);
     op.operation.key.partition = op.key.partition();
   }
 }
 
 void Coordinator::on_new_cluster(Now now) {
+  if (const uint64_t grouping = core_.topology.log_groups().epoch;
+      std::exchange(grouping_, grouping) != grouping) {
+    // The leaders return these requests, so later ones must not be sent behind them.
+    for (const uint64_t id : requests_.ids()) {
+      requests_.find(id)->leader_sequence = 0;
+    }
+  }
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->epoch != core_.topology.epoch(op->key.partition())) {
@@ -374,8 +381,8 @@ void Coordinator::on_due(uint64_t id, Now now) {
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
   // key are applied.
-  const uint64_t log_id =
-      atomic::log_progress_id(core_.topology.partitions().first_layer(op->key.partition()));
+  const uint64_t log_id = atomic::log_progress_id(
+      core_.topology.partitions().first_layer(core_.topology.log_group(op->key.partition())));
   if (const uint64_t extended_us = core_.large_work.deadline_after(
           std::max(core_.large_work.progress_us(op->id, op->key.hash(), key_until_us),
                    core_.large_work.progress_us(op->id, log_id, key_until_us)));

@@ -77,7 +77,7 @@ class Coordinator : private RequestRunner {
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
   bool waits_for_log(const CoordinatedOp& op, const Operation& operation) const;
-  void wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pending& entries, Now arrival);
+  void wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries, Now arrival);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
@@ -98,6 +98,7 @@ class Coordinator : private RequestRunner {
   PartitionWaits partition_waits_;
   Writes writes_;
   LeaderlessWrites leaderless_writes_;
+  uint64_t grouping_ = 0;  // The LogGroups::epoch as of the last on_new_cluster().
 };
 
 }  // namespace kindred::coordinator

@@ -11,13 +11,18 @@ namespace kindred::coordinator {
 
 namespace {
 
-/// Pipelined requests on a partition normally wait for each other. If kLongRunRequests of them
+/// Pipelined requests on a group normally wait for each other. If kLongRunRequests of them
 /// arrive within kLongRunSpan consecutive requests, sending them to the leader as one batch is
 /// faster.
 constexpr size_t kLongRunRequests = 4;
 constexpr uint64_t kLongRunSpan = 32;
 /// A large collection is read at the leader for this long after a write.
 constexpr uint64_t kRecentWriteMs = 100;
+
+bool is_lone(const core::ShardCore& core, const CoordinatedOp& op) {
+  return core.topology.replica_count_of(op.key.partition()) == 1 &&
+         !core.topology.is_moving(op.key.partition());
+}
 
 uint8_t write_replicas(const core::QuorumRule& rule) {
   return std::max({rule.needed, rule.primary, rule.durable});
@@ -41,7 +46,7 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
   KINDRED_ASSERT(!op.is_local(), "A local request never involves the leader.");
   atomic::Forwarder::Submission submission;
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
-  submission.partition = operation.key.partition;
+  submission.group = core.topology.log_group(operation.key.partition);
   submission.deadline_us = op.deadline_us;
   submission.may_fall_back = op.kind != OpKind::kModify || op.may_run_leaderless;
   if (op.kind != OpKind::kRead) {
@@ -65,6 +70,10 @@ uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
 
 bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   const uint16_t partition = op.key.partition();
+  if (is_read(op.kind)) {
+    // A later read must not see an older state of the store than an earlier one.
+    return !op.pipeline.is_ordered || op.is_leaderless || !atomic::is_majority_up(core_, partition);
+  }
   if (op.kind == OpKind::kModify && op.is_local()) {
     // The coordinator queues the writes of each key in the order of their arrival.
     const CoordinatedOp& before = *op.pipeline.before;
@@ -77,15 +86,13 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   // Pipelined SETs may run concurrently only if none can end up at a leader, which could reorder
   // them. Without a reachable majority there is no leader, but that argument holds only for SETs
   // that run here: another node may still reach a majority.
-  const bool is_lone = node == core_.self && core_.topology.replica_count_of(partition) == 1 &&
-                       !core_.topology.is_moving(partition);
   return op.kind == OpKind::kSet &&
-         (is_lone || !asks_for_majority(core_, op) ||
+         ((node == core_.self && is_lone(core_, op)) || !asks_for_majority(core_, op) ||
           (node == core_.self && !atomic::is_majority_up(core_, partition)));
 }
 
 bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
-  bool must_wait = op.kind != OpKind::kRead && !may_overlap(op, core_.self);
+  bool must_wait = !may_overlap(op, core_.self);
   size_t length = 0;
   for (const CoordinatedOp* one = &op;
        one != nullptr && length < kLongRunRequests && one->arrival - op.arrival < kLongRunSpan;
@@ -139,7 +146,7 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   const bool waits =
       op.kind == OpKind::kModify && !op.may_run_leaderless && core_.storage.accepts_writes();
   return waits ? atomic::is_majority_up(core_, partition)
-               : !leadership_.locator().is_leaderless(partition, now);
+               : !leadership_.locator().is_leaderless(core_.topology.log_group(partition), now);
 }
 
 void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now now) {
@@ -158,6 +165,7 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   };
   atomic::SiteRequests& sites = leadership_.site_requests();
   const NodeId client = op.origin.forwarded() ? op.origin.forwarding_node : core_.self;
+
   op.leader_sequence = sites.applies_to(op.operation)
                            ? sites.submit(std::move(submission), client, now)
                            : leadership_.forwarder().submit(std::move(submission), now);
@@ -180,10 +188,13 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
   atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
   submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;
-  submission.then = [this, id = op.id](atomic::Forwarder::Result result, const ExecuteReply* reply,
-                                       Now later) {
+  submission.then = [this, id = op.id, dot, highest](atomic::Forwarder::Result result,
+                                                     const ExecuteReply* reply, Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+      if (result == atomic::Forwarder::Result::kRegrouped) {
+        return take_over(*waiting, dot, highest, later);
+      }
       const bool is_written = result == atomic::Forwarder::Result::kDone && outcome->applied;
       on_result(*waiting, is_written ? result : atomic::Forwarder::Result::kUnknown, outcome,
                 later);
@@ -204,15 +215,16 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
   if (result == Result::kDone) {
     return requests_.end(op, Outcome(*outcome), now);
   }
-  if (result == Result::kReturned && op.leader_sequence == 0 && op.spec.timeout_ms == 0) {
-    // The key has moved to a new partition, which still has to elect its first leader.
+  if (result == Result::kRegrouped && op.spec.timeout_ms == 0) {
+    // The key's group has to elect a leader, and perhaps to wait for a transfer.
     op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
   }
   // A read can be repeated unless it would then see a later write of its own pipeline.
   const bool is_repeatable =
       op.kind == OpKind::kRead && !op.pipeline.is_overtaken &&
       (op.pipeline.behind == nullptr || !op.pipeline.behind->pipeline.is_under_way());
-  if ((result == Result::kReturned || is_repeatable) && now.mono_us < op.deadline_us) {
+  if ((result == Result::kReturned || result == Result::kRegrouped || is_repeatable) &&
+      now.mono_us < op.deadline_us) {
     requests_.pipelines().take_back(op);
     return route_again_(op, now);
   }

@@ -9,7 +9,7 @@
 
 namespace kindred::coordinator {
 
-/// Decides which requests the partition's leader executes, and hands them to the Forwarder
+/// Decides which requests the group's leader executes, and hands them to the Forwarder
 /// (docs/design/leader.md).
 class LeaderRequests {
  public:
@@ -45,7 +45,7 @@ class LeaderRequests {
   /// PeerMonitor::watch()).
   bool watch(NodeId node) { return leadership_.monitor().watch(node); }
 
-  /// Whether a pipelined write may go to `node` before the previous one is acknowledged.
+  /// Whether a pipelined request may go to `node` before the previous one is acknowledged.
   bool may_overlap(const CoordinatedOp& op, NodeId node) const;
   /// Returns the number of replicas that an atomic request needs: a majority, or its write quorum
   /// if that is larger.

@@ -11,14 +11,14 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
                             bool may_overlap, Now now) {
   if (node == PipelinePosition::kLeader || before.pipeline.runs_at == PipelinePosition::kLeader) {
     // The leader can keep the order only if the request can name its predecessor.
-    return before.pipeline.runs_at == node && before.key.partition() == op.key.partition() &&
+    return before.pipeline.runs_at == node && before.leader_group == op.leader_group &&
            before.leader_sequence != 0;
   }
   if (!before.pipeline.is_under_way() || before.kind != op.kind) {
     return false;
   }
   if (is_read(op.kind)) {
-    return true;
+    return may_overlap;
   }
   return (may_overlap && before.scope == op.scope && before.pipeline.runs_at == node &&
           before.pipeline.dispatched_us == now.mono_us);
@@ -66,6 +66,34 @@ void PipelineQueues::take_back(CoordinatedOp& op) {
 }
 
 void PipelineQueues::leave_others(CoordinatedOp& op) {
+  if (!op.pipeline.awaits_phase) {
+    dequeue(op);
+  }
+  CoordinatedOp* const earlier = op.pipeline.earlier;
+  CoordinatedOp* const later = op.pipeline.later;
+  if (later != nullptr) {
+    later->pipeline.earlier = earlier;
+  } else {
+    earlier->pipeline.next_connection = op.pipeline.next_connection;
+    last_of_connection(op.pipeline.connection) = earlier;
+  }
+  if (earlier != nullptr) {
+    earlier->pipeline.later = later;
+    return;
+  }
+  // If this was the last request of its phase, begin the next one.
+  for (CoordinatedOp* next = later; next != nullptr && next->pipeline.awaits_phase &&
+                                    next->pipeline.has_phase_of(later->pipeline);
+       next = next->pipeline.later) {
+    next->pipeline.awaits_phase = false;
+    enqueue(*next);
+    if (next->pipeline.before == nullptr) {
+      wake(next);
+    }
+  }
+}
+
+void PipelineQueues::dequeue(CoordinatedOp& op) {
   CoordinatedOp* const before = op.pipeline.before;
   CoordinatedOp* const behind = op.pipeline.behind;
   if (behind != nullptr) {
@@ -83,7 +111,6 @@ void PipelineQueues::leave_others(CoordinatedOp& op) {
   } else {
     wake(behind);
   }
-  op.pipeline = {};
 }
 
 void PipelineQueues::wake(const CoordinatedOp* op) {

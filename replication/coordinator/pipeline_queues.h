@@ -3,15 +3,20 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <utility>
 
 #include "replication/coordinator/coordinated_op.h"
 
 namespace kindred::coordinator {
 
 /// Makes pipelined requests take effect in order (docs/design/leader.md). A connection's unanswered
-/// requests on one partition form a queue. Consecutive reads run concurrently. So do requests that
-/// go to the leader, which preserves their order itself. Most other requests are held until their
-/// predecessors are answered. Requests without a connection are never held.
+/// requests on one log group form a queue. Requests that go to the leader run concurrently, because
+/// it preserves their order. Most others are held until their predecessors are answered.
+///
+/// Requests that do without the leader, such as DPUT and local ones, have a queue for each
+/// partition instead. A key can thus be in different queues, and it also changes queues when the
+/// groups change. A connection's requests are therefore divided into phases, in each of which a key
+/// has one queue, and a phase begins only when the previous one has ended.
 class PipelineQueues {
  public:
   enum class Admission : uint8_t {
@@ -20,29 +25,39 @@ class PipelineQueues {
     kNever,  // The request must fail, because a later one may already have taken effect.
   };
 
-  /// Appends the request to its connection's queue. Call leave() before freeing the request.
-  void enter(CoordinatedOp& op, uint16_t partition) {
+  /// Appends the request to its connection's queue; the arguments are those of PipelinePosition.
+  /// Call leave() before freeing the request. Requests without a connection are never held.
+  void enter(CoordinatedOp& op, uint16_t queue, bool is_ordered, uint64_t grouping) {
     const ConnectionId connection = op.origin.connection;
     // The keys of a WAIT are counted in parallel, while its connection runs nothing else.
     if (connection == kNoConnection || op.kind == OpKind::kWaitForReplicas) {
       return;
     }
-    op.pipeline = {.connection = connection, .partition = partition};
-    CoordinatedOp*& last = last_of(op);
-    if (last != nullptr) {
-      op.pipeline.before = last;
-      op.pipeline.next_queue = last->pipeline.next_queue;
-      last->pipeline.behind = &op;
+    op.pipeline = {.connection = connection,
+                   .queue = queue,
+                   .is_ordered = is_ordered,
+                   .grouping = static_cast<uint32_t>(grouping)};
+    CoordinatedOp*& last = last_of_connection(connection);
+    if (CoordinatedOp* earlier = std::exchange(last, &op); earlier != nullptr) {
+      op.pipeline.earlier = earlier;
+      op.pipeline.next_connection = earlier->pipeline.next_connection;
+      op.pipeline.awaits_phase =
+          earlier->pipeline.awaits_phase || !op.pipeline.has_phase_of(earlier->pipeline);
+      earlier->pipeline.later = &op;
     }
-    last = &op;
+    if (!op.pipeline.awaits_phase) {
+      enqueue(op);
+    }
   }
 
   /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
-  /// request counts as running. With `may_overlap`, a write need not wait for one of the same kind
-  /// that was sent to the same node in this event loop iteration.
+  /// request counts as running. With `may_overlap`, a read need not wait for another, nor a write
+  /// for one of the same kind that was sent to the same node in this event loop iteration.
   [[nodiscard]] Admission admit(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
-    const Admission decision =
-        op.pipeline.is_alone() ? Admission::kNow : admit_among_others(op, node, may_overlap, now);
+    const Admission decision = op.pipeline.awaits_phase ? Admission::kLater
+                               : op.pipeline.is_alone()
+                                   ? Admission::kNow
+                                   : admit_among_others(op, node, may_overlap, now);
     if (decision == Admission::kNow) {
       op.pipeline.runs_at = node;
       op.pipeline.dispatched_us = now.mono_us;
@@ -57,12 +72,13 @@ class PipelineQueues {
     if (op.pipeline.connection == kNoConnection) {
       return;
     }
-    if (op.pipeline.is_alone()) {
+    if (op.pipeline.earlier == nullptr && op.pipeline.later == nullptr) {
       last_of(op) = op.pipeline.next_queue;
+      last_of_connection(op.pipeline.connection) = op.pipeline.next_connection;
     } else {
       leave_others(op);
     }
-    op.pipeline.connection = kNoConnection;
+    op.pipeline = {};
   }
 
   bool has_woken() const { return !woken_.empty(); }
@@ -72,22 +88,37 @@ class PipelineQueues {
  private:
   static constexpr size_t kBuckets = 2048;
 
-  static size_t bucket_of(uint16_t partition, ConnectionId connection) {
+  static size_t bucket_of(uint16_t queue, ConnectionId connection) {
     constexpr uint64_t kMultiplier = 0x9e3779b97f4a7c15;  // The multiplier for Fibonacci hashing.
-    return (partition + (connection * kMultiplier >> 48)) % kBuckets;
+    return (queue + (connection * kMultiplier >> 48)) % kBuckets;
   }
   /// Returns a reference to the tail pointer of the request's queue. The pointer is null if the
   /// queue is empty.
   CoordinatedOp*& last_of(const CoordinatedOp& op) {
-    const uint16_t partition = op.pipeline.partition;
+    const uint16_t queue = op.pipeline.queue;
     const ConnectionId connection = op.pipeline.connection;
-    CoordinatedOp** last = &buckets_[bucket_of(partition, connection)];
-    while (*last != nullptr && ((*last)->pipeline.connection != connection ||
-                                (*last)->pipeline.partition != partition)) {
+    CoordinatedOp** last = &buckets_[bucket_of(queue, connection)];
+    while (*last != nullptr &&
+           ((*last)->pipeline.connection != connection || (*last)->pipeline.queue != queue)) {
       last = &(*last)->pipeline.next_queue;
     }
     return *last;
   }
+  CoordinatedOp*& last_of_connection(ConnectionId connection) {
+    CoordinatedOp** last = &connections_[bucket_of(0, connection)];
+    while (*last != nullptr && (*last)->pipeline.connection != connection) {
+      last = &(*last)->pipeline.next_connection;
+    }
+    return *last;
+  }
+  void enqueue(CoordinatedOp& op) {
+    if (CoordinatedOp* before = std::exchange(last_of(op), &op); before != nullptr) {
+      op.pipeline.before = before;
+      op.pipeline.next_queue = before->pipeline.next_queue;
+      before->pipeline.behind = &op;
+    }
+  }
+  void dequeue(CoordinatedOp& op);
   Admission admit_among_others(CoordinatedOp& op, NodeId node, bool may_overlap, Now now);
   void leave_others(CoordinatedOp& op);
   void wake(const CoordinatedOp* op);
@@ -95,6 +126,7 @@ class PipelineQueues {
 
   /// A hash table of queue tails. It is intrusive, so queueing a request never allocates.
   std::array<CoordinatedOp*, kBuckets> buckets_{};
+  std::array<CoordinatedOp*, kBuckets> connections_{};  // Likewise, each connection's last request.
   std::deque<uint64_t> woken_;
 };
 

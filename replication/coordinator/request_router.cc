@@ -125,6 +125,7 @@ void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operatio
 void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now) {
   KINDRED_ASSERT(!op.written, "A stored write is never routed again, because it would run twice.");
   if (leader_.takes(op, operation, now)) {
+    op.leader_group = core_.topology.log_group(op.key.partition());
     if (admit(op, operation, PipelinePosition::kLeader, now)) {
       leader_.submit(op, operation, now);
     }

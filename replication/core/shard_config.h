@@ -5,6 +5,7 @@
 #include "replication/core/quorum.h"
 #include "replication/keyspace/cache_settings.h"
 #include "replication/ports/messages.h"
+#include "replication/ring/slot.h"
 #include "replication/types/collections/difference.h"
 
 namespace kindred::core {
@@ -13,7 +14,10 @@ namespace kindred::core {
 struct ShardConfig {
   /// The shard's number, which is encoded in the top byte of its message ids and storage tokens.
   uint8_t shard_index = 0;
-  uint8_t shard_count = 1;  // The number of shards. Partition p belongs to shard p % shard_count.
+  uint8_t shard_count = 1;
+  /// Partition p of the first layer belongs to shard p % lanes % shard_count. The cluster
+  /// configuration must keep each log group within one shard (see LogGroups::lanes).
+  uint32_t lanes = kSlotCount;
   /// The seed for message ids. It differs for each process start and is read only once.
   uint64_t id_seed = 0;
   QuorumDefaults quorum;

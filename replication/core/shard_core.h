@@ -78,7 +78,7 @@ struct ShardCore {
   FieldExpiryQueue field_expiries{config.expiry_bytes_max};
 
   /// The partitions' replicated logs. The pointer is set before the shard handles any event.
-  PartitionLogs* logs = nullptr;
+  GroupLogs* logs = nullptr;
   StorageHealth storage;
   KeyChanges key_changes;
   LocalReplicas replicas;

@@ -36,10 +36,18 @@ void Topology::set_cluster(std::shared_ptr<const membership::ClusterConfig> clus
     bool& up = peers_[member.id];
     up = up || is_new || member.id == self_;
   }
+  group_partitions_.assign(cluster_->ring.partition_count(), {});
+  for (uint32_t partition = 0; partition < group_partitions_.size(); ++partition) {
+    group_partitions_[log_groups().group_of(partition)].push_back(static_cast<uint16_t>(partition));
+  }
   fallbacks_.clear();
   claim_members_.clear();
   refresh_quorum();
   refresh_reachability();
+}
+
+uint64_t Topology::number_of(Epoch epoch) {
+  return epoch & ((uint64_t{1} << kGenerationShift) - 1);
 }
 
 void Topology::on_config_changed() {
@@ -91,6 +99,7 @@ void Topology::refresh_reachability() {
     Reachability& reach = reach_[partition];
     reach.epoch = (uint64_t{cluster_->generation - 1} << kGenerationShift) |
                   cluster_->epoch_of(static_cast<PartitionIndex>(partition));
+    reach.log_group = log_groups().group_of(partition);
     reach.is_moving = cluster_->find_move(partition) != nullptr;
     reach.is_served_here = std::ranges::count(owners(partition), self_) != 0;
     reach.all = make_group(partition, QuorumScope::kGlobal);

@@ -73,9 +73,21 @@ class Topology {
   }
   /// Returns true if this shard, rather than another on the same node, handles the partition.
   bool is_mine(uint16_t partition) const {
-    return partitions_.first_layer(partition) % config_.shard_count == config_.shard_index;
+    return partitions_.first_layer(partition) % config_.lanes % config_.shard_count ==
+           config_.shard_index;
   }
 
+  const membership::LogGroups& log_groups() const { return cluster_->log_groups; }
+  /// Returns the log group of a partition. That number can be passed to any method that takes a
+  /// partition, because the partitions of a group have the same replicas, move and epoch.
+  uint16_t log_group(uint16_t partition) const { return reach_[partition].log_group; }
+  uint16_t log_group_of(const KeyRef& key) const {
+    return log_group(with_partition(key).partition);
+  }
+  /// Returns the partitions of a log group. A log that is only the source of a transfer has none.
+  std::span<const uint16_t> partitions_of(uint16_t group) const { return group_partitions_[group]; }
+  /// Returns the ClusterConfig::epoch that a partition's epoch stands for.
+  static uint64_t number_of(Epoch epoch);
   const Sites& sites() const { return sites_; }
   /// Returns true if the partition has replicas in other sites, and this node's site both serves it
   /// and will keep a replica after any current move.
@@ -166,6 +178,7 @@ class Topology {
   /// change.
   struct Reachability {
     Epoch epoch = 0;
+    uint16_t log_group = 0;
     bool is_moving = false;
     bool is_served_here = false;
     bool may_be_local = false;
@@ -197,6 +210,7 @@ class Topology {
   QuorumDefaults quorum_of_any_;
   boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
   std::vector<Reachability> reach_;
+  std::vector<std::vector<uint16_t>> group_partitions_;
   std::vector<ReplicaGroup> local_groups_;  // By partition. It is empty if there is only one site.
   std::vector<NodeId> departing_;
   std::vector<ClaimMember> claim_members_;

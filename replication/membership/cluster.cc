@@ -64,6 +64,16 @@ bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
   return ring.layers() == 1 + layers.size();
 }
 
+bool are_valid(const LogGroups& groups, const Ring& ring) {
+  const auto is_partition = [&](uint16_t number) { return number < ring.partition_count(); };
+  return groups.per_replica_set != 0 && groups.lanes != 0 &&
+         (groups.entries.empty() || groups.entries.size() == ring.partition_count()) &&
+         std::ranges::all_of(groups.entries, [&](const LogGroups::Entry& entry) {
+           return is_partition(entry.group) && groups.group_of(entry.group) == entry.group &&
+                  std::ranges::all_of(entry.sources, is_partition);
+         });
+}
+
 bool is_valid_change(const StagedChange& change) {
   if (change.kind == ChangeKind::kReplicas) {
     return change.replicas >= 1 && change.replicas <= kReplicasMax;
@@ -253,7 +263,8 @@ bool is_valid(const ClusterConfig& config) {
          are_valid(config.moves, config.ring, ids) && config.staged.size() <= kStagedMax &&
          config.ancestors.size() <= kAncestorsMax && kindred::is_valid(config.keyspaces) &&
          are_valid(config.layers, config.ring) && are_valid(config.users) &&
-         are_valid(config.settings) && are_valid(config.databases, config.flush_stamp) &&
+         are_valid(config.settings) && are_valid(config.log_groups, config.ring) &&
+         are_valid(config.databases, config.flush_stamp) &&
          kindred::is_valid(config.key_migration.other) &&
          std::ranges::all_of(config.staged, is_valid_change) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());

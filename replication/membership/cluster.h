@@ -12,6 +12,7 @@
 #include "replication/causal/dot.h"
 #include "replication/keyspace/key_partitions.h"
 #include "replication/keyspace/keyspace.h"
+#include "replication/membership/log_groups.h"
 #include "replication/membership/protocol_version.h"
 #include "replication/ring/ring.h"
 
@@ -206,6 +207,7 @@ struct ClusterConfig {
   std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
   /// The random id of the last SWAPDB, or 0. It makes the proposals of two equal commands differ.
   uint64_t last_swap = 0;
+  LogGroups log_groups = {};
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
   /// Returns whether the members may use the messages and stored formats that `version` added.

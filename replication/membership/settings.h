@@ -30,9 +30,10 @@ struct MembershipConfig {
   std::vector<Address> seeds;  // At most kSeedsMax addresses, possibly including our own.
   /// The least number of nodes that may form a cluster, or 0 if the seeds alone decide.
   uint32_t bootstrap_expect = 0;
-  /// The partition count and `replicas` apply only if this node forms the cluster.
+  /// The partition count, `replicas` and `log_groups` apply only if this node forms the cluster.
   uint32_t partition_count = 256;
   uint32_t replicas = 3;
+  uint32_t log_groups = 1;
   uint32_t read_quorum = 2;            // This node's default R, or kMajorityQuorum.
   uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
   Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.

@@ -15,12 +15,21 @@
 // contents, so a receiver may keep a copy.
 namespace kindred {
 
+/// A sender's progress in the tombstone cleanup of a partition that its log entries write. The
+/// receiver ignores entries that could bring deleted data back. Partitions that have never been
+/// cleaned up are not listed.
+struct PartitionRounds {
+  uint16_t partition = 0;
+  Stamp committed = 0;  // These two are the fields of Rounds.
+  Stamp clean = 0;
+};
+
 /// Checks whether a node that has been quiet is still responsive.
 struct Heartbeat {
   bool is_reply = false;
 };
 
-/// Asks a replica for the partition's leader. The replica holds an election if there is none.
+/// Asks a replica for the group's leader. The replica holds an election if there is none.
 struct FindLeader {
   Term failed_term = 0;  // The term whose leader the sender could not use.
   /// True if every replica has declined to lead. The receiver should then stand for election even
@@ -68,6 +77,7 @@ struct VoteReply {
   HistoryHorizon horizon;
   std::vector<LoggedReply> replies;
   std::vector<Dot> observed_sets;
+  std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
 };
 
 /// Sent by a leader to replicate entries, announce a commit or confirm that it still leads.
@@ -82,6 +92,9 @@ struct AppendRequest {
   /// False if the sender cannot execute requests, and leads only to commit the entries of earlier
   /// terms.
   bool can_execute = true;
+  /// True if the log has no entries after `base` for the partitions that have left its group.
+  bool has_released = false;
+  std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
 };
 
 struct AppendReply {
@@ -138,7 +151,7 @@ struct ExecuteRequest {
   bool is_in_doubt = false;  // True if an earlier attempt may have been executed.
   /// The sequence number of a request from the same source that must execute first, or 0.
   Stamp after = 0;
-  /// The requester will not retry its requests on this partition with lower sequence numbers, so
+  /// The requester will not retry its requests on this log with lower sequence numbers, so
   /// their saved replies can be dropped.
   Stamp finished_below = 0;
   /// The number of replicas (W) that must store the entry, if that exceeds a majority.
@@ -154,6 +167,9 @@ struct ExecuteRequest {
   /// How many executions leader changes may have interrupted. A two-phase commit message carries
   /// the number of its procedure.
   uint8_t interruptions = 0;
+  /// The LogGroups::epoch under which the request was addressed to this log. If that has changed,
+  /// the leader only looks for the reply of an earlier attempt.
+  uint64_t grouping = 0;
 
   RequestTag tag() const {
     return operation != nullptr ? operation->operation.tag : step != nullptr ? step->tag : 0;
@@ -200,7 +216,7 @@ struct ExecuteReply {
 /// node. This is needed because only the shard that handles a partition tracks that partition's
 /// leader.
 struct StepMail {
-  uint16_t to = 0;  // `to` and `from` are partition numbers.
+  uint16_t to = 0;  // `to` and `from` name log groups or, for a VersionQuery, partitions.
   uint16_t from = 0;
   uint64_t call = 0;
   std::variant<ExecuteRequest, ExecuteReply, VersionQuery, VersionReply> content;

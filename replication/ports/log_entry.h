@@ -10,10 +10,10 @@
 #include "replication/causal/value.h"
 #include "replication/ports/key_holder.h"
 
-// The contents of a partition's replicated log (docs/design/leader.md).
+// The contents of a log group's replicated log (docs/design/leader.md).
 namespace kindred {
 
-/// A Raft term: the number of a period in which a partition has at most one leader. A partition
+/// A Raft term: the number of a period in which a group has at most one leader. A group
 /// that has never held an election is in term 0.
 using Term = uint64_t;
 /// The position of an entry in its log. The first entry has index 1.
@@ -38,7 +38,7 @@ struct RequestId {
 /// The reply to an executed request. A later leader returns it instead of executing a retry.
 struct LoggedReply {
   RequestId request;
-  /// The sender will not retry its requests on this partition with lower sequence numbers, so their
+  /// The sender will not retry its requests on this log with lower sequence numbers, so their
   /// saved replies can be dropped.
   Stamp finished_below = 0;
   Value outcome;  // The result of encode_outcome(), or empty if the reply was too large to keep.
@@ -87,9 +87,9 @@ inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
   return total;
 }
 
-/// Identifies one attempt of a cross-partition transaction (docs/design/two-phase-commit.md).
+/// Identifies one attempt of a cross-group transaction (docs/design/two-phase-commit.md).
 struct TransactionId {
-  uint16_t home = 0;    // The partition whose leader coordinates the transaction.
+  uint16_t home = 0;    // The group whose leader coordinates the transaction.
   uint64_t number = 0;  // A counter that starts at a random value in each term.
 
   friend constexpr auto operator<=>(const TransactionId&, const TransactionId&) = default;
@@ -105,7 +105,7 @@ struct PrepareRecord {
 struct DecisionRecord {
   TransactionId transaction;
   RequestId request;
-  std::vector<uint16_t> participants;  // The partitions that have logged a PrepareRecord.
+  std::vector<uint16_t> participants;  // The groups that have logged a PrepareRecord.
 };
 
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
@@ -156,7 +156,7 @@ struct LogBase {
 struct TermPromise {
   Term term = 0;
   NodeId leader = 0;  // The only node that may lead in this term.
-  /// The partition's configuration version (Epoch) when the term began. The term ends when that
+  /// The group's configuration version (Epoch) when the term began. The term ends when that
   /// version changes.
   uint64_t epoch = 0;
 

@@ -9,7 +9,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 
-// The messages between the partition leaders in a cross-partition transaction
+// The messages between the leaders in a cross-group transaction
 // (docs/design/two-phase-commit.md). Keys include their database prefix, and their partitions are
 // not sent.
 namespace kindred {
@@ -76,6 +76,9 @@ struct LockedKey {
   /// transaction from treating expired data as live.
   uint64_t expired_ms = 0;
   CausalContext context = {};  // The key's context. It is set only if `is_copied` is false.
+  /// When the coordinator writes to its copy, it must use this dot's actor (writer id) and a higher
+  /// timestamp.
+  Dot above = {};
 };
 
 /// The reply to a two-phase commit message. Errors and the result of kRun are in
@@ -92,9 +95,6 @@ struct StepReply {
   // The remaining fields answer kLock.
   bool has_waited = false;  // True if the step had to wait for a lock.
   uint64_t incarnation = 0;
-  /// When the coordinator writes to its copies of the keys, it must use this dot's actor (writer
-  /// id) and a higher timestamp.
-  Dot above;
   std::vector<LockedKey> keys;  // The locked keys, in the order of the request.
 };
 

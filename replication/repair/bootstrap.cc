@@ -274,6 +274,11 @@ void ReplicaBootstrap::start_pending_bootstraps() {
     if (!needs_bootstrap(partition) || find(partition) != nullptr) {
       continue;
     }
+    // The end of a transfer changes the partition's epoch, and a move would then start again.
+    if (core_.replicas.at(partition).state != core::ReplicaState::kBootstrapping &&
+        !core_.topology.log_groups().log(core_.topology.log_group(partition)).sources.empty()) {
+      continue;
+    }
     if (!pending_scan_ && has_free_slot()) {
       PartitionBootstrap& bootstrap = bootstraps_[partition];
       bootstrap.number = ++bootstraps_started_;
@@ -314,6 +319,7 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
     }
     core::LocalReplica& replica = core_.replicas.at(partition);
     replica.state = core::ReplicaState::kBootstrapped;
+    core_.replicas.note_role_change();
     replica.catches_up = false;
     const bool has_merged = !bootstrap.merged.empty() || !bootstrap.merged_bootstrapping.empty();
     if (has_merged) {

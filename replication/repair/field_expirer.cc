@@ -150,7 +150,7 @@ void FieldExpirer::submit(const Attempt& attempt, Now now) {
                              .integer = static_cast<int64_t>(attempt.until_ms),
                              .cursor = attempt.may_remove ? 0 : types::field_flag::kOnlyRetire}));
   atomic::Forwarder::Submission submission;
-  submission.partition = removal.key.partition;
+  submission.group = core_.topology.log_group(removal.key.partition);
   submission.message.operation = std::make_shared<const OwnedOperation>(removal);
   submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
   submission.may_fall_back = true;

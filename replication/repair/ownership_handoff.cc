@@ -351,6 +351,7 @@ void OwnershipHandoff::end(uint16_t partition) {
   handoffs_.erase(partition);
   core::LocalReplica& replica = core_.replicas.at(partition);
   replica.state = core::ReplicaState::kNone;
+  core_.replicas.note_role_change();
   replica.count.reset();
   replica.is_counted = true;
   replica.first_count.reset();

@@ -186,6 +186,21 @@ void DifferenceResponder::send_page(NodeId to, DifferenceReply reply, const KeyR
     served->second.is_answering = false;
     served->second.asked_us = now.mono_us;
   }
+  if (page && core_.store.is_slow_to_encode(key, page->listed)) {
+    const auto record = std::make_shared<Value>();
+    return core_.large.run_in_background(
+        {.key_hash = key.hash,
+         .bytes = value_bytes(page->listed),
+         .compute = [record, hash = key.hash, listed = page->listed](
+                        const auto& make_record) { *record = make_record(hash, listed); },
+         .then =
+             [this, record, to, reply, verdicts = page->verdicts, hash = key.hash](Now) mutable {
+               core_.large.adopt_encoded(hash, *record);
+               reply.verdicts = verdicts;
+               reply.record = record->bytes();
+               core_.ports.send(to, reply);
+             }});
+  }
   if (page) {
     reply.verdicts = page->verdicts;
     reply.record = core_.ports.encode(key, page->listed);

@@ -321,6 +321,9 @@ void Shard::found_corrupt(const KeyRef& key) {
   for (uint32_t layer = 0; layer < core_.topology.partitions().layers(); ++layer) {
     const uint16_t partition = core_.topology.partitions().in_layer(key.partition, layer);
     core_.replicas.lose_writes(partition);
+    if (!is_mark) {
+      lose_log(partition);
+    }
     core::LocalReplica& replica = core_.replicas.at(partition);
     replica.knows_round = replica.knows_round && !is_mark;
     any_bootstrapping = any_bootstrapping || replica.state == core::ReplicaState::kBootstrapping;
@@ -333,6 +336,18 @@ void Shard::found_corrupt(const KeyRef& key) {
   const bool is_replaced = is_mark && any_bootstrapping;
   if (core_.round_marks.store_loss(key.partition) && !is_replaced) {
     core_.ports.quarantine(key);
+  }
+}
+
+/// Bootstraps all partitions whose acknowledged writes may have been in a damaged log.
+void Shard::lose_log(uint16_t group) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    if (partition != group && core_.topology.log_groups().may_write(group, partition)) {
+      core_.replicas.lose_writes(partition);
+      // A failure is counted, and the caller's own attempt then keeps the damaged record in place.
+      static_cast<void>(core_.round_marks.store_loss(partition));
+    }
   }
 }
 
@@ -467,6 +482,7 @@ core::LocalReplica& Shard::note_found(uint16_t partition) {
     // The process stopped before the handoff finished, so resume it.
     replica.state = core::ReplicaState::kHandingOff;
     replica.actor = core_.replicas.new_actor();
+    core_.replicas.note_role_change();
     ownership_handoff_.schedule_scan();
   }
   return replica;
@@ -548,6 +564,20 @@ std::vector<Transfer> Shard::transfers() const {
     result.push_back(transfer);
   }
   return result;
+}
+
+membership::MemberProgress Shard::progress() const {
+  membership::MemberProgress progress;
+  progress.epoch = cluster().epoch;
+  progress.is_handing_off = !is_ready_to_leave();
+  for (const Transfer& transfer : transfers()) {
+    if (transfer.state != core::ReplicaState::kHandingOff) {
+      progress.not_bootstrapped.push_back(transfer.partition);
+    }
+  }
+  progress.released = leadership_.released_logs();
+  progress.lanes = core_.config.shard_count == 1 ? 1 : core_.config.lanes;
+  return progress;
 }
 
 void Shard::receive(NodeId from, const Message& message, Now now) {

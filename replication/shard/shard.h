@@ -15,6 +15,7 @@
 #include "replication/core/store/key_loads.h"
 #include "replication/core/waiting/key_waits.h"
 #include "replication/eviction/evictor.h"
+#include "replication/membership/changes/move_progress.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
@@ -132,9 +133,9 @@ class Shard {
     hinted_handoff_.on_yield();
     leadership_.on_yield();
   }
-  /// Counts the partitions that this shard leads and that have another live replica to succeed it.
+  /// Counts the log groups that this shard leads and that have another live replica to succeed it.
   size_t transferable_leaderships() const { return leadership_.count_transferable(); }
-  /// Returns true if this shard considers itself the leader of the partition.
+  /// Returns true if this shard considers itself the leader of the partition's log group.
   bool leads(uint16_t partition) const { return leadership_.leads(partition); }
   /// Sets the members that are about to stop. Requests are forwarded to them only as a last resort.
   void set_departing(std::vector<NodeId> members) {
@@ -288,6 +289,9 @@ class Shard {
   const membership::ClusterConfig& cluster() const { return core_.topology.cluster(); }
   /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
+  /// Returns this shard's part of the member's report on moves and transfers.
+  /// ShardPorts::replicas_changed() is called when it changes.
+  membership::MemberProgress progress() const;
   /// Returns the number of bytes that bootstraps have received since the shard was created.
   uint64_t bootstrapped_bytes() const { return bootstrap_.received_bytes(); }
   /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
@@ -330,6 +334,7 @@ class Shard {
                   Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
+  void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
   core::LocalReplica& note_found(uint16_t partition);

@@ -10,9 +10,9 @@ namespace kindred::config {
 
 /// Returns whether CONFIG SET stores the directive in the cluster configuration. Ignores case.
 bool is_cluster_wide(std::string_view name);
-/// Puts the value that `config` has for a cluster-wide directive into `committed`.
+/// Puts the value that `config` has for a cluster-wide directive into `cluster`.
 void commit_setting(const Config& config, std::string_view name,
-                    std::vector<membership::CommittedSetting>* committed);
+                    membership::ClusterConfig* cluster);
 
 CacheSettings cache_settings(const Config& config);
 

@@ -106,6 +106,7 @@ struct Config {
   /// `engine_settings`.
   std::map<std::string, Secret> engine_secrets;
   uint32_t ring_partitions = 256;
+  uint32_t log_groups = 1;
   uint32_t replicas = 3;
   uint32_t read_quorum = kMajorityQuorum;
   uint32_t write_quorum = kMajorityQuorum;

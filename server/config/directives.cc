@@ -473,8 +473,11 @@ constexpr Directive kDirectives[] = {
      "When a replica acknowledges a write: once it is in memory (`none`), written to the log (`async`), or synced to "
      "disk with group commit (`group`). The memory engine always uses `none`.",
      kChoice<&Config::durability, kDurabilities>},
+    {"log-groups", "NUMBER", "1", kRuntime, kOnce,
+     "Number of log groups for each set of replicas. Each group has its own leader and worker thread, but transactions across groups are slower. "
+     "CONFIG SET changes it for the whole cluster.", kNumber<&Config::log_groups, 1, 16384>},
     {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
-     "Whether a connection's commands take effect in order within each partition, or over all keys. "
+     "Whether a connection's commands take effect in order within each log group, or over all keys. "
      "With `strict` each command waits for the previous one, so a pipeline costs one quorum round "
      "trip for each command, and one disk sync for each write. Connections still run in parallel.",
      kChoice<&Config::strict_pipeline_order, kPipelineOrders>},

@@ -169,12 +169,13 @@ Table partition_table(const Json& report) {
   Table table({{"PARTITION"},
                {"QUORUM", kWord},
                {"REPLICAS", kName},
+               {"GROUP"},
                {"LEADER", kName},
                {"MOVING TO", kName}});
   size_t number = 0;
   for (const Json& partition : report.at("partitions")) {
     table.add({std::to_string(number++), number_at(partition, "available") != 0 ? "yes" : "no",
-               list_at(partition, "replicas"),
+               list_at(partition, "replicas"), std::to_string(number_at(partition, "group")),
                partition.at("leader").is_null() ? "-" : text_at(partition, "leader"),
                list_at(partition, "arriving")});
   }

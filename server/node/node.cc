@@ -29,11 +29,15 @@ constexpr uint64_t kStopSlackMs = 500;
 constexpr uint64_t kCompareUs = 1'000'000;
 
 /// Returns the number of worker threads. A persistent engine with one instance per worker divides
-/// its data by worker, so existing data determines the default for such an engine.
+/// its data by worker for good, although a log group must be on one worker. It therefore gets one
+/// worker, unless it has data that is already divided.
 uint8_t workers_wanted(const config::Config& config, const plugins::EngineFactory* engine) {
   const plugins::Capabilities can =
       engine != nullptr ? engine->capabilities : plugins::Capabilities{};
   const uint8_t required = workers_required_by_data(config, can);
+  if (can.thread_bound && can.persistent && required <= 1) {
+    return 1;
+  }
   return config.workers == 0 && required != 0
              ? required
              : config::worker_count(config, config::usable_cores(), !can.nonblocking);
@@ -396,7 +400,8 @@ void Node::save_trees() {
 void Node::cluster_changed(const membership::ClusterConfig* before, bool replicas_bootstrapping) {
   const bool is_first = before == nullptr;
   keyspaces_.cluster_changed(before);
-  if (is_first || before->settings != channel_.cluster_config()->settings) {
+  if (is_first || before->settings != channel_.cluster_config()->settings ||
+      before->log_groups.per_replica_set != channel_.cluster_config()->log_groups.per_replica_set) {
     runtime_config_.adopt_cluster_settings();
   }
   if (is_first) {

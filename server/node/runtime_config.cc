@@ -134,7 +134,8 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
   std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
                               is_cluster_setting);
   if (parts_.channel.cluster_config() == nullptr) {
-    if (config::cache_settings(changed) == config::cache_settings(*config_)) {
+    if (config::cache_settings(changed) == config::cache_settings(*config_) &&
+        changed.log_groups == config_->log_groups) {
       return set(requester, local);
     }
     return context_.workers.reply_status(
@@ -144,7 +145,7 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
   parts_.membership.edit_cluster_config(
       [shared, changed](membership::ClusterConfig* next) {
         for (const auto& setting : shared) {
-          config::commit_setting(changed, setting.first, &next->settings);
+          config::commit_setting(changed, setting.first, next);
         }
         return std::string();
       },
@@ -158,7 +159,10 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
 
 void RuntimeConfig::adopt_cluster_settings() {
   auto changed = std::make_shared<config::Config>(*config_);
-  for (const auto& [name, value] : parts_.channel.cluster_config()->settings) {
+  const membership::ClusterConfig& cluster = *parts_.channel.cluster_config();
+  std::vector<membership::CommittedSetting> settings = cluster.settings;
+  settings.push_back({"log-groups", std::to_string(cluster.log_groups.per_replica_set)});
+  for (const auto& [name, value] : settings) {
     const std::string error = config::is_cluster_wide(name)
                                   ? config::set_directive(*changed, name, {&value, 1})
                                   : "it is not a cluster-wide directive";

@@ -198,6 +198,7 @@ void write_partitions(resp::ReplyWriter& reply, const ClusterReport& report) {
     map.texts("replicas", cluster.serving_replicas(partition), name_of);
     map.texts("arriving", is_copying ? receivers_of(cluster, *move) : std::vector<NodeId>(),
               name_of);
+    map.number("group", cluster.log_groups.group_of(partition));
     leaders.contains(partition) ? map.text("leader", leaders.at(partition))
                                 : map.field("leader").null();
     map.number("available",

@@ -6,6 +6,7 @@
 #include "replication/atomic/log/log_record.h"
 #include "replication/atomic/log/replicated_log.h"
 #include "replication/atomic/log/transaction_records.h"
+#include "replication/core/topology.h"
 
 namespace kindred::restore {
 namespace {
@@ -85,7 +86,11 @@ std::string read_logged_effects(const Checkpoints& checkpoints, const LogFilter&
         record::all_log_records_range(), [&](const KeyRef& key, const State& state) {
           if (auto record = atomic::decode_log_record(state)) {
             const auto layer = static_cast<uint32_t>(key.hash >> 32);
-            stored[partitions.in_layer(key.partition, layer)].push_back(std::move(*record));
+            const uint16_t group = partitions.in_layer(key.partition, layer);
+            if (checkpoint->config().log_groups.is_current(
+                    group, core::Topology::number_of(record->promise.epoch))) {
+              stored[group].push_back(std::move(*record));
+            }
           }
         });
     if (!error.empty()) {

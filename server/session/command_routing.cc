@@ -15,14 +15,14 @@ namespace kindred::session {
 
 namespace {
 
-/// Returns whether a standalone command can be sent to a partition leader for atomic execution.
+/// Returns whether a standalone command can be sent to a group's leader for atomic execution.
 /// Blocking commands and the versioned commands (DGET, DPUT and so on) cannot.
 bool suits_procedure(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   return (spec.has(commands::CommandFlag::kWrite) || spec.has(commands::CommandFlag::kReadonly)) &&
          !may_block(spec, args) && !is_on_versions(spec);
 }
 
-/// Returns whether a command on the partitions in `footprint` can start while earlier commands of
+/// Returns whether a command on the groups in `footprint` can start while earlier commands of
 /// the connection are in flight, without the risk of overtaking them.
 bool may_pipeline(Session& session, const Footprint& footprint) {
   const ReplySlot& head = session.replies().first();
@@ -30,7 +30,7 @@ bool may_pipeline(Session& session, const Footprint& footprint) {
       head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
   return footprint.keys != 0 && session.order().admits(footprint) && !follows_barrier &&
          !session.order().has_stale_routes() && !session.hub().gateway().router().is_migrating() &&
-         (footprint.is_one_partition() || session.replies().has_only_procedures(std::nullopt));
+         (footprint.is_one_group() || session.replies().has_only_procedures(std::nullopt));
 }
 
 /// Returns whether a script or EXEC can start while earlier commands are in flight. It never can
@@ -109,15 +109,14 @@ commands::CommandHandler route_command(Session& session, const commands::Command
   if (is_on_keys(spec)) {
     footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
   }
-  const bool is_chained = std::ranges::any_of(footprint.partitions, [&](const auto& used) {
-    return session.order().has_chain(used.first);
-  });
+  const bool is_chained = std::ranges::any_of(
+      footprint.groups, [&](const auto& used) { return session.order().has_chain(used.first); });
   const bool has_stages =
       footprint.keys > 1 || computes_keys(spec) || commands::is_compare_and_set(spec, args) ||
       (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);
   const bool stays_parallel =
       is_per_key(spec) &&
-      (footprint.spans_partitions() || !fits_procedure(footprint, Transaction::bytes_of(args)));
+      (footprint.spans_groups() || !fits_procedure(footprint, Transaction::bytes_of(args)));
   if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
       !stays_parallel && !stays_in_site(session, session.database(), spec, args)) {
     return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;

@@ -80,10 +80,10 @@ core::QuorumDefaults quorum_defaults(const config::Config& config) {
 }
 
 core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
-                               uint8_t index, uint8_t worker_count) {
+                               uint8_t index, uint8_t shard_count) {
   core::ShardConfig shard;
   shard.shard_index = index;
-  shard.shard_count = worker_count;
+  shard.shard_count = shard_count;
   shard.quorum = quorum_defaults(config);
   shard.cache = config::cache_settings(config);
   shard.tombstone_grace_ms = config.tombstone_grace_ms;
@@ -100,10 +100,10 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.value_bytes_max = config.proto_max_bulk_len_bytes;
   const config::MemoryPlan memory = config::memory_plan(config);
   shard.tree_bytes_max = memory.merkle_trees;
-  shard.expiry_bytes_max = memory.expiry_index / worker_count;
+  shard.expiry_bytes_max = memory.expiry_index / shard_count;
   shard.eviction_bytes_max = std::min<uint64_t>(shard.eviction_bytes_max, memory.budget / 16);
   shard.loading_bytes_max = memory.storage_queue;
-  shard.settling_bytes_max = memory.storage_queue / 2 / worker_count;
+  shard.settling_bytes_max = memory.storage_queue / 2 / shard_count;
   return shard;
 }
 

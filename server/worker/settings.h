@@ -21,6 +21,6 @@ session::SessionSettings session_settings(const config::Config& config,
                                           uint8_t worker_count);
 core::QuorumDefaults quorum_defaults(const config::Config& config);
 core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
-                               uint8_t index, uint8_t worker_count);
+                               uint8_t index, uint8_t shard_count);
 
 }  // namespace kindred::worker

@@ -21,7 +21,7 @@ INCREMENT = ("redis.call('INCR', KEYS[1]) redis.call('HINCRBY', ARGV[2], 'n', 1)
 
 class CoordinatorFailure(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(5))
+        self.cluster = self.enterContext(Cluster(5, {"log-groups": 256}))
         placement = Placement(self.cluster)
         self.coordinator, *self.followers = home_replicas = placement.replicas("home")
         # The participants keep their leaders and majorities without any replica of the home partition.

@@ -12,8 +12,8 @@ from harness.failover import FAULTS, Failover
 class FailoverTest(unittest.TestCase):
     def assert_faults_are_hidden(self, size):
         with Cluster(size, {"request-timeout-ms": 10000}) as cluster:
-            for victim, fault in zip(cluster.nodes, FAULTS):
-                self.assertEqual(Failover(cluster, victim, fault).run()[:5], [], f"{fault} of {victim.name}")
+            for fault in FAULTS:
+                self.assertEqual(Failover(cluster, fault).run()[:5], [], fault)
 
     def test_one_of_three_nodes(self):
         self.assert_faults_are_hidden(3)

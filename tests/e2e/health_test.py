@@ -148,7 +148,9 @@ class HealthTest(unittest.TestCase):
     def test_a_drain_hands_over_700_hints_in_seconds(self):
         first, _, third = self.start(3, {"ring-partitions": 256, "workers": 1})
         self.kill(third)
-        fill(first, 700)
+        client = connect(first)
+        for number in range(700):  # A pipeline would go through the leader, which leaves no hints.
+            client.set(f"key:{number}", "v")
         wait_until(lambda: metric([first], "hints_pending") == 700, TIMEOUT_S, "every write has left a hint")
         first.stop()  # The restart empties the caches.
         first.start()

@@ -175,6 +175,11 @@ def stage_deploy(log):
     return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/deploy/run.py"]))
 
 
+def stage_model(log):
+    """Checks the model of log groups with Spin, and that it fails without each rule."""
+    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/model/check.py"]))
+
+
 def stage_bug_bank(log):
     """Checks that each planted bug is caught by a test or a simulator seed."""
     steps = ([PYTHON, "tests/mutations/instrument.py"],
@@ -274,6 +279,7 @@ SLOW_STAGES = {
     "deploy": stage_deploy,
     "tidy": stage_tidy,
     "simulator-long": stage_simulator_long,
+    "model": stage_model,
     "bug-bank": stage_bug_bank,
     ASAN: stage_asan,
     "tsan": stage_tsan,

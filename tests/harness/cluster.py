@@ -107,6 +107,9 @@ class Cluster:
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-"))
         self._ready_timeout_s = ready_timeout_s
         self._directives = {**self.DEFAULT_DIRECTIVES, **(directives or {})}
+        if int(self._directives.get("workers", 0)) > 1:
+            # With one log group, a single worker would serve all partitions.
+            self._directives.setdefault("log-groups", 16384)
         self._prefix = prefix
         self._added_numbers = itertools.count(size + 1)
         ports = ports or [(free_port(), free_port()) for _ in range(size)]

@@ -6,10 +6,11 @@ import time
 
 import redis
 from harness.clients import connect
+from harness.placement import Placement
 from harness.wait import wait_for_time, wait_until
 
 FAULTS = ("restart", "kill", "hang")
-TAGS = 32  # With this many partitions in use, every node leads some of them.
+TAGS = 32  # With this many partitions in use, every leader has some of them.
 PAUSE_S = 0.01  # between the iterations of one client
 TIMEOUT_S = 120
 SCRIPT = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])"
@@ -70,9 +71,10 @@ class PlainClient(Client):
 
 
 class Failover:
-    """One fault of one node. The phases before, during and after it last at least `phase_s` each."""
+    """One fault of a leader. The phases before, during and after it last at least `phase_s` each."""
 
-    def __init__(self, cluster, victim, fault, phase_s=0):
+    def __init__(self, cluster, fault, phase_s=0):
+        victim = Placement(cluster).replicas("{0}")[0]  # It leads that key while it is healthy.
         self._cluster, self._victim, self._fault, self._phase_s = cluster, victim, fault, phase_s
         others = [node for node in cluster.nodes if node is not victim]
         self.atomic = [AtomicClient(node, fault) for node in others]

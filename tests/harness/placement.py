@@ -21,14 +21,15 @@ class Placement:
     def __init__(self, cluster):
         self._client = connect(cluster.nodes[0])
         nodes = {node.name: node for node in cluster.nodes}
-        self._replicas = [[nodes[name] for name in as_map(row)["nodes"]]
-                          for row in self._client.execute_command("RING", "OWNERS")]
+        rows = [as_map(row) for row in self._client.execute_command("RING", "OWNERS")]
+        self.groups = [row["group"] for row in rows]
+        self._replicas = [[nodes[name] for name in rows[group]["nodes"]] for group in self.groups]
 
     def partition(self, key):
         return key_slot(self._client.get_encoder().encode(key)) * len(self._replicas) // 16384
 
     def replicas(self, key):
-        """The first replica leads the partition while it is healthy."""
+        """The first replica leads the key's log group while it is healthy."""
         return self._replicas[self.partition(key)]
 
     def keys(self, prefix, count, accepts=lambda replicas: True):

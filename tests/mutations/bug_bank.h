@@ -192,6 +192,11 @@
   X(get_ignores_pending, "a read does not wait for an undecided entry")                            \
   X(gap_not_stored, "a restart forgets that the replica skipped log entries")                      \
   X(gap_closed_unmerged, "a replica that skipped entries is trusted before it has merged")         \
+  X(target_ignores_release, "a group executes requests before its source has released the keys")   \
+  X(get_ignores_source, "a read does not wait for the entries of its key's former group")          \
+  X(ended_log_restored, "a replica restores the records of a log that has ended")                  \
+  X(missed_transfer_ignored, "a replica that missed a transfer answers reads alone")               \
+  X(request_outlives_grouping, "a leader does not return the requests of an earlier grouping")     \
   X(unadmitted_replica_answers, "a new data directory answers before its readmission")             \
   X(readmission_keeps_epochs, "replicas do not reject a replaced data directory")                  \
   X(replaced_directory_continues, "a replaced directory installs its successor's configuration")   \

@@ -75,12 +75,7 @@ void want_copies(World& world, uint8_t copies, uint8_t quorum = 0) {
 Progress progress_of(World& world) {
   Progress progress;
   for (NodeId id = 1; id <= world.peers.size(); ++id) {
-    progress[id].epoch = world.cluster_config.epoch;
-    for (const shard::Transfer& transfer : world.peer(id).shard().transfers()) {
-      if (transfer.state != ReplicaState::kHandingOff) {
-        progress[id].not_bootstrapped.push_back(transfer.partition);
-      }
-    }
+    progress[id] = world.peer(id).shard().progress();
   }
   return progress;
 }
@@ -486,6 +481,9 @@ TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   EXPECT_TRUE(arriving.replicas().at(kLayer).knows_round);
   EXPECT_EQ(arriving.replicas().at(kLayer).mark.round, agreed);
   EXPECT_EQ(arriving.replicas().at(kLayer).state, ReplicaState::kArriving);
+  world.pass_ms(200);
+  ASSERT_TRUE(step(world)) << "the keys are transferred to their new log before they move";
+  install_everywhere(world);
   world.pass_ms(200);
   EXPECT_EQ(arriving.replicas().at(kLayer).state, ReplicaState::kBootstrapped);
   EXPECT_EQ(arriving.metrics().emptied_replicas, 0U);

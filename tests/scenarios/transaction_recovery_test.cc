@@ -1,4 +1,5 @@
 // Failures during two-phase commit (docs/design/two-phase-commit.md).
+#include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/transaction_cluster.h"
 
@@ -15,6 +16,7 @@ class TransactionRecovery : public TransactionCluster {
     row.replicas = 4;
     ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, row));
     ASSERT_EQ(membership::add_layers(&world_.cluster_config), "");
+    membership::split_groups(&world_.cluster_config);
     for (auto& peer : world_.peers) {
       world_.install_config(*peer);
     }

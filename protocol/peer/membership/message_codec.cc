@@ -12,6 +12,7 @@ namespace {
 constexpr uint8_t kMessageVersion = 1;
 constexpr size_t kAddressBytesMin = 3;
 constexpr size_t kRumourBytes = 18;
+constexpr size_t kReleasedLogBytes = 18;
 
 }  // namespace
 
@@ -139,9 +140,16 @@ static void visit_partitions(FieldReader& io, std::vector<PartitionIndex>& parti
   }
 }
 
+void visit_fields(auto& io, MaybeConst<membership::ReleasedLog> auto& log) {
+  io(log.group, log.grouping, log.observed_sets);
+}
+
 void visit_fields(auto& io, MaybeConst<membership::ProgressReport> auto& report) {
-  io(report.progress.epoch, report.progress.is_handing_off, report.progress.read_quorum);
+  io(report.progress.epoch, report.progress.is_handing_off, report.progress.read_quorum,
+     report.progress.lanes);
+  io.require(report.progress.lanes != 0);
   visit_partitions(io, report.progress.not_bootstrapped);
+  io.list(report.progress.released, kReleasedLogBytes, kSlotCount);
 }
 
 void visit_fields(auto& io, MaybeConst<membership::JoinRequest> auto& request) {

@@ -61,7 +61,7 @@ void Decisions::send_commit(const Decision& decision, uint16_t participant) {
   const auto then = [this, id = step.transaction, participant](const ExecuteReply& reply, Now now) {
     on_reply(id, participant, reply, now);
   };
-  term_.context.steps.send(term_.partition(), participant, std::move(step), std::move(request),
+  term_.context.steps.send(term_.group(), participant, std::move(step), std::move(request),
                            guard_(then));
 }
 

@@ -9,7 +9,7 @@
 
 namespace kindred::atomic {
 
-/// Tracks the cross-partition transactions that this leader, as their coordinator, has decided to
+/// Tracks the cross-group transactions that this leader, as their coordinator, has decided to
 /// commit, until all their participants have committed too (docs/design/two-phase-commit.md).
 class Decisions {
  public:

@@ -54,7 +54,7 @@ std::function<bool(const KeyRef&)> keys_closed_for_migration(
 Participant::Participant(TermState& term, const TransactionStep& step, Now now)
     : term_(term),
       record_{step.transaction, {}},
-      locks_(term.context, term.partition(), step.age),
+      locks_(term.context, term.group(), step.age),
       incarnation_(term.next_number()),
       copy_budget_(kCopiedBytesPerParticipant),
       inquire_at_us_(now.mono_us + inquiry_interval_us(term.core)) {
@@ -64,7 +64,7 @@ Participant::Participant(TermState& term, const TransactionStep& step, Now now)
 Participant::Participant(TermState& term, const TransactionRecords::Logged<PrepareRecord>& logged)
     : term_(term),
       record_(*logged.record),
-      locks_(term.context, term.partition(), {}),
+      locks_(term.context, term.group(), {}),
       phase_(Phase::kPrepared),
       logged_in_(logged.index()),
       must_sync_(logged.entry->must_sync) {
@@ -136,7 +136,7 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
 }
 
-/// Aborts the transaction in this partition and returns the reply for the coordinator. Without an
+/// Aborts the transaction in this group and returns the reply for the coordinator. Without an
 /// `error`, or with kLocksLost, the coordinator retries the transaction.
 StepResult Participant::refuse(Outcome error) {
   KINDRED_ASSERT(phase_ == Phase::kActive, "A prepared participant does not abort by itself.");
@@ -148,7 +148,7 @@ std::optional<StepResult> Participant::lock(const TransactionStep& step, bool is
   const core::ShardCore& core = term_.core;
   for (size_t i = 0; is_new && i < step.keys.size(); ++i) {
     const KeyRef key = core.topology.with_partition(step.keys[i].ref());
-    if (key.partition != term_.partition() || key.hint_for != 0) {
+    if (core.topology.log_group(key.partition) != term_.group() || key.hint_for != 0) {
       return refuse();
     }
     staged_->open(key);
@@ -160,8 +160,6 @@ std::optional<StepResult> Participant::lock(const TransactionStep& step, bool is
   auto reply = std::make_shared<StepReply>();
   reply->has_waited = locks_.has_waited();
   reply->incarnation = incarnation_;
-  reply->above = {std::max(core.clock.highest(), core.round_marks.stamp_floor(term_.partition())),
-                  term_.working_set.actor()};
   for (const KeyHolder& key : step.keys) {
     if (!staged_->is_open(key.ref())) {
       return refuse();
@@ -189,7 +187,7 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
     if (error != OutcomeCode::kOk) {
       return refuse(failure(error));
     }
-    encoder_.emplace(term_.context, term_.partition(), staged_->changes(/*of_copies=*/false));
+    encoder_.emplace(term_.context, term_.group(), staged_->changes(/*of_copies=*/false));
   }
   if (!encoder_->is_done()) {
     return std::nullopt;
@@ -260,7 +258,7 @@ void Participant::log_record() {
 void Participant::resolve(bool commits) {
   if (phase_ == Phase::kActive) {
     // Nothing was prepared here, so just release the locks. Even if the transaction committed, it
-    // did not use this partition's keys.
+    // did not use this group's keys.
     phase_ = Phase::kEnded;
   }
   if (phase_ != Phase::kPrepared) {
@@ -311,7 +309,7 @@ void Participant::inquire() {
   step.kind = locks_.is_wounded() ? TransactionStep::Kind::kWound : TransactionStep::Kind::kInquire;
   step.transaction = record_.transaction;
   term_.context.steps.send(
-      term_.partition(), record_.transaction.home, std::move(step), {},
+      term_.group(), record_.transaction.home, std::move(step), {},
       guard_([this](const ExecuteReply& reply, Now now) { on_inquiry_reply(reply, now); }));
 }
 

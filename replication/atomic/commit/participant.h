@@ -21,7 +21,7 @@ struct StepResult {
   static StepResult confirmed(StepReply::Status status);
 };
 
-/// This partition's state in a transaction that another partition's leader coordinates
+/// This group's state in a transaction that another group's leader coordinates
 /// (docs/design/two-phase-commit.md). The destructor releases the transaction's locks.
 class Participant {
  public:

@@ -7,7 +7,7 @@
 
 namespace kindred::atomic {
 
-/// The transactions of other coordinators that hold or await locks in this partition.
+/// The transactions of other coordinators that hold or await locks in this group.
 class Participants {
  public:
   explicit Participants(TermState& term) : term_(term) {}

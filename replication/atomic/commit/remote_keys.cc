@@ -12,10 +12,10 @@ namespace kindred::atomic {
 
 namespace {
 
-Outcome no_majority_error(const core::ShardCore& core, uint16_t partition) {
+Outcome no_majority_error(const core::ShardCore& core, uint16_t group) {
   Outcome error = failure(OutcomeCode::kNoReplicas);
-  error.needed = static_cast<uint8_t>(majority_size(core, partition));
-  error.seen = std::min<uint8_t>(core.topology.replicas_up(partition), error.needed - 1);
+  error.needed = static_cast<uint8_t>(majority_size(core, group));
+  error.seen = std::min<uint8_t>(core.topology.replicas_up(group), error.needed - 1);
   return error;
 }
 
@@ -39,13 +39,13 @@ RemoteKeys::RemoteKeys(TermState& term, const ExecuteRequest& request, const Loc
     : term_(term),
       request_(request),
       age_(age),
-      id_{term.partition(), term.next_number()},
+      id_{term.group(), term.next_number()},
       staged_(staged) {}
 
 RemoteKeys::~RemoteKeys() {
-  for (const auto& [partition, participant] : participants_) {
+  for (const auto& [group, participant] : participants_) {
     if (participant.steps != 0) {
-      send_abort(partition);
+      send_abort(group);
     }
   }
 }
@@ -64,24 +64,25 @@ bool RemoteKeys::open(const KeyRef& key) {
     return known->second.is_locked;
   }
   names_.emplace_back().assign(key);
-  Participant& participant = participants_[key.partition];
+  const uint16_t group = term_.core.topology.log_group(key.partition);
+  Participant& participant = participants_[group];
   if (participant.requested.empty()) {
-    unasked_.push_back(key.partition);
+    unasked_.push_back(group);
   }
   participant.requested.push_back(names_.back().ref());
-  keys_.emplace(participant.requested.back().key, Key{&participant, key.partition});
+  keys_.emplace(participant.requested.back().key, Key{&participant, group});
   return false;
 }
 
 void RemoteKeys::send_locks() {
   KINDRED_ASSERT(is_idle(), "A participant has at most one request in flight.");
-  for (const uint16_t partition : std::exchange(unasked_, {})) {
+  for (const uint16_t group : std::exchange(unasked_, {})) {
     TransactionStep step;
     step.kind = TransactionStep::Kind::kLock;
-    for (const KeyRef& key : participants_.at(partition).requested) {
+    for (const KeyRef& key : participants_.at(group).requested) {
       step.keys.emplace_back().assign(key);
     }
-    send(partition, std::move(step));
+    send(group, std::move(step));
   }
 }
 
@@ -100,7 +101,7 @@ bool RemoteKeys::precompute(const Operation& operation) {
   if (!result_ && is_idle()) {
     TransactionStep step;
     step.kind = TransactionStep::Kind::kRun;
-    send(keys_.at(operation.key.key).partition, std::move(step), &operation);
+    send(keys_.at(operation.key.key).group, std::move(step), &operation);
   }
   return result_.has_value();
 }
@@ -117,19 +118,20 @@ void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies)
                  "A transaction prepares only after it has all its locks.");
   std::map<uint16_t, TransactionStep> steps;
   for (KeyEffect& effect : effects_on_copies) {
-    steps[effect.key.partition()].effects.push_back(std::move(effect));
+    steps[term_.core.topology.log_group(effect.key.partition())].effects.push_back(
+        std::move(effect));
   }
   for (auto next = participants_.begin(); next != participants_.end();) {
-    auto& [partition, participant] = *next;
-    TransactionStep& step = steps[partition];
+    auto& [group, participant] = *next;
+    TransactionStep& step = steps[group];
     const bool writes = commits && (participant.is_written || !step.effects.empty());
     if (!participant.is_used) {
-      send_abort(partition);
+      send_abort(group);
       next = participants_.erase(next);
     } else {
       step.kind = writes ? TransactionStep::Kind::kPrepare : TransactionStep::Kind::kValidate;
       merge_effects({}, &step.effects);
-      send(partition, std::move(step));
+      send(group, std::move(step));
       ++next;
     }
   }
@@ -139,8 +141,8 @@ DecisionRecord RemoteKeys::take_decision() {
   KINDRED_ASSERT(is_idle() && !error_,
                  "A transaction commits only after all participants have agreed.");
   DecisionRecord decision{id_, request_.id, {}};
-  for (const auto& [partition, participant] : std::exchange(participants_, {})) {
-    decision.participants.push_back(partition);
+  for (const auto& [group, participant] : std::exchange(participants_, {})) {
+    decision.participants.push_back(group);
   }
   return decision;
 }
@@ -156,8 +158,8 @@ void RemoteKeys::add_seen_versions(bool with_writes, std::vector<KeyVersion>* ve
   }
 }
 
-void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation* operation) {
-  Participant& participant = participants_.at(partition);
+void RemoteKeys::send(uint16_t group, TransactionStep step, const Operation* operation) {
+  Participant& participant = participants_.at(group);
   step.transaction = id_;
   step.number = ++participant.steps;
   step.incarnation = participant.incarnation;
@@ -175,39 +177,37 @@ void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation*
   } else if (step.kind == TransactionStep::Kind::kLock && request_.site != nullptr) {
     request.site = view_of_keys(*request_.site, step.keys);
   }
-  const auto then = [this, partition, kind = step.kind](const ExecuteReply& reply, Now) {
+  const auto then = [this, group, kind = step.kind](const ExecuteReply& reply, Now) {
     --steps_in_flight_;
     if (!error_) {
-      on_reply(partition, kind, reply);
+      on_reply(group, kind, reply);
     }
     if (is_idle() || error_) {
       term_.wake();
     }
   };
   ++steps_in_flight_;
-  term_.context.steps.send(id_.home, partition, std::move(step), std::move(request), guard_(then));
+  term_.context.steps.send(id_.home, group, std::move(step), std::move(request), guard_(then));
 }
 
 /// Sends an abort without waiting for a reply. A participant that misses it finds out when it next
 /// asks for the transaction's status.
-void RemoteKeys::send_abort(uint16_t partition) {
+void RemoteKeys::send_abort(uint16_t group) {
   TransactionStep step;
   step.kind = TransactionStep::Kind::kAbort;
   step.transaction = id_;
-  term_.context.steps.send(id_.home, partition, std::move(step), {}, {});
+  term_.context.steps.send(id_.home, group, std::move(step), {}, {});
 }
 
-void RemoteKeys::on_reply(uint16_t partition, TransactionStep::Kind kind,
-                          const ExecuteReply& reply) {
+void RemoteKeys::on_reply(uint16_t group, TransactionStep::Kind kind, const ExecuteReply& reply) {
   using Kind = TransactionStep::Kind;
-  Participant& participant = participants_.at(partition);
+  Participant& participant = participants_.at(group);
   has_lost_locks_ = participant.steps > 1 &&
                     (reply.step == nullptr || (reply.step->status != StepReply::Status::kOk &&
                                                reply.outcome->code == OutcomeCode::kOk));
   if (reply.step == nullptr) {
-    error_ = reply.status == ExecuteReply::Status::kRefused
-                 ? no_majority_error(term_.core, partition)
-                 : failure(OutcomeCode::kLocksLost);
+    error_ = reply.status == ExecuteReply::Status::kRefused ? no_majority_error(term_.core, group)
+                                                            : failure(OutcomeCode::kLocksLost);
     return;
   }
   const Outcome& outcome = *reply.outcome;
@@ -224,7 +224,7 @@ void RemoteKeys::on_reply(uint16_t partition, TransactionStep::Kind kind,
   } else if (!is_accepted || (kind == Kind::kLock && !take_locks(participant, *reply.step))) {
     error_ = failure(OutcomeCode::kLocksLost);
   } else if (kind == Kind::kValidate) {
-    participants_.erase(partition);
+    participants_.erase(group);
   }
 }
 
@@ -241,7 +241,7 @@ bool RemoteKeys::take_locks(Participant& participant, const StepReply& reply) {
     key.is_copied = reply.keys[i].is_copied;
     key.fingerprint = reply.keys[i].fingerprint;
     key.context = reply.keys[i].context;
-    if (key.is_copied && !staged_.adopt(name, reply.keys[i], reply.above)) {
+    if (key.is_copied && !staged_.adopt(name, reply.keys[i])) {
       return false;
     }
   }

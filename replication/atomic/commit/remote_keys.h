@@ -13,8 +13,8 @@
 
 namespace kindred::atomic {
 
-/// Tracks the keys that one attempt of a transaction uses in other partitions, and exchanges
-/// two-phase commit messages with those partitions' leaders (the participants). Each participant
+/// Tracks the keys that one attempt of a transaction uses in other groups, and exchanges
+/// two-phase commit messages with those groups' leaders (the participants). Each participant
 /// has at most one request in flight. Destroying the object aborts the attempt, unless
 /// take_decision() was called.
 class RemoteKeys {
@@ -36,7 +36,7 @@ class RemoteKeys {
   const std::optional<Outcome>& error() const { return error_; }
   /// Returns true if the error is that a leader which had granted locks has failed or changed.
   bool has_lost_locks() const { return has_lost_locks_; }
-  /// Returns true if some participating partition does not have a majority of its replicas up.
+  /// Returns true if some participating group does not have a majority of its replicas up.
   bool lacks_majority() const;
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
 
@@ -46,7 +46,7 @@ class RemoteKeys {
   void send_locks();
 
   /// Records that the transaction depends on a locked key. Returns true if the key is in another
-  /// partition and was not copied here. The caller must then access it through the next three
+  /// group and was not copied here. The caller must then access it through the next three
   /// methods, which correspond to those of ProcedureKeys.
   [[nodiscard]] bool use(const KeyRef& key);
   bool contains(const KeyRef& key) const { return keys_.contains(key.key); }
@@ -73,7 +73,7 @@ class RemoteKeys {
   };
   struct Key {
     Participant* participant = nullptr;
-    uint16_t partition = 0;
+    uint16_t group = 0;
     bool is_locked = false;
     bool is_copied = false;
     uint64_t fingerprint = 0;
@@ -83,9 +83,9 @@ class RemoteKeys {
     Dot written = {};
   };
 
-  void send(uint16_t partition, TransactionStep step, const Operation* operation = nullptr);
-  void send_abort(uint16_t partition);
-  void on_reply(uint16_t partition, TransactionStep::Kind kind, const ExecuteReply& reply);
+  void send(uint16_t group, TransactionStep step, const Operation* operation = nullptr);
+  void send_abort(uint16_t group);
+  void on_reply(uint16_t group, TransactionStep::Kind kind, const ExecuteReply& reply);
   [[nodiscard]] bool take_locks(Participant& participant, const StepReply& reply);
 
   TermState& term_;
@@ -93,10 +93,10 @@ class RemoteKeys {
   const LockAge age_;
   const TransactionId id_;
   StagedTransaction& staged_;
-  std::map<uint16_t, Participant> participants_;  // The participants, indexed by partition.
-  std::vector<uint16_t> unasked_;  // The partitions that the next send_locks() must contact.
+  std::map<uint16_t, Participant> participants_;  // The participants, indexed by group.
+  std::vector<uint16_t> unasked_;  // The groups that the next send_locks() must contact.
   std::deque<KeyHolder> names_;
-  /// The keys in other partitions, indexed by name. The views point into `names_`.
+  /// The keys in other groups, indexed by name. The views point into `names_`.
   std::unordered_map<std::string_view, Key> keys_;
   size_t locked_keys_ = 0;
   size_t steps_in_flight_ = 0;

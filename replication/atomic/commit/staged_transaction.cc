@@ -48,8 +48,8 @@ std::optional<Outcome> StagedTransaction::error() const {
 }
 
 bool StagedTransaction::open(const KeyRef& key) {
-  KINDRED_ASSERT(key.partition == term_.partition(),
-                 "A leader locks only the keys of its partition.");
+  KINDRED_ASSERT(term_.core.topology.log_group(key.partition) == term_.group(),
+                 "A leader locks only the keys of its group.");
   if (site_writes_ != nullptr) {
     if (const auto status = site_writes_->obtain(key, now_);
         status != SiteWrites::Status::kStored) {
@@ -74,7 +74,7 @@ bool StagedTransaction::open(const KeyRef& key) {
   shared.is_open = true;
   const KeyRef name = shared.name.ref();
   keys_.emplace(name.key, OpenKey{name, &shared, shared.current, shared.current,
-                                  Dot{0, term_.working_set.actor()},
+                                  Dot{0, term_.working_set.actor(name)},
                                   shared.current.last_expiry_ms(term_.advance_time(now_).now_ms)});
   return true;
 }
@@ -83,6 +83,9 @@ LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
   const OpenKey& key = opened(name);
   LockedKey locked;
   locked.expired_ms = key.expired_ms;
+  locked.above = {
+      std::max(term_.core.clock.highest(), term_.core.round_marks.stamp_floor(key.name.partition)),
+      key.above.actor};
   locked.is_copied = !key.own.is_large() &&
                      key.own.value_bytes() <= std::min<uint64_t>(kCopiedKeyBytesMax, *budget);
   if (!locked.is_copied) {
@@ -95,13 +98,13 @@ LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
   return locked;
 }
 
-bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const Dot& above) {
+bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy) {
   State state;
   if (!term_.core.ports.decode(name, copy.record.bytes(), &state)) {
     return false;
   }
   const types::StagedKey staged(std::move(state));
-  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, above, copy.expired_ms});
+  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, copy.above, copy.expired_ms});
   return true;
 }
 

@@ -11,8 +11,8 @@
 
 namespace kindred::atomic {
 
-/// A transaction's private view of its keys at this leader. It holds the keys of this partition
-/// and, at the coordinator, copies of keys from other partitions. Writes go to snapshots, so
+/// A transaction's private view of its keys at this leader. It holds the keys of this group
+/// and, at the coordinator, copies of keys from other groups. Writes go to snapshots, so
 /// destroying the object rolls them back.
 class StagedTransaction {
  public:
@@ -35,43 +35,42 @@ class StagedTransaction {
 
   /// Makes the keys that are opened from now on include the local writes that `request` must see.
   void set_site(const ExecuteRequest& request) { site_writes_ = term_.site_writes_for(request); }
-  bool has_waited_for_site() const { return site_writes_ != nullptr && site_writes_->has_waited(); }
+
   bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
-  /// Locks and loads a key of this partition. Returns false if the key is not ready yet, in which
+  /// Locks and loads a key of this group. Returns false if the key is not ready yet, in which
   /// case poll() keeps trying.
   bool open(const KeyRef& key);
   /// Returns the description of a locked key that is sent to the coordinator. It includes the key's
   /// data if that is small and fits in `*budget` bytes, and reduces the budget accordingly.
   LockedKey describe(const KeyRef& name, size_t* budget);
-  /// Adds a copy of a key that another partition's leader has locked. `name` must outlive this
+  /// Adds a copy of a key that another group's leader has locked. `name` must outlive this
   /// object. Returns false if the copy is malformed.
-  [[nodiscard]] bool adopt(const KeyRef& name, const LockedKey& copy, const Dot& above);
+  [[nodiscard]] bool adopt(const KeyRef& name, const LockedKey& copy);
 
   // These three implement the methods of the same names in ProcedureKeys.
   [[nodiscard]] bool precompute(const Operation& operation);
   Outcome run(const Operation& operation);
   uint64_t fingerprint(const KeyRef& name);
 
-  bool is_computing() const { return background_.has_value(); }
   size_t operations() const { return operations_; }
   /// An estimate of the bytes that the writes add to log entries.
   size_t written_bytes() const;
-  /// Returns the transaction's writes to keys copied from other partitions if `of_copies` is true,
-  /// and otherwise its writes to this partition's keys.
+  /// Returns the transaction's writes to keys copied from other groups if `of_copies` is true,
+  /// and otherwise its writes to this group's keys.
   std::vector<KeyChange> changes(bool of_copies) const;
   /// Returns the versions of the keys that were used, with or without the transaction's writes.
   std::vector<KeyVersion> seen_versions(bool with_writes) const;
-  /// Records the transaction's reads of this partition in the current batch, so that the values it
+  /// Records the transaction's reads of this group in the current batch, so that the values it
   /// read become as durable as its result.
   void commit_reads();
-  /// Adds the transaction's writes in this partition to the current batch. Call commit_reads()
+  /// Adds the transaction's writes in this group to the current batch. Call commit_reads()
   /// first.
   void commit_writes();
 
  private:
   struct OpenKey {
     KeyRef name;
-    /// The key in the leader's working set, or null if it was copied from another partition.
+    /// The key in the leader's working set, or null if it was copied from another group.
     WorkingKey* shared = nullptr;
     types::StagedKey base;
     types::StagedKey own;

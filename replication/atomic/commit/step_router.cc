@@ -6,8 +6,20 @@ namespace kindred::atomic {
 
 void StepRouter::send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request,
                       Callback then) {
+  const membership::LogGroups& groups = core_.topology.log_groups();
   request.step = std::make_shared<const TransactionStep>(std::move(step));
-  mail_.push_back({to, from, ++last_call_, std::move(request)});
+  request.grouping = groups.epoch;
+  if (groups.has_log(to)) {
+    mail_.push_back({to, from, ++last_call_, std::move(request)});
+  } else {
+    // A log ends only after it has resolved its prepared transactions and delivered its decisions.
+    // So it has committed any transaction that this group has decided, on an unknown number of
+    // replicas, and any transaction that this group still asks about was aborted.
+    ExecuteReply ended;
+    ended.outcome = std::make_shared<const Outcome>(failure(OutcomeCode::kNoQuorumWrite));
+    ended.step = std::make_shared<const StepReply>(StepReply{StepReply::Status::kAborted});
+    mail_.push_back({from, to, ++last_call_, std::move(ended)});
+  }
   if (then) {
     calls_.emplace(last_call_, std::move(then));
   }
@@ -35,11 +47,11 @@ void StepRouter::forward(StepMail& mail, Now now) {
                                                            : ExecuteReply::Status::kUnknown;
     mail_.push_back({to, from, call, reply != nullptr ? *reply : failed});
   };
-  // This shard has not yet received the cluster configuration that contains the partition.
+  // This shard has not yet received the cluster configuration that contains the group.
   if (mail.to >= core_.replicas.size()) {
     return submission.then(Forwarder::Result::kExpired, nullptr, now);
   }
-  submission.partition = mail.to;
+  submission.group = mail.to;
   submission.message = std::get<ExecuteRequest>(std::move(mail.content));
   submission.deadline_us = core_.large_work.deadline_after(now.mono_us + 1);
   submission.may_fall_back = true;

@@ -9,19 +9,19 @@
 
 namespace kindred::atomic {
 
-/// Sends two-phase commit messages (TransactionStep) to the leaders of other partitions. Each
-/// message goes through the Forwarder of the local shard that handles the target partition, which
+/// Sends two-phase commit messages (TransactionStep) to the leaders of other groups. Each
+/// message goes through the Forwarder of the local shard that handles the target group, which
 /// may run on another thread.
 class StepRouter {
  public:
   /// The completion callback. It is called exactly once, and never from within send(). If
   /// `reply.step` is null, the request failed and may or may not have been executed. The status is
-  /// then kRefused if the partition has no leader.
+  /// then kRefused if the group has no leader.
   using Callback = std::function<void(const ExecuteReply& reply, Now now)>;
 
   StepRouter(core::ShardCore& core, Forwarder& forwarder) : core_(core), forwarder_(forwarder) {}
 
-  /// Sends `step` from partition `from` to the leader of partition `to`. `request` supplies the
+  /// Sends `step` from group `from` to the leader of group `to`. `request` supplies the
   /// operation, if any, and the write quorum. `then` may be empty.
   void send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request,
             Callback then);

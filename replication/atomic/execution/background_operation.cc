@@ -110,12 +110,11 @@ BackgroundOperation::BackgroundOperation(TermState& term, const Operation& opera
   job_->original = job_->key = key;
 
   const auto work = [job = job_] { job->outcome = job->key.run(job->operation, job->staging); };
-  const auto then = [job = job_, &context = term.context, partition = term.partition()](bool ok,
-                                                                                        Now) {
+  const auto then = [job = job_, &context = term.context, group = term.group()](bool ok, Now) {
     job->original = {};
     job->is_done = true;
     job->has_failed = !ok;
-    context.wake(partition);
+    context.wake(group);
   };
   if (key.is_large() || operation.modification == Modification::kElements ||
       !is_large_operation(term.core, operation, key)) {

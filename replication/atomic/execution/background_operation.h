@@ -15,7 +15,7 @@ namespace kindred::atomic {
                                                    types::StagedKey* key);
 
 /// Runs one operation on a snapshot of its key in a background thread, and then schedules the
-/// partition to run. Destroying the object discards the result.
+/// group to run. Destroying the object discards the result.
 class BackgroundOperation {
  public:
   BackgroundOperation(TermState& term, const Operation& operation,

@@ -16,9 +16,8 @@ types::StagedEffect effect_of(const KeyChange& change) {
 
 }  // namespace
 
-EffectEncoder::EffectEncoder(LogContext& context, uint16_t partition,
-                             std::vector<KeyChange> changes)
-    : context_(context), partition_(partition), effects_(changes.size()) {
+EffectEncoder::EffectEncoder(LogContext& context, uint16_t group, std::vector<KeyChange> changes)
+    : context_(context), group_(group), effects_(changes.size()) {
   for (size_t i = 0; i < changes.size(); ++i) {
     KeyChange& change = changes[i];
     effects_[i].key.assign(change.key);
@@ -40,7 +39,7 @@ void EffectEncoder::compute_later(size_t index, KeyChange change) {
   const auto then = [this, index, effect, is_paged = change.current.is_large()](bool ok, Now) {
     if (!ok) {
       has_failed_ = true;
-      return context_.wake(partition_);
+      return context_.wake(group_);
     }
     encode(index, std::move(*effect), is_paged);
     encode_large_effects();
@@ -68,7 +67,7 @@ void EffectEncoder::encode(size_t index, types::StagedEffect effect, bool is_pag
 
 void EffectEncoder::finish_job() {
   --pending_;
-  context_.wake(partition_);
+  context_.wake(group_);
 }
 
 void EffectEncoder::encode_large_effects() {

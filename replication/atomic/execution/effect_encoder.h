@@ -19,11 +19,11 @@ struct KeyChange {
 };
 
 /// Computes and encodes the effects of changes for a log entry. If that needs the disk or takes
-/// long, it happens in the background, and the partition is scheduled to run afterwards.
+/// long, it happens in the background, and the group is scheduled to run afterwards.
 class EffectEncoder {
  public:
   /// Starts encoding. The key names in `changes` are copied, so they need not outlive this call.
-  EffectEncoder(LogContext& context, uint16_t partition, std::vector<KeyChange> changes);
+  EffectEncoder(LogContext& context, uint16_t group, std::vector<KeyChange> changes);
   EffectEncoder(const EffectEncoder&) = delete;
   EffectEncoder& operator=(const EffectEncoder&) = delete;
 
@@ -47,7 +47,7 @@ class EffectEncoder {
   void finish_job();
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   std::vector<KeyEffect> effects_;
   std::vector<LargeEffect> large_;  // The effects that wait for encode_large_effects().
   size_t bytes_ = 0;                // The size of the effects computed so far.

@@ -52,7 +52,7 @@ bool expires_fields_of_closed_key(const Operation& operation,
 
 }  // namespace
 
-Executor::Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
+Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
                    uint64_t time_ms)
     : term_(context, log, std::move(has_promised), time_ms),
       decisions_(term_),
@@ -62,7 +62,7 @@ void Executor::reply(const Request& request, ExecuteReply::Status status) {
   const ExecuteRequest& message = request.message;
   const bool is_done = status == ExecuteReply::Status::kDone;
   term_.context.network.send(
-      request.reply_to, term_.partition(),
+      request.reply_to, term_.group(),
       ExecuteReply{message.requester, message.id, message.attempt, status,
                    is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr,
                    is_done ? request.versions : std::vector<KeyVersion>(), message.interruptions},
@@ -103,7 +103,9 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
     return reply(arrived, ExecuteReply::Status::kMissing);
   }
   if (message.step != nullptr) {
-    participants_.admit(*message.step, now);
+    if (message.grouping == core.topology.log_groups().epoch) {
+      participants_.admit(*message.step, now);
+    }
     return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
   }
   const RequestId predecessor{message.id.source, message.after};
@@ -120,9 +122,9 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   } else {
     request.site_writes = term_.site_writes_for(message);
   }
-  is_scan_due_ = is_scan_due_ || operation.kind != OpKind::kModify;
+
   if (operation.blocked_since() != 0) {
-    const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.partition());
+    const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.group());
     held_.emplace(ticket, message.id);
     core.woken_retries.hold(operation.key.hash, operation.blocked_since(), ticket);
   } else {
@@ -153,7 +155,7 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     decisions_.restore();
   }
   if (!queue_.empty() || !concurrent_.empty() || term_.working_set.merges_early()) {
-    term_.working_set.merge_partition(now);
+    term_.working_set.merge_partitions(now);
   }
   term_.working_set.release_applied();
   participants_.run(relog_through, now);
@@ -177,26 +179,13 @@ void Executor::run_concurrent(Now now) {
 }
 
 void Executor::run_queue(Now now) {
-  // Removes the request from `queue_` if it has been executed or belongs in `concurrent_`. Returns
-  // an iterator to the next request.
-  const auto move_on = [this](std::list<Request*>::iterator position, bool is_executed) {
-    const auto after = std::next(position);
-    if (is_executed) {
+  for (auto next = queue_.begin(); next != queue_.end() && !term_.batch.is_full();) {
+    const auto position = next++;
+    if (try_execute(**position, now)) {
       queue_.erase(position);
     } else if ((*position)->is_concurrent) {
       concurrent_.splice(concurrent_.end(), queue_, position);
     }
-    return after;
-  };
-  if (running_ != nullptr && !term_.batch.is_full()) {
-    const auto position = std::ranges::find(queue_, running_);
-    const RequestScope scope(running_->message.tag());
-    move_on(position, run_procedure(**position, now));
-  }
-  const bool scans_all = std::exchange(is_scan_due_, false);
-  for (auto next = queue_.begin();
-       next != queue_.end() && !term_.batch.is_full() && (running_ == nullptr || scans_all);) {
-    next = move_on(next, *next != running_ && try_execute(**next, now));
   }
 }
 
@@ -210,19 +199,27 @@ bool Executor::try_execute(Request& request, Now now) {
     // Once the history has shown that no attempt was logged, it is certain that none took effect.
     return request.is_new && complete(request, failure(OutcomeCode::kInterrupted));
   }
-  if (const core::Topology& topology = term_.core.topology;
-      topology.has_layers() &&
-      topology.with_partition(operation.key).partition != term_.partition()) {
-    // The key has moved to a new layer. Once the history has shown that the request was not
-    // executed here, its sender may submit it there.
+  if (request.message.grouping != term_.core.topology.log_groups().epoch) {
+    // The key may have left this group. Once the history has shown that the request was not
+    // executed here, its sender submits it again. So it does with the rest of the pipeline.
     return request.is_new && complete(request, failure(OutcomeCode::kNotAReplica));
   }
   const bool is_procedure = operation.modification == Modification::kProcedure;
   const bool is_executable = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
                              operation.kind == OpKind::kModify;
   if (!is_executable || (is_procedure && request.procedure == nullptr) ||
-      operation.key.partition != term_.partition() || operation.key.hint_for != 0) {
+      term_.core.topology.with_partition(operation.key).partition != operation.key.partition ||
+      term_.core.topology.log_group(operation.key.partition) != term_.group() ||
+      operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
+  }
+  if (!term_.log.are_sources_released()) {
+    // A source may be waiting for a transaction in doubt. Refuse the request before it times out,
+    // so that its client knows that nothing was applied.
+    const uint64_t patience_ms = term_.context.request_timeout_us() * 3 / 4 / 1000;
+    return request.is_new &&
+           now.cluster_ms > stamp_unix_ms(request.message.id.sequence) + patience_ms &&
+           complete(request, failure(OutcomeCode::kKeyInDoubt));
   }
   if (is_procedure && term_.context.pause) {
     return false;
@@ -238,10 +235,6 @@ bool Executor::try_execute(Request& request, Now now) {
   // queued requests overlap.
   if (!load_declared_keys(request, now) || follows_queued(request)) {
     return false;
-  }
-  if (running_ != nullptr && (operation.kind == OpKind::kModify || is_procedure)) {
-    const OutcomeCode busy = running_->run->attempt()->locks().error_for_waiters();
-    return busy != OutcomeCode::kOk && complete(request, failure(busy));
   }
   if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
       would_overtake_waiters(operation)) {
@@ -293,7 +286,9 @@ bool Executor::load_declared_keys(Request& request, Now now) {
                                                                : WorkingSet::Use::kPlain;
   for (size_t i = request.loaded_keys; i < keys.size(); ++i) {
     const KeyRef key = term_.core.topology.with_partition(keys[i]);
-    WorkingKey* own = key.partition == term_.partition() ? &term_.working_set.get(key) : nullptr;
+    WorkingKey* own = term_.core.topology.log_group(key.partition) == term_.group()
+                          ? &term_.working_set.get(key)
+                          : nullptr;
     const bool is_loaded = own == nullptr || own->lock.holder != nullptr ||
                            term_.working_set.make_ready(*own, use, now);
     request.loaded_keys += is_loaded && request.loaded_keys == i ? 1 : 0;
@@ -320,16 +315,13 @@ bool Executor::is_checked(Request& request, Now now) {
 
 /// Returns true if the request must wait because another request has locked its key. A write always
 /// queues for the lock. A read waits only if the lock holder may already have committed in another
-/// partition, or may extend the TTL of a key that the read would report as expired.
+/// group, or may extend the TTL of a key that the read would report as expired.
 bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
   if (key.lock.holder == nullptr) {
     return false;
   }
   if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
-    const bool is_held_by_running =
-        running_ != nullptr && key.lock.holder == &running_->run->attempt()->locks();
-    if (!key.is_open || is_held_by_running ||
-        key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
+    if (!key.is_open || key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
       return key.prepared.has_value();
     }
   }
@@ -338,7 +330,7 @@ bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
 
 bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
   if (request.lock == nullptr) {
-    request.lock = std::make_unique<LockOwner>(term_.context, term_.partition(),
+    request.lock = std::make_unique<LockOwner>(term_.context, term_.group(),
                                                term_.age_for(request.message, now));
   }
   return request.lock->acquire(key.lock);
@@ -420,8 +412,8 @@ bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
   // bound on its timestamp.
   const bool is_safe =
       dot.actor == 0 ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
-                                           term_.core.round_marks.stamp_floor(term_.partition()))
-                     : dot.stamp > term_.log.history().horizon().sets;
+                                           term_.core.round_marks.stamp_floor(key.name.partition()))
+                     : dot.stamp > term_.log.set_horizon();
   if (!is_safe) {
     // Repeating the SET might apply it twice, so report that nothing was written.
     outcome.dot = {};
@@ -525,18 +517,11 @@ bool Executor::run_procedure(Request& request, Now now) {
     ++term_.core.metrics.leader_requests;
   }
   std::optional<Outcome> outcome = request.run->advance(decisions_, now);
-  bool is_long = false;
+
   if (ProcedureAttempt* attempt = request.run->attempt(); attempt != nullptr) {
     request.age = attempt->locks().procedure_age(request.message.interruptions != 0);
-    // A long procedure stops holding up the queue, and then blocks only the keys that it has
-    // locked.
-    constexpr uint64_t kExclusiveMsMax = 100;
-    is_long = attempt->has_begun() && now.cluster_ms > request.age->began_ms + kExclusiveMsMax;
   }
-  if (!request.is_concurrent) {
-    request.is_concurrent = is_long || request.run->is_concurrent();
-    running_ = outcome || request.is_concurrent ? nullptr : &request;
-  }
+  request.is_concurrent = true;  // If it has not ended, it blocks only the keys that it has locked.
   if (outcome && outcome->code == OutcomeCode::kOk && request.message.site != nullptr) {
     request.versions = request.run->attempt()->seen_versions();
   }
@@ -562,7 +547,7 @@ bool Executor::run_step(Request& request, Now now) {
   return true;
 }
 
-/// Tells a participant the status of a transaction that this partition coordinates. A transaction
+/// Tells a participant the status of a transaction that this group coordinates. A transaction
 /// that is neither running nor recorded as committed is reported as aborted (presumed abort).
 StepResult Executor::answer_inquiry(const TransactionStep& step) {
   using Status = StepReply::Status;

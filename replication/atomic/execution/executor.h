@@ -15,9 +15,10 @@
 
 namespace kindred::atomic {
 
-/// Executes the requests of one partition at its leader, and collects their writes into batches
+/// Executes the requests of one group at its leader, and collects their writes into batches
 /// that become log entries. Requests run one at a time. A request that waits for a lock, for the
-/// disk or for another partition lets later ones pass, and its key locks isolate it from them.
+/// disk, for another group or for its next time slice lets later ones pass, and its key locks
+/// isolate it from them.
 ///
 /// An Executor lives for one leader term. The Leader replicates the batches and decides when to
 /// reply.
@@ -30,7 +31,7 @@ class Executor {
   };
 
   /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
+  Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
            uint64_t time_ms);
 
   /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
@@ -46,10 +47,8 @@ class Executor {
   /// records at log indexes up to `relog_through` are appended again, so that the old entries can
   /// be truncated. If `is_handing_over`, it executes nothing, because the work would be lost.
   void run(LogIndex relog_through, bool is_handing_over, Now now);
-  void tick(Now now) {
-    is_scan_due_ = true;
-    term_.working_set.tick(now, queue_.size());
-  }
+  void tick(Now now) { term_.working_set.tick(now, queue_.size()); }
+
   bool has_open_batch() const { return !open_.empty() || term_.batch.has_records(); }
   /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
@@ -63,7 +62,7 @@ class Executor {
   const WorkingSet& working_set() const { return term_.working_set; }
   /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
-  bool runs_procedure() const { return running_ != nullptr; }
+
   /// Returns true if a request may be doing slow work in the background, which a new leader would
   /// have to repeat.
   bool runs_long_operation(Now now) const;
@@ -75,7 +74,7 @@ class Executor {
   /// Returns the commit decisions in progress, or null until run() has restored those of earlier
   /// leaders from the log.
   const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }
-  /// Returns true if any request is waiting for a key lock or for another partition's leader. Such
+  /// Returns true if any request is waiting for a key lock or for another group's leader. Such
   /// waits have their own timeouts.
   bool awaits_transactions() const { return !concurrent_.empty() || decisions_.delays_any(); }
   bool is_busy() const {
@@ -99,7 +98,7 @@ class Executor {
     Check check = Check::kNotStarted;
     /// True once the request history has been searched for an earlier execution.
     bool is_new = false;
-    /// True if the request has had to wait for a lock, the disk or another partition, and so moves
+    /// True if the request has had to wait for a lock, the disk or another group, and so moves
     /// from `queue_` to `concurrent_`.
     bool is_concurrent = false;
     /// The decoded script or transaction. `run` takes it over when execution starts.
@@ -159,15 +158,10 @@ class Executor {
   std::map<RequestId, Request> requests_;  // All unanswered requests.
   std::list<Request*> queue_;
   /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
-  /// requests that wait for a lock, a background thread or another partition.
+  /// requests that wait for a lock, a background thread or another group.
   std::list<Request*> concurrent_;
   /// Blocked clients' retries that are waiting for release(), indexed by ticket.
   std::map<uint64_t, RequestId> held_;
-  /// The script or transaction that currently holds up `queue_`, or null.
-  Request* running_ = nullptr;
-  /// True if the entire queue should be scanned, because a plain read or SET in it may be able to
-  /// overtake `running_`.
-  bool is_scan_due_ = false;
   std::vector<RequestId> open_;
   /// The replies of read-only batches, which have no log entry of their own. They are added to the
   /// next entry. Otherwise a retried read could run again and see writes that came later in the

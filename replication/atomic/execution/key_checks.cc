@@ -13,17 +13,20 @@ constexpr uint64_t kKeyCheckResendUs = 50'000;
 
 }  // namespace
 
-KeyChecks::Check& KeyChecks::add(MessageId* id, const KeyRef& key, Callback then) {
+KeyChecks::Check& KeyChecks::add(MessageId* id, const void* owner, const KeyRef& key,
+                                 Callback then) {
   *id = core::counted_id(core_.config.shard_index, core::IdKind::kKeyCheck, ++counter_);
   Check& check = checks_[*id];
+  check.owner = owner;
   check.key.assign(key);
   check.then = std::move(then);
   return check;
 }
 
-void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now) {
+void KeyChecks::start(const void* owner, const KeyRef& key, IsEligible is_eligible, Callback then,
+                      Now now) {
   MessageId id = 0;
-  add(&id, key, std::move(then)).is_eligible = std::move(is_eligible);
+  add(&id, owner, key, std::move(then)).is_eligible = std::move(is_eligible);
   loads_.load({&key, 1}, now,
               [this, id](LoadStatus status, core::KeyLoads::Keys,
                          std::span<core::LocalKeyState> held, Now later) {
@@ -40,9 +43,10 @@ void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, 
               });
 }
 
-void KeyChecks::gather(const KeyRef& key, const Sources& sources, Callback then, Now now) {
+void KeyChecks::gather(const void* owner, const KeyRef& key, const Sources& sources, Callback then,
+                       Now now) {
   MessageId id = 0;
-  Check& check = add(&id, key, std::move(then));
+  Check& check = add(&id, owner, key, std::move(then));
   check.asked_us = now.mono_us + 1;
   check.sources = sources;
   for (const NodeId node : sources.hint_holders) {
@@ -94,9 +98,8 @@ void KeyChecks::on_gathered(MessageId id, std::vector<NodeId> Sources::*kind, No
   }
 }
 
-void KeyChecks::cancel(uint16_t partition) {
-  std::erase_if(checks_,
-                [partition](const auto& one) { return one.second.key.partition() == partition; });
+void KeyChecks::cancel(const void* owner) {
+  std::erase_if(checks_, [owner](const auto& one) { return one.second.owner == owner; });
 }
 
 void KeyChecks::advance(MessageId id, Now now) {

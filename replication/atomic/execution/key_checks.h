@@ -25,7 +25,8 @@ class KeyChecks {
       : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
   /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
-  void start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now);
+  /// `owner` identifies the caller for cancel().
+  void start(const void* owner, const KeyRef& key, IsEligible is_eligible, Callback then, Now now);
   /// The nodes that may hold writes which a sloppy quorum has acknowledged.
   struct Sources {
     std::vector<NodeId> replicas;
@@ -35,9 +36,9 @@ class KeyChecks {
   };
   /// Merges what `sources` hold of `key` into the local replica. It waits for them for at most a
   /// quarter of the request timeout, so `then` always receives true.
-  void gather(const KeyRef& key, const Sources& sources, Callback then, Now now);
-  /// Drops the partition's checks without calling their callbacks.
-  void cancel(uint16_t partition);
+  void gather(const void* owner, const KeyRef& key, const Sources& sources, Callback then, Now now);
+  /// Drops the owner's checks without calling their callbacks.
+  void cancel(const void* owner);
   void on_reply(NodeId from, const FetchReply& reply, Now now);
   void tick(Now now);
   bool needs_tick() const { return !checks_.empty(); }
@@ -45,6 +46,7 @@ class KeyChecks {
  private:
   enum class PeerState : uint8_t { kNotAsked, kAsked, kExchanging, kReconciled };
   struct Check {
+    const void* owner = nullptr;
     KeyHolder key;
     IsEligible is_eligible;
     Callback then;
@@ -58,7 +60,7 @@ class KeyChecks {
     std::optional<Sources> sources;
   };
 
-  Check& add(MessageId* id, const KeyRef& key, Callback then);
+  Check& add(MessageId* id, const void* owner, const KeyRef& key, Callback then);
   void take_hints(NodeId from, const FetchReply& reply, Now now);
   void on_gathered(MessageId id, std::vector<NodeId> Sources::*kind, NodeId node, Now now);
   void advance(MessageId id, Now now);

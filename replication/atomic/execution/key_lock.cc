@@ -35,7 +35,7 @@ bool LockOwner::acquire(KeyLock& lock) {
 
 void LockOwner::wound() {
   is_wounded_ = true;
-  context_.wake(partition_);
+  context_.wake(group_);
 }
 
 void LockOwner::release_if(const std::function<bool(const KeyLock&)>& is_released) {
@@ -54,7 +54,7 @@ void LockOwner::release(KeyLock& lock) {
     lock.waiters.erase(lock.waiters.begin());
     lock.holder->awaited_ = nullptr;
     lock.holder->held_.push_back(&lock);
-    context_.wake(partition_);
+    context_.wake(group_);
   }
 }
 

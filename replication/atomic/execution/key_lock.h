@@ -25,16 +25,16 @@ struct ProcedureAge {
   bool is_repeated = false;  // True if a leader change has interrupted it before.
 };
 
-/// The key locks of one request or transaction in one partition. Deadlocks are prevented by
+/// The key locks of one request or transaction in one group. Deadlocks are prevented by
 /// wound-wait: an older waiter marks a younger holder as wounded, and a wounded holder restarts
 /// rather than wait for another lock (docs/design/two-phase-commit.md).
 ///
-/// An owner waits for at most one lock at a time. Its partition is scheduled to run when it gets
+/// An owner waits for at most one lock at a time. Its group is scheduled to run when it gets
 /// that lock or is wounded. The destructor releases all its locks.
 class LockOwner {
  public:
-  LockOwner(LogContext& context, uint16_t partition, const LockAge& age)
-      : context_(context), partition_(partition), age_(age) {}
+  LockOwner(LogContext& context, uint16_t group, const LockAge& age)
+      : context_(context), group_(group), age_(age) {}
   LockOwner(const LockOwner&) = delete;
   LockOwner& operator=(const LockOwner&) = delete;
   ~LockOwner();
@@ -67,7 +67,7 @@ class LockOwner {
   void release(KeyLock& lock);
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   const LockAge age_;
   std::vector<KeyLock*> held_;
   KeyLock* awaited_ = nullptr;

@@ -23,16 +23,26 @@ constexpr size_t kRememberedResolutionsMax = 1024;
 constexpr uint64_t kHandoverPauseUsMax = 500'000;
 constexpr uint64_t kShortProcedureMs = 100;
 
+/// Returns true if another node may have been the last to lead one of the group's partitions.
+bool may_follow_other_leader(const core::ShardCore& core, const GroupLog& log,
+                             const TermPromise& predecessor) {
+  return (predecessor.leader != 0 && predecessor.leader != core.self) ||
+         !log.config().sources.empty() ||
+         core::Topology::number_of(predecessor.epoch) < log.config().adopted;
+}
+
 }  // namespace
 
-Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now now)
+Leader::Leader(LogContext& context, GroupLog& log, const TermPromise& predecessor, Now now)
     : context_(context),
       log_(log),
       followers_(context, log),
+      partitions_(context.core.topology.partitions_of(log.group()).size()),
       flush_stamp_(context.core.topology.cluster().flush_stamp),
+      is_source_(context.core.topology.log_groups().is_source(log.group())),
       // Start ahead by the maximum clock skew, so that keys that the previous leader saw as expired
       // stay expired.
-      first_time_ms_(predecessor == 0 || predecessor == context.core.self
+      first_time_ms_(!may_follow_other_leader(context.core, log, predecessor)
                          ? 0
                          : now.cluster_ms + 2ULL * context.core.config.clock_error_ms),
       progress_us_(now.mono_us) {
@@ -41,7 +51,7 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
   skippable_ = log.entries().base().horizon.requests;
   settled_ = log.entries().base().position.index;
   ++context.core.metrics.leader_elections;
-  ++context.core.metrics.led_partitions;
+  context.core.metrics.led_partitions += partitions_;
   // Append an empty entry, because entries of earlier terms can commit only together with an entry
   // of the current term (Raft, section 5.4.2).
   auto first = std::make_shared<LogEntry>();
@@ -53,6 +63,7 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
 
 void Leader::start_executor() {
   if (!executor_ && log_.can_execute()) {
+    actors_ = log_.actors();
     executor_.emplace(
         context_, log_, [this](NodeId peer) { return followers_.has_promised(peer); },
         first_time_ms_);
@@ -98,6 +109,7 @@ void Leader::run(Now now) {
   advance_window(now);
   log_.apply(now);
   truncate();
+  release_departed(now);
   if (executor_ && is_established() && can_continue(now)) {
     executor_->run(relog_limit(), /*is_handing_over=*/now.mono_us < paused_until_us_, now);
     if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() &&
@@ -122,7 +134,7 @@ bool Leader::is_handover_planned() const {
 }
 
 /// Returns true if a planned handover must be postponed, because a procedure would have to start
-/// again. Short procedures postpone it only twice, because a busy partition always has some.
+/// again. Short procedures postpone it only twice, because a busy group always has some.
 bool Leader::spares_procedures(Now now) {
   const core::ShardCore& core = context_.core;
   const bool spares_all = postponements_++ < 2 && !core.draining;
@@ -147,7 +159,7 @@ void Leader::hand_over(Now now) {
     return;
   }
   paused_until_us_ = now.mono_us + handover_pause_us();
-  context_.network.send(std::exchange(successor_, 0), log_.partition(),
+  context_.network.send(std::exchange(successor_, 0), log_.group(),
                         FindLeader{.failed_term = log_.promise().term, .is_transfer = true});
 }
 
@@ -175,8 +187,8 @@ LogIndex Leader::first_needed_record() const {
 }
 
 /// Returns the log index up to which two-phase commit records should be appended again, so that
-/// their old entries can be truncated. This always covers earlier terms, because a partition that
-/// was split from this one cannot start its log until those entries are gone.
+/// their old entries can be truncated. This always covers earlier terms, because partitions that
+/// have left the group are not released until those entries are gone.
 LogIndex Leader::relog_limit() const {
   const ReplicatedLog& entries = log_.entries();
   size_t prepared_bytes = 0;
@@ -209,6 +221,30 @@ void Leader::truncate() {
   }
 }
 
+/// Releases the partitions that have left the group, once a majority has applied all their entries
+/// and no transaction is prepared on their keys. This term executes no requests on them, so that
+/// state is final. A log that has no partitions left must also have delivered its decisions.
+void Leader::release_departed(Now now) {
+  const core::Topology& topology = context_.core.topology;
+  const LogBase& base = log_.entries().base();
+  if (!is_source_ || log_.release() != nullptr || base.position.term != log_.promise().term ||
+      (topology.partitions_of(log_.group()).empty() && !log_.transactions().empty())) {
+    return;
+  }
+  const auto has_left = [&](const KeyRef& key) {
+    return topology.log_group_of(key) != log_.group();
+  };
+  for (const SharedEntry& entry : log_.entries().entries_after(base.position.index)) {
+    if (mentions_any(*entry, has_left)) {
+      return;
+    }
+  }
+  log_.note_release(base, now);
+  for (const NodeId node : topology.write_targets(log_.group())) {
+    followers_.contact(node);
+  }
+}
+
 void Leader::seal(Now now) {
   if (!executor_->working_set().encode_effects()) {
     return;
@@ -233,7 +269,7 @@ void Leader::seal(Now now) {
   window_.push({log_.entries().last().index, probe, now.mono_us, bytes});
   // Run again, because queued requests can now fill a new batch, and a leader without followers can
   // commit immediately.
-  context_.wake(log_.partition());
+  context_.wake(log_.group());
 }
 
 void Leader::answer(Now now) {
@@ -250,7 +286,7 @@ void Leader::answer(Now now) {
 
 /// Returns true if acknowledgements of the request's batch cannot prove that more than a majority
 /// stored its writes. This happens if the writes are in an earlier log entry or in another
-/// partition.
+/// group.
 bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
   if (request.step != nullptr) {
     return request.step->kind == TransactionStep::Kind::kCommit &&
@@ -264,7 +300,7 @@ bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
 }
 
 /// Replies to a committed request, or returns false if the reply must wait. It waits for the other
-/// partitions of a transaction to commit, and for any further acknowledgements that W or DW
+/// groups of a transaction to commit, and for any further acknowledgements that W or DW
 /// requires.
 bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) {
   if (!executor_->working_set().read_durability().is_durable(batch.reads)) {
@@ -276,7 +312,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   const ExecuteRequest& request = executor_->request(id);
   const core::ShardCore& core = context_.core;
   const bool is_uncountable = request.replicas != 0 &&
-                              request.replicas > majority_size(core, log_.partition()) &&
+                              request.replicas > majority_size(core, log_.group()) &&
                               may_lack_replicas(request);
   if (!is_uncountable &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
@@ -285,7 +321,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     executor_->answer(id);
     return true;
   }
-  const uint64_t start_us = core.busy.timeout_start_us(log_.partition(), batch.sealed_us);
+  const uint64_t start_us = core.busy.timeout_start_us(log_.group(), batch.sealed_us);
   if (!is_uncountable && (now.mono_us < start_us + context_.request_timeout_us() * 9 / 10 ||
                           followers_.is_transferring(now))) {
     return false;
@@ -311,7 +347,7 @@ void Leader::tick(Now now) {
     yields_since_ms_ = context_.core.yields ? now.cluster_ms : 0;
   }
   // After a failed handover, serve requests for a while before pausing for the next attempt.
-  if (is_established() && !executor_->runs_procedure() && !executor_->runs_long_operation(now) &&
+  if (is_established() && !executor_->runs_long_operation(now) &&
       !executor_->working_set().is_sealing() && !followers_.is_transferring(now) &&
       now.mono_us >= paused_until_us_ + handover_pause_us()) {
     if (const NodeId successor = followers_.take_successor(now);
@@ -324,17 +360,15 @@ void Leader::tick(Now now) {
 
 bool Leader::can_continue(Now now) const {
   const core::ShardCore& core = context_.core;
-  const uint16_t partition = log_.partition();
-  if (log_.promise().epoch != core.topology.epoch(partition) ||
+  const uint16_t group = log_.group();
+  if (log_.promise().epoch != core.topology.epoch(group) ||
       flush_stamp_ != core.topology.cluster().flush_stamp || !log_.is_writable() ||
-      !is_majority_up(core, partition)) {
+      !is_majority_up(core, group)) {
     return false;
   }
   // The replica gets a new actor (writer id) whenever its storage may have lost writes. The leader
   // can then no longer trust its local data, and must resign.
-  if (executor_ &&
-      (!log_.can_execute() ||
-       executor_->working_set().actor() != core::log_actor_of(core.replicas.at(partition).actor))) {
+  if (executor_ && (!log_.can_execute() || actors_ != log_.actors())) {
     return false;
   }
   if (executor_ && executor_->working_set().has_failed()) {
@@ -357,7 +391,7 @@ bool Leader::is_progressing(Now now) const {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
            (log_.is_applying() && has_large_work);
   }
-  return context_.pause || executor_->runs_procedure() || executor_->awaits_transactions() ||
+  return context_.pause || executor_->awaits_transactions() ||
          now.mono_us < progress_us_ + context_.request_timeout_us() / 5 || has_large_work;
 }
 

@@ -7,22 +7,22 @@
 #include "replication/atomic/execution/batch_window.h"
 #include "replication/atomic/execution/executor.h"
 #include "replication/atomic/log/follower_progress.h"
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 
 namespace kindred::atomic {
 
-/// A partition's leader for one term. It replicates and commits the Executor's batches in
+/// A group's leader for one term. It replicates and commits the Executor's batches in
 /// order, and truncates the log. A replica that is still bootstrapping can lead too, but it
 /// executes no requests and only commits the entries left by earlier leaders.
 class Leader {
  public:
   /// Starts leading in the term `log.promise().term`, which this replica has just won.
-  /// `predecessor` is the previous leader, or 0 if there was none.
-  Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now now);
+  /// `predecessor` describes the previous term.
+  Leader(LogContext& context, GroupLog& log, const TermPromise& predecessor, Now now);
   Leader(const Leader&) = delete;
   Leader& operator=(const Leader&) = delete;
-  ~Leader() { --context_.core.metrics.led_partitions; }
+  ~Leader() { context_.core.metrics.led_partitions -= partitions_; }
 
   void run(Now now);
   void tick(Now now);
@@ -56,6 +56,7 @@ class Leader {
   void start_executor();
   void commit(Now now);
   void truncate();
+  void release_departed(Now now);
   LogIndex first_needed_record() const;
   LogIndex relog_limit() const;
   bool is_replicated(LogIndex index, uint64_t probe) const;
@@ -72,12 +73,15 @@ class Leader {
   [[nodiscard]] bool try_answer(const SealedBatch& batch, const RequestId& id, Now now);
 
   LogContext& context_;
-  PartitionLog& log_;
+  GroupLog& log_;
   FollowerProgress followers_;
   std::optional<Executor> executor_;
   std::deque<SealedBatch> batches_;
+  const size_t partitions_;  // The number of partitions in the group.
   const Stamp flush_stamp_;
+  const bool is_source_;  // True if partitions have left the group in this epoch or shortly before.
   const uint64_t first_time_ms_;
+  uint64_t actors_ = 0;  // The value of GroupLog::actors() when the executor started.
   /// The log index up to which this replica and a majority have durably applied all entries.
   LogIndex settled_ = 0;
   /// Transactions that were recently committed or aborted in this term, with the index of the entry

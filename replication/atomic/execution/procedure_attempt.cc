@@ -13,7 +13,7 @@ ProcedureAttempt::ProcedureAttempt(TermState& term, ExecuteRequest& request,
       request_(request),
       age_(age),
       was_wounded_(was_wounded),
-      locks_(term.context, term.partition(), age),
+      locks_(term.context, term.group(), age),
       staged_(term, locks_),
       procedure_(std::move(procedure)) {
   staged_.set_site(request);
@@ -32,7 +32,7 @@ bool ProcedureAttempt::open(const KeyRef& key) {
     return true;
   }
   const KeyRef placed = term_.core.topology.with_partition(key);
-  if (placed.partition == term_.partition()) {
+  if (term_.core.topology.log_group(placed.partition) == term_.group()) {
     return staged_.open(placed);
   }
   if (remote_ == nullptr) {
@@ -166,13 +166,23 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
     outcome_ = failure(error);
     return Progress::kEnded;
   }
+  if (const uint8_t up = term_.core.topology.replicas_up(term_.group());
+      written_bytes_ != 0 && request_.replicas > up &&
+      up < term_.core.topology.replica_count_of(term_.group()) &&
+      !term_.core.topology.is_moving(term_.group())) {
+    // A key has raised the write quorum beyond what this group can reach.
+    outcome_ = failure(OutcomeCode::kNoReplicas);
+    outcome_.needed = request_.replicas;
+    outcome_.seen = up;
+    return Progress::kEnded;
+  }
   phase_ = remote_ != nullptr ? Phase::kEncoding : Phase::kPreparing;
   return std::nullopt;
 }
 
 std::optional<ProcedureAttempt::Progress> ProcedureAttempt::send_prepares() {
   if (!encoder_) {
-    encoder_.emplace(term_.context, term_.partition(),
+    encoder_.emplace(term_.context, term_.group(),
                      commits_ ? staged_.changes(/*of_copies=*/true) : std::vector<KeyChange>());
   }
   if (!encoder_->is_done()) {

@@ -13,7 +13,7 @@ namespace kindred::atomic {
 
 /// One attempt to execute a procedure (a script, transaction or multi-key command) at the leader
 /// that coordinates it. It locks the keys, runs the procedure, collects the votes of any other
-/// partitions and adds the result to the current batch (docs/design/two-phase-commit.md).
+/// groups and adds the result to the current batch (docs/design/two-phase-commit.md).
 /// Destroying an unfinished attempt aborts it.
 class ProcedureAttempt final : private ProcedureKeys {
  public:
@@ -35,13 +35,10 @@ class ProcedureAttempt final : private ProcedureKeys {
   Outcome& outcome() { return outcome_; }
   /// Returns true once the declared keys are locked and the procedure has begun to run.
   bool has_begun() const { return phase_ >= Phase::kRunning; }
-  /// Returns true while one of the operations runs in the background.
-  bool is_computing() const { return staged_.is_computing(); }
-  bool has_waited_for_site() const { return staged_.has_waited_for_site(); }
   /// Returns the writes that the finished attempt has read or committed.
   std::vector<KeyVersion> seen_versions() const;
   LockOwner& locks() { return locks_; }
-  /// Returns the keys that the procedure uses in other partitions, or null if there are none.
+  /// Returns the keys that the procedure uses in other groups, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }
 
  private:

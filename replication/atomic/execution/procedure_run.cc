@@ -23,11 +23,6 @@ ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
   attempt_.emplace(term, request, std::move(procedure), age_, /*was_wounded=*/false);
 }
 
-bool ProcedureRun::is_concurrent() {
-  return !attempt_ || attempt_->remote() != nullptr || attempt_->locks().has_waited() ||
-         attempt_->is_computing() || attempt_->has_waited_for_site();
-}
-
 std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
   using Progress = ProcedureAttempt::Progress;
   if (!attempt_) {

@@ -21,10 +21,6 @@ class ProcedureRun {
   /// Continues the procedure. Returns nullopt while it waits, and its result once it has ended. Its
   /// writes are then in the batch for the next log entry.
   [[nodiscard]] std::optional<Outcome> advance(Decisions& decisions, Now now);
-  /// Returns true if the procedure has waited for a lock or for its client's site, waits for a
-  /// background thread, uses other partitions or is about to restart. Other requests in this
-  /// partition must then be allowed to overtake it.
-  bool is_concurrent();
   /// Returns the current attempt, or null while waiting to restart.
   ProcedureAttempt* attempt() { return attempt_ ? &*attempt_ : nullptr; }
 

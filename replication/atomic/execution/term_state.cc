@@ -7,12 +7,12 @@
 
 namespace kindred::atomic {
 
-TermState::TermState(LogContext& shared, PartitionLog& partition_log,
-                     KeyChecks::IsEligible has_promised, uint64_t time_ms)
+TermState::TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
+                     uint64_t time_ms)
     : context(shared),
       core(shared.core),
-      log(partition_log),
-      working_set(shared, partition_log, std::move(has_promised)),
+      log(group_log),
+      working_set(shared, group_log, std::move(has_promised)),
       resolve_(types::resolve_by(core.ports)),
       time_ms_(time_ms) {}
 
@@ -35,7 +35,7 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.keyspace = core.topology.keyspace_of(key.key);
   staging.resolve = &resolve_;
   staging.paging = core.config.paging;
-  staging.actor = working_set.actor();
+  staging.actor = working_set.actor(key);
   staging.merges = core.topology.merges_writes(staging.keyspace);
   // The unreachable nodes may have changed a TTL, if they are enough for a write quorum.
   const size_t down = core.topology.members_down();
@@ -44,8 +44,8 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
        core.topology.sites().has_remote())) {
     staging.coverage = types::ReadCoverage::kPart;
   }
-  staging.stamp_above = std::max(
-      {core.clock.highest(), stamp_at_ms(time.now_ms), core.round_marks.stamp_floor(partition())});
+  staging.stamp_above = std::max({core.clock.highest(), stamp_at_ms(time.now_ms),
+                                  core.round_marks.stamp_floor(key.partition)});
   return staging;
 }
 
@@ -54,7 +54,7 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
 LockAge TermState::age_for(const ExecuteRequest& request, Now now) {
   const uint64_t began_ms =
       request.attempt > 1 ? stamp_unix_ms(request.id.sequence) : now.cluster_ms;
-  return {began_ms * LockAge::kPerMs + ages_++ % LockAge::kPerMs, partition()};
+  return {began_ms * LockAge::kPerMs + ages_++ % LockAge::kPerMs, group()};
 }
 
 uint64_t TermState::next_number() {
@@ -66,7 +66,7 @@ Outcome TermState::load_failure(uint64_t key_hash) const {
   if (core.store.damage().is_lost(key_hash)) {
     return failure(OutcomeCode::kDamaged);
   }
-  const size_t needed = majority_size(core, partition());
+  const size_t needed = majority_size(core, group());
   Outcome outcome = failure(needed > 1 ? OutcomeCode::kNoQuorumRead : OutcomeCode::kStorageFailed);
   outcome.needed = static_cast<uint8_t>(needed);
   return outcome;

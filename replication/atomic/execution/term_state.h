@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "replication/atomic/execution/working_set.h"
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 #include "replication/atomic/sites/site_writes.h"
 
 namespace kindred::atomic {
@@ -23,7 +23,7 @@ struct OpenBatch {
   bool must_sync = false;
 
   /// Returns true if the batch should take no more requests. This limits the size of a log entry,
-  /// and how long one partition can occupy its worker thread.
+  /// and how long one group can occupy its worker thread.
   bool is_full() const {
     constexpr size_t kOperationsMax = 2048;
     constexpr size_t kBytesTarget = size_t{512} << 10;
@@ -35,15 +35,15 @@ struct OpenBatch {
   bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
 };
 
-/// The state that the parts of an Executor share. It lives for one term of one partition.
+/// The state that the parts of an Executor share. It lives for one term of one group.
 class TermState {
  public:
   /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  TermState(LogContext& shared, PartitionLog& partition_log, KeyChecks::IsEligible has_promised,
+  TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
             uint64_t time_ms);
 
-  uint16_t partition() const { return log.partition(); }
-  void wake() { context.wake(partition()); }
+  uint16_t group() const { return log.group(); }
+  void wake() { context.wake(group()); }
   /// Returns the log index that the current batch will get if it is logged.
   LogIndex open_index() const { return log.entries().last().index + 1; }
   /// Advances the clock that decides whether keys have expired, and returns its time.
@@ -60,9 +60,8 @@ class TermState {
   /// Returns the object that obtains the local writes that the request must see, or null if there
   /// can be none.
   std::unique_ptr<SiteWrites> site_writes_for(const ExecuteRequest& request) {
-    return request.site != nullptr
-               ? std::make_unique<SiteWrites>(context, merged_changes, request.site)
-               : nullptr;
+    return request.site != nullptr ? std::make_unique<SiteWrites>(context, merged_changes, request)
+                                   : nullptr;
   }
   /// The outcome of a request whose key could not be loaded. `key_hash` names the key, if it is
   /// known.
@@ -70,9 +69,9 @@ class TermState {
 
   LogContext& context;
   core::ShardCore& core;
-  PartitionLog& log;
+  GroupLog& log;
   WorkingSet working_set;
-  MergedChanges merged_changes{context, partition()};
+  MergedChanges merged_changes{context};
   OpenBatch batch;
   uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
 

@@ -24,6 +24,8 @@ constexpr uint64_t kEvictionIntervalUs = 100'000;
 constexpr uint64_t kEvictionDelayPerLockUs = 5;
 constexpr size_t kKeysPerQueuedRequest = 16;
 constexpr uint64_t kMergeRetryUs = 200'000;
+/// The least interval between two passes over all partitions that are not merged yet.
+constexpr uint64_t kMergePassUs = 2'000;
 constexpr uint32_t kEarlyMergeAttemptsMax = 8;
 
 size_t unsaved_bytes_of(const WorkingKey& key) {
@@ -36,6 +38,15 @@ bool needs_effect(const WorkingKey& key) {
   return key.is_unsure || key.base.head().context != key.current.head().context;
 }
 
+/// Returns true if the leader with this writer id made the key's latest write, through the log.
+/// That write's entry has already ensured that a majority holds the state.
+bool is_last_written_by(ActorId actor, const State& head) {
+  return head.context.stamp_of(actor) == head.highest_stamp() &&
+         std::ranges::none_of(head.siblings, [actor](const Sibling& sibling) {
+           return sibling.type == kTypeString && sibling.dot.actor != actor;
+         });
+}
+
 /// May throw pages::PageFault.
 types::StagedKey merge_staged(const core::LocalKeyState& stored, const types::StagedKey& staged) {
   core::LocalKeyState merged = staged.is_large() ? stored.merged_with(*staged.collection())
@@ -46,12 +57,22 @@ types::StagedKey merge_staged(const core::LocalKeyState& stored, const types::St
 
 }  // namespace
 
-WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised)
-    : context_(context),
-      log_(log),
-      has_promised_(std::move(has_promised)),
-      actor_(core::log_actor_of(context.core.replicas.at(log.partition()).actor)),
-      merges_missing_(majority_size(context.core, log.partition()) - 1) {}
+WorkingSet::WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised)
+    : context_(context), log_(log), has_promised_(std::move(has_promised)) {
+  const size_t merges_missing = majority_size(context.core, log.group()) - 1;
+  for (const uint16_t partition : context.core.topology.partitions_of(log.group())) {
+    syncs_[partition].merges_missing = merges_missing;
+    if (merges_missing != 0) {
+      unmerged_.push_back(partition);
+    }
+  }
+}
+
+WorkingSet::PartitionSync& WorkingSet::sync_of(uint16_t partition) {
+  const auto found = syncs_.find(partition);
+  KINDRED_ASSERT(found != syncs_.end(), "A leader loads only the keys of its group.");
+  return found->second;
+}
 
 const WorkingKey* WorkingSet::find(const KeyRef& key) const {
   for (auto [one, end] = keys_.equal_range(key.hash); one != end; ++one) {
@@ -78,36 +99,36 @@ WorkingKey& WorkingSet::get(const KeyRef& name) {
 
 /// Returns the reachable nodes that may hold sloppy writes which this replica lacks. It also starts
 /// exchanges with such replicas, so that later keys need not ask them.
-KeyChecks::Sources WorkingSet::sloppy_sources(Now now) {
+KeyChecks::Sources WorkingSet::sloppy_sources(uint16_t partition, Now now) {
   core::ShardCore& core = context_.core;
-  if (returns_ != core.topology.returns()) {
-    returns_ = core.topology.returns();
-    sloppy_sources_.clear();
+  PartitionSync& sync = sync_of(partition);
+  if (sync.returns != core.topology.returns()) {
+    sync.returns = core.topology.returns();
+    sync.sloppy_sources.clear();
   }
   KeyChecks::Sources sources;
-  sources.on_no_hints = [this, returns = returns_](NodeId node) {
-    sloppy_sources_[node].has_hints &= returns != returns_;
+  sources.on_no_hints = [&sync, returns = sync.returns](NodeId node) {
+    sync.sloppy_sources[node].has_hints &= returns != sync.returns;
   };
   for (const membership::Member& member : core.topology.cluster().members) {
     const NodeId node = member.id;
     if (node == core.self || !core.topology.is_up(node)) {
       continue;
     }
-    SloppySource& source = sloppy_sources_[node];
+    SloppySource& source = sync.sloppy_sources[node];
     if (source.has_hints) {
       sources.hint_holders.push_back(node);
     }
-    if (!source.has_writes ||
-        std::ranges::count(core.topology.owners(log_.partition()), node) == 0) {
+    if (!source.has_writes || std::ranges::count(core.topology.owners(partition), node) == 0) {
       continue;
     }
     sources.replicas.push_back(node);
     if (!std::exchange(source.is_exchanging, true)) {
-      context_.exchange(log_.partition(), node, now,
-                        guard_([this, node, returns = returns_](bool ok) {
-                          if (returns == returns_) {
-                            sloppy_sources_[node].is_exchanging = false;
-                            sloppy_sources_[node].has_writes = !ok;
+      context_.exchange(partition, node, now,
+                        guard_([&sync, node, returns = sync.returns](bool ok) {
+                          if (returns == sync.returns) {
+                            sync.sloppy_sources[node].is_exchanging = false;
+                            sync.sloppy_sources[node].has_writes = !ok;
                           }
                         }));
     }
@@ -128,7 +149,7 @@ bool WorkingSet::gather(WorkingKey& key, Now now) {
   KeyChecks::Sources sources;
   if (topology.quorum_of(topology.keyspace_of(name.key)).is_sloppy() &&
       !has_local_quorums(topology, name)) {
-    sources = sloppy_sources(now);
+    sources = sloppy_sources(name.partition, now);
   }
   const bool waits = !sources.replicas.empty() || !sources.hint_holders.empty();
   if (waits && has_unapplied_effects(key)) {
@@ -138,19 +159,22 @@ bool WorkingSet::gather(WorkingKey& key, Now now) {
   if (waits) {
     key.phase = WorkingKey::Phase::kLoading;
     context_.key_checks.gather(
-        name, std::move(sources), [this, &key](bool, Now later) { check_and_load(key, later); },
-        now);
+        this, name, std::move(sources),
+        [this, &key](bool, Now later) { check_and_load(key, later); }, now);
   }
   return waits && key.phase == WorkingKey::Phase::kLoading;
 }
 
 bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
+  if (key.phase == WorkingKey::Phase::kUnloaded && !log_.are_sources_released()) {
+    return false;  // The key's former group may still write it.
+  }
   if (use == Use::kAtomic && key.gathered_at != context_.core.topology.returns() &&
       gather(key, now)) {
     return false;
   }
   if (key.phase == WorkingKey::Phase::kUnloaded) {
-    merges_missing_ == 0 ? load(key, now) : check_and_load(key, now);
+    sync_of(key.name.partition()).merges_missing == 0 ? load(key, now) : check_and_load(key, now);
   } else if (key.phase == WorkingKey::Phase::kReleased) {
     load(key, now);
   }
@@ -212,7 +236,9 @@ bool WorkingSet::merge_stored(WorkingKey& key) {
 /// command reads them. Timestamps do not show which have done so, because local writes can arrive
 /// late.
 void WorkingSet::note_local_writes(WorkingKey& key, const CausalContext& stored) {
-  const auto is_own = [this](const auto& write) { return write.actor == actor_; };
+  const auto is_own = [own = actor(key.name.ref())](const auto& write) {
+    return write.actor == own;
+  };
   if (std::ranges::all_of(stored.vector(), is_own) && stored.dots().empty()) {
     return;
   }
@@ -256,7 +282,7 @@ void WorkingSet::check(const KeyRef& key, KeyChecks::Callback then, Now now) {
     failing_until_us_ = ok ? 0 : later.mono_us + context_.request_timeout_us();
     then(ok, later);
   };
-  context_.key_checks.start(key, has_promised_, std::move(on_result), now);
+  context_.key_checks.start(this, key, has_promised_, std::move(on_result), now);
 }
 
 void WorkingSet::check_and_load(WorkingKey& key, Now now) {
@@ -265,7 +291,7 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
     key.is_checked = ok;
     key.checked_us = later.mono_us;
     key.phase = WorkingKey::Phase::kFailed;
-    ok ? load(key, later) : context_.wake(log_.partition());
+    ok ? load(key, later) : context_.wake(log_.group());
   };
   check(key.name.ref(), then, now);
 }
@@ -281,18 +307,9 @@ void WorkingSet::load(WorkingKey& key, Now now) {
     if (status == LoadStatus::kLoaded && log_.can_execute()) {
       take_loaded(key, held.front());
     }
-    context_.wake(log_.partition());
+    context_.wake(log_.group());
   };
   context_.loads.load({&name, 1}, now, guard_(then));
-}
-
-/// Returns true if this replica made the key's latest write as the leader, through the log. That
-/// write's entry has already ensured that a majority holds the state.
-bool WorkingSet::is_last_written_here(const State& head) const {
-  return head.context.stamp_of(actor_) == head.highest_stamp() &&
-         std::ranges::none_of(head.siblings, [this](const Sibling& sibling) {
-           return sibling.type == kTypeString && sibling.dot.actor != actor_;
-         });
 }
 
 void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) {
@@ -308,13 +325,14 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) {
     }
     return;
   }
-  const bool is_foreign = !head.never_written() && (has_changed || !is_last_written_here(head));
+  const ActorId own = actor(key.name.ref());
+  const bool is_foreign = !head.never_written() && (has_changed || !is_last_written_by(own, head));
   // A reconciled key is on a majority unless it has changed since. A large collection is not
   // reconciled again even then, because only writes made without a leader can have changed it, and
   // those have no atomicity guarantee.
   const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
   key.is_unsure = is_foreign && !is_at_majority;
-  key.unobserved_set = is_foreign && head.floor.actor != actor_ ? head.floor : Dot{};
+  key.unobserved_set = is_foreign && head.floor.actor != own ? head.floor : Dot{};
 }
 
 void WorkingSet::on_key_changed(const KeyRef& name) {
@@ -374,10 +392,11 @@ bool WorkingSet::encode_effects() {
   for (const WorkingKey* key : batch_) {
     if (needs_effect(*key)) {
       changes.push_back({key->name.ref(), key->current,
-                         key->is_unsure ? std::nullopt : std::optional(key->base), actor_});
+                         key->is_unsure ? std::nullopt : std::optional(key->base),
+                         actor(key->name.ref())});
     }
   }
-  return encoder_.emplace(context_, log_.partition(), std::move(changes)).is_done();
+  return encoder_.emplace(context_, log_.group(), std::move(changes)).is_done();
 }
 
 void WorkingSet::seal(LogEntry* entry) {
@@ -397,27 +416,31 @@ void WorkingSet::seal(LogEntry* entry) {
 }
 
 bool WorkingSet::merges_early() const {
-  const auto may_try = [this](NodeId peer) {
-    const auto found = merges_.find(peer);
-    return found == merges_.end()
-               ? has_promised_(peer)
-               : !found->second.is_done && found->second.attempts < kEarlyMergeAttemptsMax;
-  };
-  return merges_missing_ != 0 && log_.distance_us() != 0 &&
-         std::ranges::any_of(context_.core.topology.others_up(log_.partition()), may_try);
+  return log_.distance_us() != 0 && std::ranges::any_of(unmerged_, [this](uint16_t partition) {
+           const auto& merges = syncs_.at(partition).merges;
+           return syncs_.at(partition).merges_missing != 0 &&
+                  std::ranges::any_of(
+                      context_.core.topology.others_up(partition), [&](NodeId peer) {
+                        const auto found = merges.find(peer);
+                        return found == merges.end()
+                                   ? has_promised_(peer)
+                                   : !found->second.is_done &&
+                                         found->second.attempts < kEarlyMergeAttemptsMax;
+                      });
+         });
 }
 
 /// Returns the peers with which to start an exchange. If replicas are distant, it returns only as
 /// many as a majority needs, so that the same differences do not cross the WAN several times.
-std::vector<NodeId> WorkingSet::next_merge_peers(Now now) {
+std::vector<NodeId> WorkingSet::next_merge_peers(PartitionSync& sync, Now now) {
   const core::Topology& topology = context_.core.topology;
   std::vector<NodeId> peers;
-  size_t wanted = merges_missing_;
-  for (const NodeId peer : topology.others_up(log_.partition())) {
+  size_t wanted = sync.merges_missing;
+  for (const NodeId peer : topology.others_up(log_.group())) {
     if (!has_promised_(peer)) {
       continue;
     }
-    const PeerMerge& merge = merges_[peer];
+    const PeerMerge& merge = sync.merges[peer];
     wanted -= merge.is_running && wanted > 0 ? 1 : 0;
     if (!merge.is_running && !merge.is_done && now.mono_us >= merge.retry_at_us) {
       peers.push_back(peer);
@@ -425,28 +448,34 @@ std::vector<NodeId> WorkingSet::next_merge_peers(Now now) {
   }
   if (log_.distance_us() != 0 && peers.size() > wanted) {
     std::ranges::sort(peers, {}, [&](NodeId peer) {
-      return std::tuple(merges_[peer].attempts, topology.distance_us(peer), peer);
+      return std::tuple(sync.merges[peer].attempts, topology.distance_us(peer), peer);
     });
     peers.resize(wanted);
   }
   return peers;
 }
 
-void WorkingSet::merge_partition(Now now) {
-  if (merges_missing_ == 0) {
+void WorkingSet::merge_partitions(Now now) {
+  if (unmerged_.empty() || now.mono_us < merge_at_us_ || !log_.are_sources_released()) {
     return;
   }
-  for (const NodeId peer : next_merge_peers(now)) {
-    PeerMerge& merge = merges_[peer];
-    merge.is_running = true;
-    merge.retry_at_us = now.mono_us + kMergeRetryUs + log_.distance_us();
-    ++merge.attempts;
-    context_.exchange(log_.partition(), peer, now, guard_([this, &merge](bool ok) {
-                        merge.is_running = false;
-                        merge.is_done = ok;
-                        merges_missing_ -= ok && merges_missing_ > 0 ? 1 : 0;
-                      }));
+  merge_at_us_ = now.mono_us + kMergePassUs;
+  for (const uint16_t partition : unmerged_) {
+    PartitionSync& sync = syncs_.at(partition);
+    for (const NodeId peer :
+         sync.merges_missing != 0 ? next_merge_peers(sync, now) : std::vector<NodeId>()) {
+      PeerMerge& merge = sync.merges[peer];
+      merge.is_running = true;
+      merge.retry_at_us = now.mono_us + kMergeRetryUs + log_.distance_us();
+      ++merge.attempts;
+      context_.exchange(partition, peer, now, guard_([&sync, &merge](bool ok) {
+                          merge.is_running = false;
+                          merge.is_done = ok;
+                          sync.merges_missing -= ok && sync.merges_missing > 0 ? 1 : 0;
+                        }));
+    }
   }
+  std::erase_if(unmerged_, [this](uint16_t one) { return syncs_.at(one).merges_missing == 0; });
 }
 
 bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matches) const {

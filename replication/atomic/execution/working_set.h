@@ -9,8 +9,8 @@
 #include "replication/atomic/execution/effect_encoder.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/execution/key_lock.h"
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 #include "replication/atomic/sites/read_durability.h"
 #include "replication/types/execution/staged_key.h"
 
@@ -68,18 +68,21 @@ class WorkingSet {
     kAtomic,  // An atomic command. The state that it reads must become as durable as its result.
   };
 
-  WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised);
+  WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised);
   WorkingSet(const WorkingSet&) = delete;
   WorkingSet& operator=(const WorkingSet&) = delete;
-  ~WorkingSet() { context_.key_checks.cancel(log_.partition()); }
+  ~WorkingSet() { context_.key_checks.cancel(this); }
 
-  ActorId actor() const { return actor_; }
+  /// Returns the writer id for a key of this group.
+  ActorId actor(const KeyRef& key) const {
+    return core::log_actor_of(context_.core.replicas.at(key.partition).actor);
+  }
   ReadDurability& read_durability() { return read_durability_; }
   /// Returns the cache entry for the key, creating it if necessary. The reference is valid until
   /// the next tick(), or for as long as the key is locked.
   WorkingKey& get(const KeyRef& key);
   /// Starts loading the key if necessary. Returns true if the key is ready or has failed to load.
-  /// Otherwise the partition is scheduled to run when the caller should try again.
+  /// Otherwise the group is scheduled to run when the caller should try again.
   [[nodiscard]] bool make_ready(WorkingKey& key, Use use, Now now);
   /// Discards the key's cached state, so that its next use reloads it. Call it after a prepared
   /// transaction's write has been applied to storage, which bypasses this cache.
@@ -107,7 +110,7 @@ class WorkingSet {
   /// Returns why a write of this size cannot be logged and stored, or kOk.
   OutcomeCode size_error(size_t bytes) const;
   /// Encodes the current batch's writes for seal(). Returns false while a background thread is
-  /// encoding large ones, and schedules the partition to run when that finishes. No request may
+  /// encoding large ones, and schedules the group to run when that finishes. No request may
   /// execute between the first call and seal().
   [[nodiscard]] bool encode_effects();
   bool is_sealing() const { return encoder_.has_value(); }
@@ -117,10 +120,10 @@ class WorkingSet {
   /// The caller must have set `entry->position`.
   void seal(LogEntry* entry);
 
-  /// Starts anti-entropy exchanges that merge the entire partition from a majority of replicas.
-  /// Until they finish, each key is reconciled separately on first use.
-  void merge_partition(Now now);
-  /// Returns true if merge_partition() should be called although no request is waiting, because
+  /// Starts anti-entropy exchanges that merge the group's partitions from a majority of replicas.
+  /// Until those of a partition finish, each of its keys is reconciled separately on first use.
+  void merge_partitions(Now now);
+  /// Returns true if merge_partitions() should be called although no request is waiting, because
   /// reconciling a key would cost a round trip to a distant replica.
   bool merges_early() const;
   /// Periodically evicts unused keys. Nothing is evicted if the cache is small relative to the
@@ -143,22 +146,32 @@ class WorkingSet {
     bool is_exchanging = false;
   };
 
+  /// What this replica may lack of one partition.
+  struct PartitionSync {
+    std::map<NodeId, PeerMerge> merges;
+    /// How many more peers it must be merged from before local storage has the data of a majority.
+    size_t merges_missing = 0;
+    /// It starts afresh whenever a node comes up, that is, when `returns` is out of date.
+    std::map<NodeId, SloppySource> sloppy_sources;
+    uint64_t returns = 0;
+  };
+
+  PartitionSync& sync_of(uint16_t partition);
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
   bool has_unapplied_effects(const WorkingKey& key) const;
-  std::vector<NodeId> next_merge_peers(Now now);
+  std::vector<NodeId> next_merge_peers(PartitionSync& sync, Now now);
   bool gather(WorkingKey& key, Now now);
-  KeyChecks::Sources sloppy_sources(Now now);
+  KeyChecks::Sources sloppy_sources(uint16_t partition, Now now);
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
   void take_loaded(WorkingKey& key, core::LocalKeyState& held);
   [[nodiscard]] bool merge_stored(WorkingKey& key);
   void note_local_writes(WorkingKey& key, const CausalContext& stored);
-  bool is_last_written_here(const State& head) const;
 
   LogContext& context_;
-  PartitionLog& log_;
+  GroupLog& log_;
   const KeyChecks::IsEligible has_promised_;
-  const ActorId actor_;
+
   ReadDurability read_durability_{context_, log_};
   std::unordered_multimap<uint64_t, WorkingKey> keys_;  // The cached keys, indexed by key hash.
   std::vector<WorkingKey*> batch_;
@@ -167,13 +180,9 @@ class WorkingSet {
   std::optional<EffectEncoder> encoder_;
   /// The SETs that bypassed the log and whose values the current batch has read.
   std::vector<Dot> observed_sets_;
-  std::map<NodeId, PeerMerge> merges_;
-  /// How many more peers the partition must be merged from before local storage has the data of a
-  /// majority.
-  size_t merges_missing_;
-  /// It starts afresh whenever a node comes up, that is, when `returns_` is out of date.
-  std::map<NodeId, SloppySource> sloppy_sources_;
-  uint64_t returns_ = 0;
+  std::unordered_map<uint16_t, PartitionSync> syncs_;
+  std::vector<uint16_t> unmerged_;  // The partitions in `syncs_` that have merges missing.
+  uint64_t merge_at_us_ = 0;
   uint64_t evict_at_us_ = 0;
   uint64_t failing_until_us_ = 0;
   CallbackGuard guard_;

@@ -9,13 +9,13 @@ namespace kindred::atomic {
 namespace {
 
 constexpr uint64_t kVoteResendUs = 60'000;
-/// The low bits of a term number encode the candidate's position in the partition's replica list.
+/// The low bits of a term number encode the candidate's position in the group's replica list.
 /// Of two simultaneous candidates, the earlier one in the list thus gets the higher term.
 constexpr Term kTermRanks = 64;
 
 }  // namespace
 
-VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, NodeId candidate,
+VoteReply answer_pre_vote(const LogContext& context, const GroupLog& log, NodeId candidate,
                           Now now) {
   VoteReply reply;
   reply.promise = log.promise();
@@ -23,7 +23,7 @@ VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, No
   reply.is_recovering = log.is_recovering();
   if (!log.is_writable()) {
     reply.status = VoteReply::Status::kUnable;
-  } else if (reply.promise.epoch == context.core.topology.epoch(log.partition()) &&
+  } else if (reply.promise.epoch == context.core.topology.epoch(log.group()) &&
              reply.promise.leader != candidate &&
              context.monitor.was_heard_recently(reply.promise.leader, now)) {
     reply.status = VoteReply::Status::kHasLeader;
@@ -31,13 +31,13 @@ VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, No
   return reply;
 }
 
-Election::Election(LogContext& context, PartitionLog& log, const FindLeader& request, Now now)
+Election::Election(LogContext& context, GroupLog& log, const FindLeader& request, Now now)
     : context_(context),
       log_(log),
       failed_term_(request.failed_term),
       latest_(log.promise()),
       began_us_(now.mono_us),
-      transfer_(context.make_token(core::IdKind::kLog, log.partition())) {
+      transfer_(context.make_token(core::IdKind::kLog, log.group())) {
   if (request.is_transfer) {
     begin_vote(now);
   } else {
@@ -47,9 +47,9 @@ Election::Election(LogContext& context, PartitionLog& log, const FindLeader& req
 
 void Election::send_requests(Now now) {
   resend_at_us_ = now.mono_us + kVoteResendUs + log_.distance_us();
-  for (const NodeId node : context_.core.topology.write_targets(log_.partition())) {
+  for (const NodeId node : context_.core.topology.write_targets(log_.group())) {
     if (!is_granted_by(node)) {
-      context_.network.send(node, log_.partition(), VoteRequest{term_, log_.entries().last()},
+      context_.network.send(node, log_.group(), VoteRequest{term_, log_.entries().last()},
                             transfer_);
     }
   }
@@ -76,7 +76,7 @@ Election::Result Election::advance(Now now) {
       now.mono_us < context_.core.large_work.extended_deadline_us(transfer_)) {
     return result;
   }
-  if (now.mono_us > context_.core.busy.timeout_start_us(log_.partition(), began_us_) +
+  if (now.mono_us > context_.core.busy.timeout_start_us(log_.group(), began_us_) +
                         2 * context_.request_timeout_us()) {
     return Result::kLost;
   }
@@ -97,7 +97,7 @@ bool Election::is_granted_by(NodeId node) const {
 }
 
 bool Election::has_majority() const {
-  return Majority(context_.core, log_.partition()).is_met([this](NodeId node) {
+  return Majority(context_.core, log_.group()).is_met([this](NodeId node) {
     return is_granted_by(node) ? support_of(true, replies_.at(node).is_recovering) : Support::kNo;
   });
 }
@@ -109,7 +109,7 @@ bool Election::awaits(NodeId node) {
 /// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
 /// can still succeed.
 bool Election::awaits_any() {
-  return std::ranges::any_of(context_.core.topology.write_targets(log_.partition()),
+  return std::ranges::any_of(context_.core.topology.write_targets(log_.group()),
                              [this](NodeId node) { return !replies_.contains(node); });
 }
 
@@ -128,7 +128,7 @@ Election::Result Election::count_pre_votes(Now now) {
     }
   }
   const bool awaits_leader = latest_.term != 0 &&
-                             latest_.epoch == context_.core.topology.epoch(log_.partition()) &&
+                             latest_.epoch == context_.core.topology.epoch(log_.group()) &&
                              awaits(latest_.leader);
   if (has_majority() && (!awaits_leader || failed_term_ >= latest_.term)) {
     begin_vote(now);
@@ -150,7 +150,7 @@ Election::Result Election::count_pre_votes(Now now) {
 }
 
 void Election::begin_vote(Now now) {
-  const std::vector<NodeId> holders = context_.core.topology.holders(log_.partition());
+  const std::vector<NodeId> holders = context_.core.topology.holders(log_.group());
   const auto rank =
       static_cast<Term>(std::ranges::find(holders, context_.core.self) - holders.begin());
   // The last entry's term exceeds the accepted term only if the stored log was damaged.
@@ -191,7 +191,7 @@ void Election::adopt_votes(Now now) {
           {term_, 0, vote.base, last, vote.base.position, vote.committed.index, vote.entries}, now);
     }
   }
-  const bool remembers = Majority(context_.core, log_.partition()).is_met([this](NodeId node) {
+  const bool remembers = Majority(context_.core, log_.group()).is_met([this](NodeId node) {
     return support_of(is_granted_by(node) && !replies_.at(node).is_recovering);
   });
   if (!remembers) {

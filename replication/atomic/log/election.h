@@ -3,12 +3,12 @@
 #include <cstdint>
 #include <map>
 
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 
 namespace kindred::atomic {
 
-/// One attempt by this replica to become a partition's leader. It starts with a pre-vote, a trial
+/// One attempt by this replica to become a group's leader. It starts with a pre-vote, a trial
 /// ballot that changes nothing and also discovers any working leader. The real vote, in a new term,
 /// follows only if a majority supports the pre-vote.
 class Election {
@@ -21,7 +21,7 @@ class Election {
     kLost,  // Another candidate interfered, or the voters did not reply in time.
   };
 
-  Election(LogContext& context, PartitionLog& log, const FindLeader& request, Now now);
+  Election(LogContext& context, GroupLog& log, const FindLeader& request, Now now);
 
   /// Records that another node could not use the leader of `term`. The election then no longer
   /// waits for a reply from that leader.
@@ -33,8 +33,8 @@ class Election {
 
   bool is_pre_vote() const { return term_ == 0; }
   const FindLeaderReply& found() const { return found_; }
-  /// Returns the leader of the last term before this election, or 0 if there was none.
-  NodeId predecessor() const { return latest_.leader; }
+  /// Returns the last term before this election and its leader, or zeros if there was none.
+  const TermPromise& predecessor() const { return latest_; }
 
  private:
   Result count_pre_votes(Now now);
@@ -49,7 +49,7 @@ class Election {
   void adopt_votes(Now now);
 
   LogContext& context_;
-  PartitionLog& log_;
+  GroupLog& log_;
   Term failed_term_;
   /// The latest term, with its leader, that any voter had accepted before this election.
   TermPromise latest_;
@@ -63,7 +63,7 @@ class Election {
 
 /// Returns this replica's reply to a pre-vote (trial ballot) request from `candidate`. The caller
 /// must handle the case that this replica is itself the leader.
-VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, NodeId candidate,
+VoteReply answer_pre_vote(const LogContext& context, const GroupLog& log, NodeId candidate,
                           Now now);
 
 }  // namespace kindred::atomic

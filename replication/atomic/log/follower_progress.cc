@@ -18,17 +18,17 @@ constexpr uint64_t kTransferRetryUs = 500'000;
 
 }  // namespace
 
-FollowerProgress::FollowerProgress(LogContext& context, PartitionLog& log)
+FollowerProgress::FollowerProgress(LogContext& context, GroupLog& log)
     : context_(context),
       log_(log),
       inherited_(log.entries().last()),
-      transfer_(context.make_token(core::IdKind::kLog, log.partition())) {
+      transfer_(context.make_token(core::IdKind::kLog, log.group())) {
   // If the entries from earlier terms are large, assume that the followers have them. They are then
   // sent only to a follower that reports them missing.
   const LogIndex sent = log.entries().bytes() >= kLargeValueBytes ? inherited_.index
                                                                   : log.entries().committed().index;
   bool is_preferred = true;
-  for (const NodeId node : context.core.topology.holders(log.partition())) {
+  for (const NodeId node : context.core.topology.holders(log.group())) {
     if (node == context.core.self) {
       is_preferred = false;
     } else {
@@ -144,11 +144,13 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       targets.push_back(one.node);
     }
   }
+  std::vector<SharedEntry> unsent = entries.entries_after(previous);
+  std::vector<PartitionRounds> rounds = log_.rounds_for(unsent);
   context_.network.send(
-      {targets.data(), targets.size()}, log_.partition(),
+      {targets.data(), targets.size()}, log_.group(),
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
-                    entries.position_of(previous), follower.announced,
-                    entries.entries_after(previous), log_.can_execute()},
+                    entries.position_of(previous), follower.announced, std::move(unsent),
+                    log_.can_execute(), log_.release() != nullptr, std::move(rounds)},
       transfer_, now);
 }
 
@@ -162,7 +164,7 @@ bool FollowerProgress::majority(bool holds_here, Predicate holds, uint8_t at_lea
     return follower == nullptr ? Support::kNo
                                : support_of(holds(*follower), follower->known.is_recovering);
   };
-  return Majority(context_.core, log_.partition()).is_met(support, at_least);
+  return Majority(context_.core, log_.group()).is_met(support, at_least);
 }
 
 bool FollowerProgress::is_stored(LogIndex index, uint8_t at_least, bool is_synced) const {

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 
 namespace kindred::atomic {
 
@@ -13,7 +13,7 @@ namespace kindred::atomic {
 class FollowerProgress {
  public:
   /// Construct this before the new leader appends its first entry to `log`.
-  FollowerProgress(LogContext& context, PartitionLog& log);
+  FollowerProgress(LogContext& context, GroupLog& log);
 
   /// The index of the first entry of this term.
   LogIndex term_start() const { return inherited_.index + 1; }
@@ -50,7 +50,7 @@ class FollowerProgress {
  private:
   struct Follower {
     NodeId node = 0;
-    /// True if the follower precedes this node in the partition's replica list, and so should lead.
+    /// True if the follower precedes this node in the group's replica list, and so should lead.
     bool is_preferred = false;
     AppendReply known = {};
     LogIndex sent = 0;
@@ -75,7 +75,7 @@ class FollowerProgress {
   void send_to(Follower& follower, bool is_probe, Now now);
 
   LogContext& context_;
-  PartitionLog& log_;
+  GroupLog& log_;
   const LogPosition inherited_;
   const MessageId transfer_;
   std::vector<Follower> followers_;  // The other replicas, most preferred leader first.

@@ -38,8 +38,7 @@ void LogApplier::run(NodeId leader, Now now) {
   leader_ = leader;
   const core::ShardCore& core = context_.core;
   while (started_ < items_.size() && !is_loading_ && now.mono_us >= retry_at_us_ &&
-         core.storage.accepts_writes() && core.replicas.at(partition_).knows_round &&
-         !must_wait(items_[started_])) {
+         core.storage.accepts_writes() && !must_wait(items_[started_])) {
     load_next(now);
   }
   for (; applied_ > 0 && items_.front().pending_stores == 0; --applied_, --started_) {
@@ -56,7 +55,7 @@ void LogApplier::report_progress(Now now) {
   for (const KeyEffect& effect : items_[applied_].entry->effects) {
     if (core.updates.is_busy(effect.key.ref()) &&
         now.mono_us < core.large_work.extended_deadline_us(effect.key.hash())) {
-      core.large.note_progress(log_progress_id(core.topology.partitions().first_layer(partition_)));
+      core.large.note_progress(log_progress_id(core.topology.partitions().first_layer(group_)));
       if (effect.versions > pages::kEventLoopWorkMax) {
         core.large.note_progress(kVeryLargeProgressId);
       }
@@ -80,7 +79,7 @@ void LogApplier::on_progress(bool ok, Now now) {
   while (applied_ < started_ && items_[applied_].deferred_updates == 0) {
     ++applied_;
   }
-  context_.wake(partition_);
+  context_.wake(group_);
 }
 
 void LogApplier::load_next(Now now) {
@@ -89,6 +88,11 @@ void LogApplier::load_next(Now now) {
       std::span(items_[started_].entry->effects).subspan(items_[started_].started_effects);
   for (const KeyEffect& effect : rest.first(std::min(rest.size(), kSliceEffectsMax))) {
     keys.push_back(context_.core.topology.with_partition(effect.key.ref()));
+    if (const core::LocalReplica& copy = context_.core.replicas.at(keys.back().partition);
+        copy.is_assigned() && !copy.knows_round) {
+      retry_at_us_ = now.mono_us + 1;  // The replica accepts no data yet.
+      return;
+    }
   }
   is_loading_ = true;
   const auto then = [this](LoadStatus status, core::KeyLoads::Keys loaded,
@@ -102,7 +106,7 @@ void LogApplier::load_next(Now now) {
     } else if (ok) {
       retry_at_us_ = later.mono_us + 1;
       context_.core.large.note_progress(
-          log_progress_id(context_.core.topology.partitions().first_layer(partition_)));
+          log_progress_id(context_.core.topology.partitions().first_layer(group_)));
     }
     on_progress(ok, later);
   };
@@ -124,7 +128,7 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
         is_stored(context_.core.ports, effect, keys[i], held[i].state)) {
       continue;  // Applying the effect again, as after a restart, could need a damaged page.
     }
-    const StoreToken token = context_.make_token(core::IdKind::kLogApply, partition_);
+    const StoreToken token = context_.make_token(core::IdKind::kLogApply, group_);
     const std::optional<core::Updated> updated =
         store_effect(effect, keys[i], held[i], options_for(item, keys[i].hash, token), now);
     if (!updated) {

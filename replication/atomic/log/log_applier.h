@@ -10,12 +10,12 @@
 
 namespace kindred::atomic {
 
-/// Applies a partition's committed log entries to local storage, in order for each key. Updates
+/// Applies a group's committed log entries to local storage, in order for each key. Updates
 /// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
 /// its writes are durable, and is applied again if one fails.
 class LogApplier {
  public:
-  LogApplier(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
+  LogApplier(LogContext& context, uint16_t group) : context_(context), group_(group) {}
 
   void push(SharedEntry entry);
   /// Applies as many entries as possible without blocking. If a key has missed earlier entries, the
@@ -71,7 +71,7 @@ class LogApplier {
   void start_over();
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   std::deque<Item> items_;
   /// The number of entries at the front of `items_` whose writes have been submitted to storage.
   size_t applied_ = 0;

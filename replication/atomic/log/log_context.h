@@ -17,6 +17,7 @@
 
 namespace kindred::atomic {
 
+class GroupLog;
 class KeyChecks;
 class LeaderLocator;
 class StepRouter;
@@ -24,12 +25,12 @@ class StringSplitter;
 class VersionQueries;
 class VersionWaits;
 
-/// Runs one anti-entropy exchange with a peer and reports whether it succeeded. The callback may be
-/// empty, and may run within the call.
+/// Runs anti-entropy on a partition with a peer and reports whether it succeeded. The callback may
+/// be empty, and may run within the call.
 using ExchangePartition =
     std::function<void(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)>)>;
 
-/// The parts of a shard that the logs of all its partitions share. They outlive the logs.
+/// The parts of a shard that the logs of all its groups share. They outlive the logs.
 struct LogContext {
   core::ShardCore& core;
   core::KeyLoads& loads;
@@ -44,25 +45,26 @@ struct LogContext {
   VersionQueries& version_queries;
   VersionWaits& version_waits;
   ExchangePartition exchange;
-  /// The partitions that have work to do at the end of this event loop iteration. The list may
+  /// Returns this replica's log of a group, or null if it has none.
+  std::function<const GroupLog*(uint16_t group)> find_log;
+  /// The groups that have work to do at the end of this event loop iteration. The list may
   /// contain duplicates.
   std::vector<uint16_t> runnable = {};
   uint32_t last_token = 0;
   /// Set while a backup keeps the leaders from starting procedures.
   std::optional<ProcedurePause> pause = std::nullopt;
 
-  void wake(uint16_t partition) {
-    if (runnable.empty() || runnable.back() != partition) {
-      runnable.push_back(partition);
+  void wake(uint16_t group) {
+    if (runnable.empty() || runnable.back() != group) {
+      runnable.push_back(group);
     }
   }
-  /// Returns a new id for a storage write or a message transfer. partition_of() extracts the
-  /// partition from it.
-  uint64_t make_token(core::IdKind kind, uint16_t partition) {
-    return core::counted_id(core.config.shard_index, kind,
-                            uint64_t{partition} << 32 | ++last_token);
+  /// Returns a new id for a storage write or a message transfer. group_of() extracts the
+  /// group from it.
+  uint64_t make_token(core::IdKind kind, uint16_t group) {
+    return core::counted_id(core.config.shard_index, kind, uint64_t{group} << 32 | ++last_token);
   }
-  static uint16_t partition_of(uint64_t token) { return static_cast<uint16_t>(token >> 32); }
+  static uint16_t group_of(uint64_t token) { return static_cast<uint16_t>(token >> 32); }
 
   uint64_t request_timeout_us() const { return core.topology.request_timeout_us(); }
   Durability durability_of(const LogEntry& entry) const {

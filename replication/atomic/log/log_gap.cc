@@ -38,32 +38,47 @@ bool LogGap::verify(const KeyRef& key, const std::shared_ptr<Check>& check, Now 
     check->start_at_us = UINT64_MAX;
     const auto then = [this, check](bool ok, Now later) {
       *check = {ok, later.mono_us + kGapCheckRetryUs};
-      context_.wake(partition_);
+      context_.wake(group_);
     };
     context_.key_checks.start(
-        context_.core.topology.with_partition(key), [](NodeId) { return true; }, guard_(then), now);
+        this, context_.core.topology.with_partition(key), [](NodeId) { return true; }, guard_(then),
+        now);
   }
   return !is_open() || check->is_done;
 }
 
 void LogGap::synchronise(NodeId leader, Now now) {
-  if (now.mono_us < exchange_at_us_) {
+  if (running_ != 0 || now.mono_us < exchange_at_us_) {
+    return;
+  }
+  if (std::exchange(has_round_failed_, false)) {
+    ++failed_rounds_;
+    exchange_at_us_ = now.mono_us + kGapExchangeRetryUs;
     return;
   }
   const core::ShardCore& core = context_.core;
-  // The skipped entries may have keys that now belong to a partition that was split from this one.
-  for (uint32_t layered = partition_; layered < core.replicas.size();
-       layered += core.topology.partitions().slot_partitions()) {
-    const auto partition = static_cast<uint16_t>(layered);
-    const auto peers = std::ranges::count(merged_, partition, &std::pair<uint16_t, NodeId>::first);
-    if (core.replicas.serves(partition) &&
-        1 + static_cast<size_t>(peers) < majority_size(core, partition)) {
-      return exchange(partition, leader, now);
+  bool is_complete = true;
+  for (uint32_t p = 0; p < core.replicas.size(); ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    // The skipped entries may have keys of partitions that are leaving this group.
+    if (!core.topology.log_groups().may_write(group_, partition) ||
+        !core.replicas.serves(partition)) {
+      continue;
+    }
+    const auto peers = std::distance(merged_.lower_bound({partition, 0}),
+                                     merged_.upper_bound({partition, ~NodeId{0}}));
+    if (1 + static_cast<size_t>(peers) < majority_size(core, partition)) {
+      is_complete = false;
+      exchange(partition, leader, now);
     }
   }
-  restore({});
-  merged_.clear();
-  failures_ = 0;
+  if (is_complete) {
+    restore({});
+    merged_.clear();
+    failed_rounds_ = 0;
+  } else if (running_ == 0) {
+    exchange_at_us_ = now.mono_us + kGapCheckRetryUs;
+  }
 }
 
 void LogGap::exchange(uint16_t partition, NodeId leader, Now now) {
@@ -75,16 +90,17 @@ void LogGap::exchange(uint16_t partition, NodeId leader, Now now) {
   }
   std::stable_partition(peers.begin(), peers.end(),
                         [leader](NodeId peer) { return peer == leader; });
-  const NodeId peer = peers[failures_ % peers.size()];
-  const auto then = [this, partition, peer, opening = openings_, now](bool ok) {
-    exchange_at_us_ = ok ? 0 : now.mono_us + kGapExchangeRetryUs;
-    failures_ += ok ? 0 : 1;
+  const NodeId peer = peers[failed_rounds_ % peers.size()];
+  const auto then = [this, partition, peer, opening = openings_](bool ok) {
+    has_round_failed_ = has_round_failed_ || !ok;
     if (ok && opening == openings_) {
       merged_.emplace(partition, peer);
     }
-    context_.wake(partition_);
+    if (--running_ == 0) {
+      context_.wake(group_);
+    }
   };
-  exchange_at_us_ = UINT64_MAX;
+  ++running_;
   context_.exchange(partition, peer, now, guard_(then));
 }
 

@@ -26,7 +26,7 @@ class LogGap {
     uint64_t start_at_us = 0;
   };
 
-  LogGap(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
+  LogGap(LogContext& context, uint16_t group) : context_(context), group_(group) {}
 
   const GapMark& mark() const { return mark_; }
   bool is_open() const { return mark_ != GapMark{}; }
@@ -41,20 +41,22 @@ class LogGap {
   /// Reconciles a key with a majority, and returns true once that is done or no longer needed. The
   /// log must be committed up to the mark's end.
   [[nodiscard]] bool verify(const KeyRef& key, const std::shared_ptr<Check>& check, Now now);
-  /// Starts the next anti-entropy exchange, preferably with `leader`, or removes the mark if no
-  /// more are needed. The log must be committed up to the mark's end.
+  /// Starts the next round of anti-entropy, preferably with `leader`, or removes the mark if no
+  /// more rounds are needed. The log must be committed up to the mark's end.
   void synchronise(NodeId leader, Now now);
 
  private:
   void exchange(uint16_t partition, NodeId leader, Now now);
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   GapMark mark_;
   std::bitset<4096> suspects_;  // Indexed by key hash. A collision costs one needless check.
   std::set<std::pair<uint16_t, NodeId>> merged_;  // The partition and peer of each exchange.
   uint64_t openings_ = 0;
-  uint32_t failures_ = 0;
+  uint32_t failed_rounds_ = 0;
+  size_t running_ = 0;  // The exchanges of the current round that have not ended.
+  bool has_round_failed_ = false;
   uint64_t exchange_at_us_ = 0;
   CallbackGuard guard_;
 };

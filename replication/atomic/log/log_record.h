@@ -19,11 +19,11 @@ struct GapMark {
   friend bool operator==(const GapMark&, const GapMark&) = default;
 };
 
-/// One stored record of a partition's log (docs/design/formats.md). Every record includes the
+/// One stored record of a group's log (docs/design/formats.md). Every record includes the
 /// replica's current vote (`promise`) and the log's truncation point (`base`), so that appending an
 /// entry takes only one write.
 struct LogRecord {
-  /// A number that increases with each record that the replica writes for the partition.
+  /// A number that increases with each record that the replica writes for the group.
   uint64_t serial = 0;
   TermPromise promise;
   LogBase base;

@@ -26,7 +26,7 @@ void LogReplica::resign() {
     running->resign();
   }
   if (leader_) {
-    context_.locator.invalidate(log_.partition(), log_.promise().term);
+    context_.locator.invalidate(log_.group(), log_.promise().term);
   }
   leader_.reset();
   election_.reset();
@@ -34,15 +34,15 @@ void LogReplica::resign() {
 
 void LogReplica::check_role(Now now) {
   const core::ShardCore& core = context_.core;
-  if ((leader_ && !leader_->can_continue(now)) ||
+  if (log_.drop_unclean_entries() || (leader_ && !leader_->can_continue(now)) ||
       (election_ &&
-       (election_epoch_ != core.topology.epoch(log_.partition()) || !log_.is_writable()))) {
+       (election_epoch_ != core.topology.epoch(log_.group()) || !log_.is_writable()))) {
     resign();
   }
 }
 
 void LogReplica::follow_term(Term term, NodeId leader) {
-  if (log_.promise() != TermPromise{term, leader, context_.core.topology.epoch(log_.partition())}) {
+  if (log_.promise() != TermPromise{term, leader, context_.core.topology.epoch(log_.group())}) {
     resign();
     log_.make_promise(term, leader);
     following_ = {};
@@ -63,7 +63,7 @@ FindLeaderReply LogReplica::own_leadership() const {
 void LogReplica::answer_leader_requesters(FindLeaderReply reply) {
   reply.committed = log_.entries().committed();
   for (const NodeId requester : std::exchange(leader_requesters_, {})) {
-    context_.network.send(requester, log_.partition(), reply);
+    context_.network.send(requester, log_.group(), reply);
   }
 }
 
@@ -89,7 +89,7 @@ void LogReplica::on_find_leader(NodeId from, const FindLeader& request, Now now)
   if (election_) {
     election_->note_failed(request.failed_term);
   } else if (now.mono_us >= backoff_until_us_ || request.is_transfer) {
-    election_epoch_ = context_.core.topology.epoch(log_.partition());
+    election_epoch_ = context_.core.topology.epoch(log_.group());
     election_ = std::make_unique<Election>(context_, log_, request, now);
   }
 }
@@ -103,7 +103,7 @@ void LogReplica::run_election(Now now) {
   if (result == Election::Result::kWon) {
     leader_ = std::make_unique<Leader>(context_, log_, election->predecessor(), now);
     if (leader_->executor() != nullptr) {
-      context_.locator.learn(log_.partition(), log_.promise().term, context_.core.self, 0);
+      context_.locator.learn(log_.group(), log_.promise().term, context_.core.self, 0);
     }
     answer_leader_requesters(own_leadership());
   } else if (result == Election::Result::kLeaderFound) {
@@ -121,12 +121,11 @@ void LogReplica::run_election(Now now) {
 /// would keep deposing each other. Returns true while the reply may still arrive.
 bool LogReplica::probe_leader(NodeId candidate, Now now) {
   const TermPromise& promise = log_.promise();
-  if (promise.epoch != context_.core.topology.epoch(log_.partition()) ||
-      promise.leader == candidate || promise.leader == context_.core.self ||
-      !context_.monitor.is_reachable(promise.leader)) {
+  if (promise.epoch != context_.core.topology.epoch(log_.group()) || promise.leader == candidate ||
+      promise.leader == context_.core.self || !context_.monitor.is_reachable(promise.leader)) {
     return false;
   }
-  context_.network.send(promise.leader, log_.partition(), Heartbeat{});
+  context_.network.send(promise.leader, log_.group(), Heartbeat{});
   if (context_.monitor.was_heard_recently(promise.leader, now)) {
     probed_us_ = 0;
   } else if (probed_us_ == 0 ||
@@ -141,7 +140,7 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
                                  Now now) {
   VoteReply reply = answer_pre_vote(context_, log_, from, now);
   reply.term = request.term;
-  const TermPromise asked{request.term, from, context_.core.topology.epoch(log_.partition())};
+  const TermPromise asked{request.term, from, context_.core.topology.epoch(log_.group())};
   if (request.term == 0) {
     if (election_ && !election_->is_pre_vote() && log_.is_suitable_leader()) {
       return;  // Do not reply during this replica's own election. The sender will ask again.
@@ -166,7 +165,7 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
     contact_us_ = now.mono_us;
     return;
   }
-  context_.network.send(from, log_.partition(), std::move(reply));
+  context_.network.send(from, log_.group(), std::move(reply));
 }
 
 void LogReplica::send_vote() {
@@ -181,11 +180,12 @@ void LogReplica::send_vote() {
   vote.base = entries.base();
   if (entries.last() > owed.candidate_last) {
     vote.entries = entries.entries_after(vote.base.position.index);
+    vote.rounds = log_.rounds_for(vote.entries);
   }
   vote.horizon = log_.history().horizon();
   vote.replies = log_.history().replies();
   vote.observed_sets = log_.history().observed_sets();
-  context_.network.send(log_.promise().leader, log_.partition(), std::move(vote), owed.transfer);
+  context_.network.send(log_.promise().leader, log_.group(), std::move(vote), owed.transfer);
 }
 
 void LogReplica::on_vote_reply(NodeId from, const VoteReply& reply, Now now) {
@@ -197,7 +197,7 @@ void LogReplica::on_vote_reply(NodeId from, const VoteReply& reply, Now now) {
 void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   if (request.term < log_.promise().term) {
     return context_.network.send(
-        from, log_.partition(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
+        from, log_.group(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
   }
   if (request.term == 0 || !is_chain(request.previous, request.entries, request.term) ||
       request.base.position.index > request.previous.index ||
@@ -213,7 +213,7 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
     received = log_.follow(request, now);
     following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
   } else {
-    if (context_.core.replicas.at(log_.partition()).missed_round == 0) {
+    if (!log_.is_being_emptied()) {
       // The replica cannot store new entries, but it still takes the commit index, because reads
       // may be waiting for it.
       AppendRequest decisions = request;
@@ -224,8 +224,11 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   }
   following_.received = std::max(following_.received, received.value_or(0));
   following_.owes_reply = following_.owes_reply || request.probe != 0 || !received;
+  if (request.has_released) {
+    log_.note_release(request.base, now);
+  }
   if (request.can_execute) {
-    context_.locator.learn(log_.partition(), request.term, from, 0);
+    context_.locator.learn(log_.group(), request.term, from, 0);
     answer_leader_requesters(
         {FindLeaderReply::Status::kFound, request.term, from, context_.core.self, {}});
   }
@@ -241,7 +244,7 @@ void LogReplica::send_progress() {
   }
   following_.reported = stored;
   context_.network.send(
-      log_.promise().leader, log_.partition(),
+      log_.promise().leader, log_.group(),
       AppendReply{log_.promise().term, following_.status, log_.is_recovering(),
                   log_.is_suitable_leader(), core.config.engine_can_sync, following_.probe,
                   following_.received, stored, std::min(log_.durably_applied(), stored),
@@ -283,83 +286,114 @@ void LogReplica::run(Now now) {
   log_.close_gap(now);
   log_.save();
   if (log_.promise().leader != context_.core.self &&
-      log_.promise().epoch == context_.core.topology.epoch(log_.partition())) {
+      log_.promise().epoch == context_.core.topology.epoch(log_.group())) {
     if (owed_vote_ && log_.is_promise_durable()) {
       send_vote();
     }
     send_progress();
   }
   if (log_.has_waiters()) {
-    log_.release_waiters(context_.locator.is_leaderless(log_.partition(), now), now);
+    log_.release_waiters(context_.locator.is_leaderless(log_.group(), now), now);
   }
 }
 
-/// Checks that the partition still has a leader, and triggers an election if not. Otherwise
+/// Checks that the group still has a leader, and triggers an election if not. Otherwise
 /// leftover log entries would block reads, tombstone cleanup and bootstraps forever.
 void LogReplica::watch_leader(Now now) {
   if (log_.entries().has_uncommitted() || log_.has_waiters()) {
-    context_.locator.route(log_.partition(), now);
+    context_.locator.route(log_.group(), now);
   }
   if (now.mono_us > contact_us_ + 2 * log_.distance_us() +
                         (log_.has_waiters() ? kAwaitedEntryQuietUs : kLeftoverEntryQuietUs)) {
     contact_us_ = now.mono_us;
-    context_.locator.verify(log_.partition(), now);
+    context_.locator.verify(log_.group(), now);
+  }
+}
+
+/// Returns true until the group's sources have released its partitions, and then until this replica
+/// has made a promise in the epoch that ended the transfer. A restart would otherwise open a gap.
+bool LogReplica::awaits_transfer() const {
+  return context_.core.topology.is_served_here(log_.group()) &&
+         (!log_.are_sources_released() ||
+          core::Topology::number_of(log_.promise().epoch) < log_.config().adopted);
+}
+
+/// Makes sure that the logs of a transfer have leaders, and that those contact this replica.
+void LogReplica::watch_transfer(Now now) {
+  if (log_.are_sources_released()) {
+    return context_.locator.verify(log_.group(), now);
+  }
+  for (const uint16_t source : log_.config().sources) {
+    if (const GroupLog* log = context_.find_log(source);
+        log == nullptr || log->release() == nullptr) {
+      context_.locator.verify(source, now);
+    }
   }
 }
 
 void LogReplica::tick(Now now) {
   log_.watch_disk(now);
+  log_.watch_release(now);
+  if (awaits_transfer()) {
+    watch_transfer(now);
+  }
   if (leader_) {
     leader_->tick(now);
   } else if ((!log_.entries().empty() || log_.awaits_gap_end()) &&
-             is_majority_up(context_.core, log_.partition())) {
+             is_majority_up(context_.core, log_.group())) {
     watch_leader(now);
   }
 }
 
 bool LogReplica::is_idle() const {
-  return log_.is_idle() && !election_ && (!leader_ || leader_->is_idle());
+  return log_.is_idle() && !election_ && !awaits_transfer() && (!leader_ || leader_->is_idle());
 }
 
 bool LogReplica::is_busy() const {
-  return election_ || owed_vote_ || log_.has_waiters() ||
+  return election_ || owed_vote_ || awaits_transfer() || log_.has_waiters() ||
          log_.applied() < log_.entries().last().index || (leader_ && leader_->is_busy());
 }
 
 bool LogReplica::is_settled() const {
   const TermPromise& promise = log_.promise();
-  return promise.term == 0 || (promise.epoch == context_.core.topology.epoch(log_.partition()) &&
+  return promise.term == 0 || (promise.epoch == context_.core.topology.epoch(log_.group()) &&
                                log_.entries().committed().term == promise.term);
 }
 
-core::PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
+core::GroupLogs::Pending LogReplica::pending(uint16_t partition, const KeyRef* key) const {
   // At the leader, a read of one key need not wait for uncommitted entries, because this leader has
   // not acknowledged them to any client. If a newer leader has committed them, a majority of other
   // replicas has them, and every quorum read includes one of those.
   const LogIndex limit = leader_ && leader_->is_established() && key != nullptr
                              ? log_.entries().committed().index
                              : UINT64_MAX;
+  const auto writes = [&](std::span<const KeyEffect> effects) {
+    const auto is_in_partition = [&](const KeyEffect& effect) {
+      return context_.core.topology.with_partition(effect.key.ref()).partition == partition;
+    };
+    return key != nullptr ? find_effect(effects, *key) != nullptr
+                          : std::ranges::any_of(effects, is_in_partition);
+  };
   LogIndex through = 0;
   log_.for_each_unapplied([&](const LogEntry& entry) {
-    if (entry.position.index <= limit &&
-        (key != nullptr ? find_effect(entry.effects, *key) != nullptr : !entry.effects.empty())) {
+    if (entry.position.index <= limit && writes(entry.effects)) {
       through = entry.position.index;
     }
   });
-  bool is_prepared = key != nullptr && log_.is_suspect(*key);
-  log_.for_each_prepared([&](const PrepareRecord& record) {
-    is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
-  });
-  return {log_.partition(), through, is_prepared, key != nullptr ? *key : KeyRef{}};
+  bool is_prepared = key != nullptr ? log_.is_suspect(*key) : log_.may_lack_stored_writes();
+  log_.for_each_prepared(
+      [&](const PrepareRecord& record) { is_prepared = is_prepared || writes(record.effects); });
+  return {log_.group(), through, is_prepared, key != nullptr ? *key : KeyRef{}};
 }
 
 bool LogReplica::acks_as_leader() const {
-  return leader_ && leader_->executor() != nullptr && leader_->is_established();
+  return leader_ && leader_->executor() != nullptr && leader_->is_established() &&
+         log_.are_sources_released();
 }
 
 void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
   const Executor* running = leader_ ? leader_->executor() : nullptr;
-  if (key.partition == log_.partition()) {
+  if (context_.core.topology.log_group(key.partition) == log_.group()) {
     ack->term = log_.promise().term;
     ack->is_leader = acks_as_leader();
   }

@@ -7,18 +7,17 @@
 
 #include "replication/atomic/execution/leader.h"
 #include "replication/atomic/log/election.h"
+#include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/log/partition_log.h"
 
 namespace kindred::atomic {
 
-/// This node's member of one partition's consensus group. It acts as a voter and follower, and owns
+/// This node's member of one group's consensus group. It acts as a voter and follower, and owns
 /// an Election while it is a candidate or a Leader while it leads. The caller must filter out
 /// messages from other epochs (configuration versions).
 class LogReplica {
  public:
-  LogReplica(LogContext& context, uint16_t partition)
-      : context_(context), log_(context, partition) {}
+  LogReplica(LogContext& context, uint16_t group) : context_(context), log_(context, group) {}
 
   void on_find_leader(NodeId from, const FindLeader& request, Now now);
   void on_vote_request(NodeId from, MessageId transfer, const VoteRequest& request, Now now);
@@ -42,20 +41,20 @@ class LogReplica {
   bool is_busy() const;
 
   /// Returns the unapplied entries and prepared transactions that a read of `key` must wait for. A
-  /// null `key` means the entire partition.
-  core::PartitionLogs::Pending pending(const KeyRef* key) const;
+  /// null `key` means all of `partition`.
+  core::GroupLogs::Pending pending(uint16_t partition, const KeyRef* key) const;
   /// Adds this replica's term, its role and the key's highest pending version to the
   /// acknowledgement of a write that bypassed the log.
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
   /// Returns true if this replica may acknowledge writes that bypass the log, such as SET, as the
-  /// partition's leader.
+  /// group's leader.
   bool acks_as_leader() const;
-  /// Returns true if the latest term began in the partition's current configuration and has
+  /// Returns true if the latest term began in the group's current configuration and has
   /// committed an entry, or if there has never been an election.
   bool is_settled() const;
 
-  PartitionLog& log() { return log_; }
-  const PartitionLog& log() const { return log_; }
+  GroupLog& log() { return log_; }
+  const GroupLog& log() const { return log_; }
   Leader* leader() { return leader_.get(); }
   Executor* executor() { return leader_ ? leader_->executor() : nullptr; }
 
@@ -83,9 +82,11 @@ class LogReplica {
   void send_vote();
   void send_progress();
   void watch_leader(Now now);
+  bool awaits_transfer() const;
+  void watch_transfer(Now now);
 
   LogContext& context_;
-  PartitionLog log_;
+  GroupLog log_;
   std::unique_ptr<Election> election_;
   std::unique_ptr<Leader> leader_;
   std::vector<NodeId> leader_requesters_;  // The nodes that are waiting for a reply to FindLeader.

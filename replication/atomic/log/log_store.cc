@@ -7,8 +7,8 @@ namespace kindred::atomic {
 
 KeyRef LogStore::key_of(uint32_t slot) const {
   const KeyPartitions& partitions = context_.core.topology.partitions();
-  const uint64_t layer = partition_ / partitions.slot_partitions();
-  return KeyRef::log_record(partition_, partitions, layer << 32 | slot);
+  const uint64_t layer = group_ / partitions.slot_partitions();
+  return KeyRef::log_record(group_, partitions, layer << 32 | slot);
 }
 
 ReplicatedLog LogStore::restore(uint32_t slot, LogRecord record) {
@@ -88,7 +88,7 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const 
 bool LogStore::write(uint32_t slot, const LogRecord& record) {
   core::ShardCore& core = context_.core;
   written_ = {record.serial, record.promise, record.base, nullptr, record.gap};
-  const StoreToken token = context_.make_token(core::IdKind::kLog, partition_);
+  const StoreToken token = context_.make_token(core::IdKind::kLog, group_);
   const Durability durability =
       record.entry != nullptr ? context_.durability_of(*record.entry) : core.config.durability;
   const StoreStatus status =

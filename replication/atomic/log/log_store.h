@@ -11,12 +11,12 @@
 
 namespace kindred::atomic {
 
-/// Persists a partition's log entries and the replica's vote in the storage engine. Each entry is
+/// Persists a group's log entries and the replica's vote in the storage engine. Each entry is
 /// stored under a numbered key, called a slot (unrelated to hash slots). Slots are reused, so a
 /// busy log overwrites a few records and leaves no tombstones in the engine.
 class LogStore {
  public:
-  LogStore(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
+  LogStore(LogContext& context, uint16_t group) : context_(context), group_(group) {}
 
   /// Adds a record that was found in storage at startup. Returns the log rebuilt from all records
   /// added so far.
@@ -24,7 +24,7 @@ class LogStore {
   /// Starts writing whatever is not stored yet, and retries failed writes.
   void save(const ReplicatedLog& log, const TermPromise& promise, const GapMark& gap);
   void on_stored(StoreToken token, bool ok);
-  /// Removes all records, because this node no longer holds the partition.
+  /// Removes all records, because this node no longer holds the group.
   void erase_all();
 
   const TermPromise& durable_promise() const { return durable_.promise; }
@@ -60,7 +60,7 @@ class LogStore {
   KeyRef key_of(uint32_t slot) const;
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   /// The entries after the last durable truncation point, in log order.
   std::deque<StoredEntry> entries_;
   std::map<StoreToken, LogRecord> writes_;

@@ -2,21 +2,21 @@
 
 namespace kindred::atomic {
 
-Majority::Majority(const core::ShardCore& core, uint16_t partition)
-    : old_(core.topology.cluster().ring.owners(partition)),
-      replicas_(core.topology.cluster().replicas_for_quorum(partition)) {
-  if (core.topology.is_moving(partition)) {
-    const auto& arriving = core.topology.cluster().find_move(partition)->new_replicas;
+Majority::Majority(const core::ShardCore& core, uint16_t group)
+    : old_(core.topology.cluster().ring.owners(group)),
+      replicas_(core.topology.cluster().replicas_for_quorum(group)) {
+  if (core.topology.is_moving(group)) {
+    const auto& arriving = core.topology.cluster().find_move(group)->new_replicas;
     new_ = {arriving.data(), arriving.size()};
   }
 }
 
-bool is_majority_up(const core::ShardCore& core, uint16_t partition) {
-  if (!core.topology.is_moving(partition) &&
-      core.topology.replicas_up(partition) == core.topology.replica_count_of(partition)) {
-    return core.topology.replica_count_of(partition) > 0;
+bool is_majority_up(const core::ShardCore& core, uint16_t group) {
+  if (!core.topology.is_moving(group) &&
+      core.topology.replicas_up(group) == core.topology.replica_count_of(group)) {
+    return core.topology.replica_count_of(group) > 0;
   }
-  return Majority(core, partition).is_met([&](NodeId node) {
+  return Majority(core, group).is_met([&](NodeId node) {
     return support_of(core.topology.is_up(node));
   });
 }

@@ -22,18 +22,18 @@ inline Support support_of(bool agrees, bool is_recovering = false) {
   return is_recovering ? Support::kRecovering : Support::kYes;
 }
 
-/// Decides whether a set of replicas is a majority for a partition's log. It points into the
+/// Decides whether a set of replicas is a majority for a group's log. It points into the
 /// current cluster configuration, so it must not be kept after the current call into the shard
 /// returns.
 class Majority {
  public:
-  Majority(const core::ShardCore& core, uint16_t partition);
+  Majority(const core::ShardCore& core, uint16_t group);
 
   /// Returns how many of `list_length` replicas form a majority.
   size_t size_for(size_t list_length) const { return core::log_majority(replicas_, list_length); }
 
   /// Returns true if the replicas that agree form a majority and number at least `at_least`. While
-  /// the partition moves, this must hold for both its old and its new replicas. `support` maps a
+  /// the group moves, this must hold for both its old and its new replicas. `support` maps a
   /// NodeId to a Support.
   template <typename SupportOf>
   bool is_met(SupportOf support, size_t at_least = 0) const {
@@ -57,17 +57,17 @@ class Majority {
   }
 
   std::span<const NodeId> old_;
-  /// The replicas after the partition's move, or empty if it is not moving.
+  /// The replicas after the group's move, or empty if it is not moving.
   std::span<const NodeId> new_;
   size_t replicas_;
 };
 
-/// Returns how many of the partition's current replicas form a majority.
-inline size_t majority_size(const core::ShardCore& core, uint16_t partition) {
-  return Majority(core, partition).size_for(core.topology.replica_count_of(partition));
+/// Returns how many of the group's current replicas form a majority.
+inline size_t majority_size(const core::ShardCore& core, uint16_t group) {
+  return Majority(core, group).size_for(core.topology.replica_count_of(group));
 }
 
-/// Returns true if the failure detector considers a majority of the partition's replicas to be up.
-bool is_majority_up(const core::ShardCore& core, uint16_t partition);
+/// Returns true if the failure detector considers a majority of the group's replicas to be up.
+bool is_majority_up(const core::ShardCore& core, uint16_t group);
 
 }  // namespace kindred::atomic

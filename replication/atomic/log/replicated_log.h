@@ -10,7 +10,7 @@
 
 namespace kindred::atomic {
 
-/// The entries of a partition's log that have not been truncated, held in memory. The base is the
+/// The entries of a group's log that have not been truncated, held in memory. The base is the
 /// position of the last truncated entry. The class maintains base <= committed <= last, and never
 /// replaces a committed entry.
 class ReplicatedLog {
@@ -59,6 +59,18 @@ const KeyEffect* find_effect(std::span<const KeyEffect> effects, const KeyRef& k
 /// Returns true if the entry writes the key or prepares a transaction that writes it.
 bool mentions(const LogEntry& entry, const KeyRef& key);
 bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)>& matches);
+/// Calls `visit` with each key that the entry writes or prepares.
+template <typename Visit>
+void for_each_key(const LogEntry& entry, Visit visit) {
+  for (const KeyEffect& effect : entry.effects) {
+    visit(effect.key.ref());
+  }
+  for (const PrepareRecord& record : entry.prepared) {
+    for (const KeyEffect& effect : record.effects) {
+      visit(effect.key.ref());
+    }
+  }
+}
 /// Returns the highest request sequence number and SET timestamp that the entry records. A replica
 /// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);

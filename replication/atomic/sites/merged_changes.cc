@@ -4,26 +4,26 @@
 
 namespace kindred::atomic {
 
-bool MergedChanges::includes(std::span<const ChangeSummary> summaries, uint64_t key_hash, Now now) {
+bool MergedChanges::includes(std::span<const ChangeSummary> summaries, const KeyRef& key, Now now) {
   bool has_all = !summaries.empty();
   for (const ChangeSummary& summary : summaries) {
     if (summary.node == context_.core.self) {
       continue;
     }
-    if (!context_.core.topology.cluster().holds(partition_, summary.node)) {
+    if (!context_.core.topology.cluster().holds(key.partition, summary.node)) {
       return false;
     }
-    Peer& peer = peers_[summary.node];
+    Peer& peer = peers_[{key.partition, summary.node}];
     if (peer.actor != summary.actor ||
-        !ChangeCounter::is_unchanged_since(summary, key_hash, peer.count)) {
+        !ChangeCounter::is_unchanged_since(summary, key.hash, peer.count)) {
       has_all = false;
-      merge(summary, peer, now);
+      merge(key.partition, summary, peer, now);
     }
   }
   return has_all;
 }
 
-void MergedChanges::merge(const ChangeSummary& summary, Peer& peer, Now now) {
+void MergedChanges::merge(uint16_t partition, const ChangeSummary& summary, Peer& peer, Now now) {
   constexpr uint64_t kIntervalUs = 1'000'000;
   if (peer.is_merging || now.mono_us < peer.merge_at_us) {
     return;
@@ -37,7 +37,7 @@ void MergedChanges::merge(const ChangeSummary& summary, Peer& peer, Now now) {
       peer.count = count;
     }
   };
-  context_.exchange(partition_, summary.node, now, guard_(then));
+  context_.exchange(partition, summary.node, now, guard_(then));
 }
 
 }  // namespace kindred::atomic

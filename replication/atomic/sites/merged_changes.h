@@ -10,15 +10,14 @@
 namespace kindred::atomic {
 
 /// Records up to which change (see ChangeCounter) a leader has merged each replica of its
-/// partition, so that it need not ask a site about keys that have not changed since.
+/// partitions, so that it need not ask a site about keys that have not changed since.
 class MergedChanges {
  public:
-  MergedChanges(LogContext& context, uint16_t partition)
-      : context_(context), partition_(partition) {}
+  explicit MergedChanges(LogContext& context) : context_(context) {}
 
   /// Returns true if this replica certainly has all writes of the key that the summarised replicas
   /// had. Otherwise it starts anti-entropy with them, for the benefit of later requests.
-  bool includes(std::span<const ChangeSummary> summaries, uint64_t key_hash, Now now);
+  bool includes(std::span<const ChangeSummary> summaries, const KeyRef& key, Now now);
 
  private:
   struct Peer {
@@ -28,11 +27,11 @@ class MergedChanges {
     uint64_t merge_at_us = 0;
   };
 
-  void merge(const ChangeSummary& summary, Peer& peer, Now now);
+  void merge(uint16_t partition, const ChangeSummary& summary, Peer& peer, Now now);
 
   LogContext& context_;
-  const uint16_t partition_;
-  std::map<NodeId, Peer> peers_;
+
+  std::map<std::pair<uint16_t, NodeId>, Peer> peers_;
   CallbackGuard guard_;
 };
 

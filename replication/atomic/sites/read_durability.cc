@@ -29,9 +29,9 @@ void ReadDurability::secure(uint64_t batch, Now now) {
       return secure(batch, later);
     }
     pending_.erase(batch);
-    context_.wake(log_.partition());
+    context_.wake(log_.group());
   };
-  context_.version_queries.secure(log_.partition(), log_.promise().term, pending_.at(batch),
+  context_.version_queries.secure(log_.group(), log_.promise().term, pending_.at(batch),
                                   guard_(then), now);
 }
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <vector>
 
-#include "replication/atomic/log/partition_log.h"
+#include "replication/atomic/log/group_log.h"
 #include "replication/ports/site_messages.h"
 
 namespace kindred::atomic {
@@ -13,7 +13,7 @@ namespace kindred::atomic {
 /// large to be included in the log. This runs in parallel with the replication of the batch.
 class ReadDurability {
  public:
-  ReadDurability(LogContext& context, const PartitionLog& log) : context_(context), log_(log) {}
+  ReadDurability(LogContext& context, const GroupLog& log) : context_(context), log_(log) {}
 
   /// Records that the current batch has read these writes, which this replica stores.
   void add(const KeyRef& key, CausalContext writes);
@@ -28,7 +28,7 @@ class ReadDurability {
   void secure(uint64_t batch, Now now);
 
   LogContext& context_;
-  const PartitionLog& log_;
+  const GroupLog& log_;
   std::vector<KeyVersion> open_;
   uint64_t last_batch_ = 0;
   std::map<uint64_t, std::vector<KeyVersion>> pending_;

@@ -48,16 +48,16 @@ std::vector<KeyVersion> SiteRequests::declared_keys(const Operation& operation) 
 }
 
 Stamp SiteRequests::submit(Forwarder::Submission submission, NodeId client, Now now) {
-  const uint16_t partition = submission.partition;
+  const uint16_t group = submission.group;
   const std::shared_ptr<const OwnedOperation> asked = submission.message.operation;
   const ClientSite site = site_of(client);
   submission.then = after_spreading(submission, site);
   submission.awaits_site = true;
   const Stamp sequence = forwarder_.submit(std::move(submission), now);
-  const auto then = [this, partition, sequence](std::shared_ptr<const SiteView> view, Now later) {
-    forwarder_.set_site(partition, sequence, std::move(view), later);
+  const auto then = [this, group, sequence](std::shared_ptr<const SiteView> view, Now later) {
+    forwarder_.set_site(group, sequence, std::move(view), later);
   };
-  queries_.survey(partition, site, declared_keys(asked->operation),
+  queries_.survey(asked->key.partition(), site, declared_keys(asked->operation),
                   asked->operation.modification == Modification::kProcedure, then, now);
   return sequence;
 }

@@ -13,34 +13,34 @@ SiteWrites::Status SiteWrites::obtain(const KeyRef& key, Now now) {
     return status;
   }
   if (const KeyVersion* version = find_version(*view_, key); version != nullptr) {
-    await(*version, key.partition, status, now);
+    await(*version, context_.core.topology.log_group(key.partition), status, now);
   } else if (!has_local_quorums(context_.core.topology, key) ||
-             merged_.includes(view_->changes, key.hash, now)) {
+             (key.partition == summarised_ && merged_.includes(view_->changes, key, now))) {
     status = Status::kStored;
   } else {
     ask_site(key, status, now);
   }
-  has_waited_ = has_waited_ || status == Status::kWaiting;
+
   return status;
 }
 
 void SiteWrites::ask_site(const KeyRef& key, Status& status, Now now) {
-  const auto then = [this, &status, partition = key.partition](
+  const auto then = [this, &status, group = context_.core.topology.log_group(key.partition)](
                         const std::shared_ptr<const SiteView>& found, Now later) {
     if (found != nullptr) {
-      return await(found->keys.front(), partition, status, later);
+      return await(found->keys.front(), group, status, later);
     }
     status = Status::kFailed;
-    context_.wake(partition);
+    context_.wake(group);
   };
   context_.version_queries.survey(key.partition, view_->client, {KeyVersion{KeyHolder(key)}},
                                   /*wants_changes=*/false, guard_(then), now);
 }
 
-void SiteWrites::await(const KeyVersion& version, uint16_t partition, Status& status, Now now) {
-  const auto then = [this, &status, partition](bool ok, Now) {
+void SiteWrites::await(const KeyVersion& version, uint16_t group, Status& status, Now now) {
+  const auto then = [this, &status, group](bool ok, Now) {
     status = ok ? Status::kStored : Status::kFailed;
-    context_.wake(partition);
+    context_.wake(group);
   };
   context_.version_waits.await(version, VersionWaits::Until::kVisible, guard_(then), now);
 }

@@ -16,25 +16,28 @@ class SiteWrites {
  public:
   enum class Status : uint8_t { kWaiting, kStored, kFailed };
 
-  SiteWrites(LogContext& context, MergedChanges& merged, std::shared_ptr<const SiteView> view)
-      : context_(context), merged_(merged), view_(std::move(view)) {}
+  SiteWrites(LogContext& context, MergedChanges& merged, const ExecuteRequest& request)
+      : context_(context),
+        merged_(merged),
+        view_(request.site),
+        summarised_(request.operation != nullptr ? request.operation->key.partition() : 0) {}
   SiteWrites(const SiteWrites&) = delete;
   SiteWrites& operator=(const SiteWrites&) = delete;
 
-  /// Starts obtaining the writes of a key in the leader's partition. After kWaiting, the partition
+  /// Starts obtaining the writes of a key in the leader's group. After kWaiting, the group
   /// is scheduled to run when the caller should try again.
   [[nodiscard]] Status obtain(const KeyRef& key, Now now);
-  bool has_waited() const { return has_waited_; }
 
  private:
   void ask_site(const KeyRef& key, Status& status, Now now);
-  void await(const KeyVersion& version, uint16_t partition, Status& status, Now now);
+  void await(const KeyVersion& version, uint16_t group, Status& status, Now now);
 
   LogContext& context_;
   MergedChanges& merged_;
   const std::shared_ptr<const SiteView> view_;
+  const uint16_t summarised_;  // The partition that SiteView::changes describes.
   std::map<std::string, Status> keys_;
-  bool has_waited_ = false;
+
   CallbackGuard guard_;
 };
 

@@ -158,7 +158,9 @@ void WriteOrdering::take_result(CoordinatedOp& op, atomic::Forwarder::Result res
   using Phase = WriteOrder::Phase;
   WriteOrder& order = op.write.order;
   const bool was_repeated = order.phase == Phase::kRepeating;
-  if (result != atomic::Forwarder::Result::kDone) {
+  if (result == atomic::Forwarder::Result::kRegrouped) {
+    order.phase = was_repeated ? Phase::kOvertaken : Phase::kCollecting;  // It asks again.
+  } else if (result != atomic::Forwarder::Result::kDone) {
     order.phase =
         result == atomic::Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
   } else if (outcome->code != OutcomeCode::kOk) {

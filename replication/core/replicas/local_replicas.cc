@@ -117,6 +117,7 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
   const membership::ClusterConfig& cluster = topology_.cluster();
   LocalReplica& replica = at(partition);
   const ReplicaState before = replica.state;
+  note_role_change();
   const bool is_new_epoch = topology_.epoch(partition) != epoch_before;
   const bool was_held = replica.is_assigned();
   if (!cluster.holds(partition, topology_.self())) {
@@ -187,6 +188,7 @@ void LocalReplicas::refresh_tree_level() {
 
 void LocalReplicas::retire_actor(uint16_t partition) {
   key_changes_.note_all();
+  note_role_change();
   for (uint32_t p = topology_.partitions().first_layer(partition); p < size();
        p += topology_.partitions().slot_partitions()) {
     LocalReplica& replica = at(static_cast<uint16_t>(p));

@@ -215,6 +215,11 @@ class LocalReplicas {
   /// Recomputes tree_level_max() after the cluster configuration has changed.
   void refresh_tree_level();
 
+  /// Call this after changing a replica's `state`, `actor` or `missed_round`.
+  void note_role_change() { ++role_changes_; }
+  /// Returns a counter of those calls, so that a summary of many replicas can be cached.
+  uint64_t role_changes() const { return role_changes_; }
+
   // These flags request background work. The component that does the work clears its flag.
   /// True if a replica has started to need a bootstrap since the last check.
   bool has_new_bootstrap = false;
@@ -230,6 +235,7 @@ class LocalReplicas {
   ShardPorts& ports_;
   KeyChanges& key_changes_;
   uint8_t tree_level_max_ = entropy::MerkleTree::kLevelMin;
+  uint64_t role_changes_ = 1;
   std::vector<LocalReplica> replicas_;
   SizeRanking size_ranking_;
 };

@@ -93,6 +93,7 @@ void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
 /// whose tombstones the other replicas have already removed.
 void RoundMarks::start_emptying(uint16_t partition, Round agreed) {
   LocalReplica& replica = parts_.replicas.at(partition);
+  parts_.replicas.note_role_change();
   replica.missed_round = agreed;
   replica.reaped.clear();
   replica.actor = parts_.replicas.new_actor();
@@ -242,6 +243,7 @@ void RoundMarks::withdraw_vote(uint16_t partition) {
 
 void RoundMarks::forget(uint16_t partition) {
   LocalReplica& replica = parts_.replicas.at(partition);
+  parts_.replicas.note_role_change();
   replica.missed_round = 0;
   replica.reaped.clear();
   replica.mark.round = 0;

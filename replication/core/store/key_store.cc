@@ -130,6 +130,7 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
     // Take a new writer id. Later writes under the old id would imply that this replica has the
     // lost write.
     parts_.replicas.at(key.partition).actor = parts_.replicas.new_actor();
+    parts_.replicas.note_role_change();
     return status;
   }
   if (after.file == 0) {

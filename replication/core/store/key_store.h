@@ -6,8 +6,8 @@
 #include <algorithm>
 #include "replication/core/expiry/expiry_index.h"
 #include "replication/core/expiry/field_expiry_queue.h"
+#include "replication/core/group_logs.h"
 #include "replication/core/hints/hint_tracker.h"
-#include "replication/core/partition_logs.h"
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/damaged_keys.h"
@@ -40,7 +40,7 @@ class KeyStore {
     ExpiryIndex& expiries;
     FieldExpiryQueue& field_expiries;
     HintTracker& hints;
-    PartitionLogs* const& logs;
+    GroupLogs* const& logs;
   };
 
   explicit KeyStore(const Parts& parts) : parts_(parts) {}
@@ -113,7 +113,7 @@ class KeyStore {
   }
 
   /// Returns true if committed log entries for the key cannot be applied because storage refuses
-  /// writes. A read must then add them with PartitionLogs::merge_stranded().
+  /// writes. A read must then add them with GroupLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
     return !parts_.storage.accepts_writes() && parts_.logs->merge_stranded(key, nullptr);
   }

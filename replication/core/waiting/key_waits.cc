@@ -59,7 +59,7 @@ NodeId KeyWaits::queue_node(const Await& wait) const {
     }
   }
   NodeId unresponsive = 0;
-  for (const NodeId node : core_.topology.owners(partition)) {
+  for (const NodeId node : core_.topology.owners(core_.topology.log_group(partition))) {
     if (node == core_.self) {
       return node;
     }

@@ -1,5 +1,8 @@
 #include "replication/membership/changes/move_driver.h"
 
+#include "replication/membership/changes/group_plan.h"
+#include "replication/membership/changes/ring_plan.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -19,8 +22,24 @@ MoveDriver::MoveDriver(LocalMember self, const Liveness& liveness, MembershipPor
       propose_(std::move(propose)) {}
 
 bool MoveDriver::needs_advance() const {
-  return !self_.config().moves.empty() ||
-         std::ranges::any_of(self_.config().members, &Member::is_leaving);
+  return !self_.config().moves.empty() || self_.config().log_groups.has_transfers() ||
+         should_merge_groups() || std::ranges::any_of(self_.config().members, &Member::is_leaving);
+}
+
+// A merged group waits for the transactions of its sources, which could involve any member.
+bool MoveDriver::should_merge_groups() const {
+  const auto is_up = [this](const MemberView& view) { return view.is_up || view.id == self_.id(); };
+  return std::ranges::all_of(liveness_.views(), is_up) && has_groups_to_merge(self_.config());
+}
+
+/// Returns whether every member would have all partitions of each merged group on one thread.
+bool MoveDriver::can_merge_groups() const {
+  const ClusterConfig& config = self_.config();
+  return std::ranges::all_of(config.members, [&](const Member& member) {
+    const auto report = progress_.find(member.id);
+    return report != progress_.end() && report->second.epoch >= config.epoch &&
+           config.log_groups.per_replica_set % report->second.lanes == 0;
+  });
 }
 
 NodeId MoveDriver::driver() const {
@@ -43,6 +62,7 @@ void MoveDriver::set_progress(MemberProgress progress, bool may_report, LocalTim
   }
   const bool is_milestone =
       progress.epoch != own_progress_.epoch ||
+      progress.released.empty() != own_progress_.released.empty() ||
       progress.is_handing_off != own_progress_.is_handing_off ||
       progress.not_bootstrapped.empty() != own_progress_.not_bootstrapped.empty();
   own_progress_ = std::move(progress);
@@ -79,7 +99,12 @@ void MoveDriver::forget_former_members() {
 
 void MoveDriver::config_installed(LocalTime now) {
   if (!has_local_progress_) {
+    // A member without shards has no data to copy and no logs to release.
     own_progress_.epoch = self_.config().epoch;
+    own_progress_.released.clear();
+    for (const uint16_t source : self_.config().log_groups.sources()) {
+      own_progress_.released.push_back({source, self_.config().log_groups.epoch});
+    }
   }
   report_progress(now);
 }
@@ -118,6 +143,10 @@ uint8_t MoveDriver::least_read_quorum() const {
 void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const {
   if (!needs_advance() || driver() != self_.id()) {
     return;
+  }
+  // Groups merge in a change of their own, because any other change might divide them.
+  if (should_merge_groups() && can_merge_groups() && *next == next_config(self_.config())) {
+    return merge_groups(next);
   }
   ClusterConfig advanced = *next;
   if (!advance_moves(progress_, least_read_quorum(), &advanced)) {

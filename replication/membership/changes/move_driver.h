@@ -27,7 +27,7 @@ class MoveDriver {
   void receive(const ProgressReport& report, LocalTime now);
   const Progress& progress() const { return progress_; }
 
-  /// Returns whether any partition is moving or any member is leaving.
+  /// Returns whether any partition is moving or changing its log group, or any member is leaving.
   bool needs_advance() const;
   /// Advances the partition moves that are ready. If only some are, it does nothing before
   /// `batch_due_us`, so that more moves share one commit. Liveness::kNever disables this delay.
@@ -40,6 +40,8 @@ class MoveDriver {
 
  private:
   NodeId driver() const;
+  bool should_merge_groups() const;
+  bool can_merge_groups() const;
   uint8_t least_read_quorum() const;
 
   LocalMember self_;

@@ -1,9 +1,11 @@
 #include <algorithm>
 #include <limits>
 #include <optional>
+#include <set>
 #include <span>
 
 #include "replication/base/assert.h"
+#include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/membership/changes/ring_plan.h"
@@ -78,6 +80,25 @@ bool may_advance(const Move& move, const ClusterConfig& config, uint32_t read_qu
               : all_bootstrapped(move.new_replicas, move.partition, own_epoch, progress));
 }
 
+/// Returns the log groups whose moves cannot advance. A group's partitions advance together, and
+/// both sides of a transfer keep their replicas until it has ended.
+std::set<uint16_t> waiting_groups(const ClusterConfig& config, uint32_t read_quorum,
+                                  const Progress& progress) {
+  const LogGroups& groups = config.log_groups;
+  std::set<uint16_t> waiting;
+  for (const Move& move : config.moves) {
+    if (!may_advance(move, config, read_quorum, progress)) {
+      waiting.insert(groups.group_of(move.partition));
+    }
+  }
+  for (const LogGroups::Entry& entry : groups.entries) {
+    for (const uint16_t source : entry.sources) {
+      waiting.insert({entry.group, groups.group_of(source)});
+    }
+  }
+  return waiting;
+}
+
 /// Removes each leaving member that is no longer assigned any partition and has reported that all
 /// its data is handed off. The report counts only if the member had already applied the latest
 /// change to any partition.
@@ -93,12 +114,21 @@ bool drop_departed(const Progress& progress, ClusterConfig* config) {
 
 }  // namespace
 
+void MemberProgress::add(const MemberProgress& shard) {
+  epoch = std::min(epoch, shard.epoch);
+  is_handing_off = is_handing_off || shard.is_handing_off;
+  std::ranges::copy(shard.not_bootstrapped, std::back_inserter(not_bootstrapped));
+  std::ranges::sort(not_bootstrapped);
+  std::ranges::copy(shard.released, std::back_inserter(released));
+}
+
 bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig* config) {
+  const std::set<uint16_t> waiting = waiting_groups(*config, read_quorum, progress);
   RingEditor editor(config);
   bool has_advanced = false;
   for (const Move& move : config->moves) {
     const PartitionIndex partition = move.partition;
-    if (!may_advance(move, *config, read_quorum, progress)) {
+    if (waiting.contains(config->log_groups.group_of(partition))) {
       continue;
     }
     has_advanced = true;
@@ -116,6 +146,9 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig
   const bool has_dropped = drop_departed(progress, config);
   if (has_advanced) {
     editor.assemble();
+  }
+  for (const auto& [member, report] : progress) {
+    has_advanced = finish_transfers(report.released, config) || has_advanced;
   }
   if (has_advanced || has_dropped) {
     start_moves(config);

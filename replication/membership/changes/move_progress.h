@@ -18,13 +18,20 @@ struct MemberProgress {
   /// hints (writes kept for other nodes) to hand off, or does not yet know that it is leaving.
   bool is_handing_off = false;
   uint8_t read_quorum = 0;  // The member's lowest read quorum for any key, or 0 if unknown.
+  std::vector<ReleasedLog> released = {};
+  uint32_t lanes =
+      1;  // The member divides partitions among its threads by their number modulo this.
+
+  /// Adds the report of another shard of the same member.
+  void add(const MemberProgress& shard);
   friend bool operator==(const MemberProgress&, const MemberProgress&) = default;
 };
 /// The latest report of each member that has sent one.
 using Progress = std::map<NodeId, MemberProgress>;
 
-/// Advances each move that is ready, and removes leaving members that hold no more data. Returns
-/// whether anything changed. `read_quorum` is assumed for members that have not reported theirs.
+/// Advances each move or transfer that is ready, and removes leaving members that hold no more
+/// data. Returns whether anything changed. `read_quorum` is assumed for members that have not
+/// reported theirs.
 [[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
                                  ClusterConfig* config);
 

@@ -45,6 +45,10 @@ void RingEditor::set_move(PartitionIndex partition, std::optional<Move> move) {
 }
 
 void RingEditor::add_layer(uint32_t parent_layer) {
+  auto& groups = config_->log_groups.entries;
+  while (groups.size() < count()) {
+    groups.push_back({static_cast<uint16_t>(groups.size())});
+  }
   for (PartitionIndex slots = 0; slots < slot_partitions_; ++slots) {
     const PartitionIndex split = parent_layer * slot_partitions_ + slots;
     const PartitionIndex added = count();
@@ -53,6 +57,7 @@ void RingEditor::add_layer(uint32_t parent_layer) {
     if (new_.back()) {
       new_.back()->partition = added;
     }
+    groups.push_back({groups[split].group});  // split_groups() then transfers the keys.
     config_->epochs.push_back(config_->epoch);
     config_->epochs[split] = config_->epoch;
   }

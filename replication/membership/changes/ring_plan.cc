@@ -7,6 +7,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/membership/addresses/identity.h"
+#include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/membership/changes/site_plan.h"
 #include "replication/ring/claim.h"
@@ -574,7 +575,7 @@ void update_replica_reductions(ClusterConfig* config) {
 
 void start_moves(ClusterConfig* config) {
   if (!config->moves.empty()) {
-    return;
+    return split_groups(config);
   }
   update_replica_reductions(config);
   const Ring target = target_ring(config->ring, *config);
@@ -599,6 +600,7 @@ void start_moves(ClusterConfig* config) {
   for (Member& member : config->members) {
     member.has_lost_peer = member.has_lost_peer && !config->moves.empty();
   }
+  split_groups(config);
 }
 
 RingPlan plan_staged(const ClusterConfig& config) {

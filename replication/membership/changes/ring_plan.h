@@ -58,8 +58,8 @@ void readmit(Member& member, DirectoryId directory, ClusterConfig* config);
 [[nodiscard]] std::string add_layers(ClusterConfig* config);
 
 /// Recomputes the assignment of partitions to members, excluding members that are leaving, and
-/// starts a move for each partition whose replicas change. Does nothing while earlier moves are in
-/// progress. Call this last after any change to a configuration.
+/// starts a move for each partition whose replicas change, unless earlier moves are in progress. It
+/// also divides the log groups accordingly. Call this last after any change to a configuration.
 void start_moves(ClusterConfig* config);
 
 /// The effect of committing the staged changes, after any moves in progress have finished.

@@ -5,6 +5,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/membership/addresses/identity.h"
+#include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
@@ -265,6 +266,7 @@ void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protoc
     return store_.fail("cannot form a cluster with the configured keyspaces: " + error);
   }
   start_moves(config.get());
+  form_groups(settings_.log_groups, config.get());
   ports_.log(LogLevel::kNotice, "Forming cluster " + id_text(config->cluster_id) + " of " +
                                     std::to_string(config->members.size()) + " members");
   adopt(config, *config->find_member(self_.id()));

@@ -113,6 +113,7 @@ void StaleReplicaEraser::finish() {
   replica.mark.round = replica.missed_round;
   replica.mark.clean = replica.missed_round;
   replica.missed_round = 0;
+  core_.replicas.note_role_change();
   replica.knows_round = true;
   if (core_.round_marks.save(partition, replica.mark, 0) == StoreStatus::kFailed) {
     ++core_.metrics.storage_failures;  // After a restart, the replica would be emptied again.

@@ -162,7 +162,7 @@ void run_ring_owners(Call& call) {
   for (PartitionIndex p = 0; p < partitions; ++p) {
     const SlotRange slots = cluster.ring.slots_of(p);
     const uint32_t layer = p / cluster.ring.slot_partitions();
-    reply.map(6);
+    reply.map(7);
     session::write_number_field(reply, "partition", p);
     session::write_text_field(reply, "keyspace",
                               layer == 0 ? "" : key_name(cluster.layers[layer - 1].pattern));
@@ -170,6 +170,7 @@ void run_ring_owners(Call& call) {
     session::write_number_field(reply, "last_slot", slots.last);
     session::write_number_field(reply, "step", cluster.epoch_of(p));
     session::write_names(reply, view, "nodes", cluster.serving_replicas(p));
+    session::write_number_field(reply, "group", cluster.log_groups.group_of(p));
   }
 }
 

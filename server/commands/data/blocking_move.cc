@@ -93,9 +93,10 @@ void start_blocking_move(Call& call, uint64_t timeout_ms) {
       {&call.spec(), input->queue.args_of(0), session.database(), resp::RespVersion::kResp2}};
   session::Footprint footprint;
   footprint.add(call.hub().gateway().layout(), session.database(), call.spec(), call.args());
-  // Run the command at the leader of the source key's partition, because that node keeps the queue
+  // Run the command at the leader of the source key's group, because that node keeps the queue
   // of clients blocked on the key.
   footprint.home = session.key(call.arg(1));
+  footprint.home_group = call.hub().gateway().layout().log_group(footprint.home.partition);
   call.start(std::make_unique<BlockingMove>(session, std::move(input), footprint, timeout_ms));
 }
 

@@ -161,13 +161,8 @@ void MembershipHost::report_replica_progress(uint8_t worker, membership::MemberP
   worker_progress_[worker] = std::move(progress);
   membership::MemberProgress sum = worker_progress_.front();
   for (size_t i = 1; i < worker_progress_.size(); ++i) {
-    const membership::MemberProgress& each = worker_progress_[i];
-    sum.epoch = std::min(sum.epoch, each.epoch);
-    sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
-                                each.not_bootstrapped.end());
-    sum.is_handing_off |= each.is_handing_off;
+    sum.add(worker_progress_[i]);
   }
-  std::sort(sum.not_bootstrapped.begin(), sum.not_bootstrapped.end());
   if (!context_.state.has_failed) {
     membership_.set_progress(std::move(sum), local_time());
     timer_.start(0);
@@ -204,6 +199,7 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.bootstrap_expect = context_.config->bootstrap_expect;
   config.partition_count = context_.config->ring_partitions;
   config.replicas = context_.config->replicas;
+  config.log_groups = context_.config->log_groups;
   config.read_quorum = context_.config->read_quorum;
   config.request_timeout_ms = context_.config->request_timeout_ms;
   config.auto_join = context_.config->auto_join;

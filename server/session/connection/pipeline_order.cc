@@ -7,15 +7,24 @@
 
 namespace kindred::session {
 
+namespace {
+
+std::optional<uint16_t> local_partition_of(const Footprint& footprint) {
+  return footprint.is_local ? std::optional(footprint.home.partition) : std::nullopt;
+}
+
+}  // namespace
+
 bool PipelineOrder::admits(const Footprint& footprint) const {
-  const uint16_t home = footprint.home.partition;
+  const uint16_t home = footprint.home_group;
   if (barriers_ != 0 || (unconfined_ != 0 && unconfined_home_ != home)) {
     return false;
   }
-  return std::ranges::all_of(footprint.partitions, [&](const auto& used) {
+  return std::ranges::all_of(footprint.groups, [&](const auto& used) {
     const auto chain = chains_.find(used.first);
-    return chain == chains_.end() || (chain->second.home == home && !chain->second.is_ended &&
-                                      chain->second.is_local == footprint.is_local);
+    return chain == chains_.end() ||
+           (chain->second.home == home && !chain->second.is_ended &&
+            chain->second.local_partition == local_partition_of(footprint));
   });
 }
 
@@ -25,9 +34,9 @@ uint64_t PipelineOrder::add(const Entry& entry, const Footprint& footprint) {
     ++unconfined_;
     unconfined_home_ = entry.home;
   }
-  const Chain chain{entry.id, entry.home, entry.ends_chain, footprint.is_local};
+  const Chain chain{entry.id, entry.home, entry.ends_chain, local_partition_of(footprint)};
   const uint64_t predecessor = std::exchange(chains_[entry.home], chain).last_id;
-  for (const auto& used : footprint.partitions) {
+  for (const auto& used : footprint.groups) {
     chains_[used.first] = chain;
   }
   return predecessor;
@@ -39,7 +48,7 @@ void PipelineOrder::remove(Entry& entry) {
   bytes_ -= entry.bytes;
   unconfined_ -= entry.is_confined ? 0 : 1;
   barriers_ -= entry.is_barrier ? 1 : 0;
-  if (entry.spans_partitions) {
+  if (entry.spans_groups) {
     const auto is_last = [&](const auto& chain) { return chain.second.last_id == entry.id; };
     chains_.erase(std::remove_if(chains_.begin(), chains_.end(), is_last), chains_.end());
   } else if (chains_[entry.home].last_id == entry.id) {

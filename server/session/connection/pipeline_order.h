@@ -3,6 +3,7 @@
 #include <boost/container/flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <utility>
 
 namespace kindred::session {
@@ -11,8 +12,8 @@ struct Footprint;
 
 /// Keeps a connection's pipelined commands in order while procedures (scripts, transactions and
 /// multi-key commands) are in flight. The replication layer orders only requests that are sent to
-/// the same partition. A later command could therefore overtake a procedure that uses several
-/// partitions, or one that is rolled back and sent again. This class decides when later commands
+/// the same group. A later command could therefore overtake a procedure that uses several
+/// groups, or one that is rolled back and sent again. This class decides when later commands
 /// must wait (docs/design/transactions.md).
 class PipelineOrder {
  public:
@@ -22,12 +23,12 @@ class PipelineOrder {
     uint64_t id = 0;
     uint32_t bytes = 0;  // The memory that the request occupies, or 0 if this entry is unused.
     uint16_t home = 0;
-    bool spans_partitions = false;
-    /// Whether later commands on the same partitions must wait for this request to finish, instead
+    bool spans_groups = false;
+    /// Whether later commands on the same groups must wait for this request to finish, instead
     /// of being pipelined behind it.
     bool ends_chain = false;
-    /// Whether the request is expected to access only the keys named in its arguments, and to
-    /// publish nothing.
+    /// Whether the request can access only the keys named in its arguments, which a script never
+    /// is.
     bool is_confined = false;
     /// Whether all later commands of the connection must wait for this request to finish.
     bool is_barrier = false;
@@ -38,10 +39,10 @@ class PipelineOrder {
   bool empty() const { return chains_.empty(); }
   size_t bytes() const { return bytes_; }
   /// Returns whether a procedure (a script, transaction or multi-key command) in flight uses the
-  /// partition. Later commands on that partition must then be sent as procedures too, so that they
+  /// group. Later commands on that group must then be sent as procedures too, so that they
   /// cannot overtake it.
-  bool has_chain(uint16_t partition) const { return chains_.contains(partition); }
-  /// Returns whether a command on the partitions in `footprint` can start now without overtaking a
+  bool has_chain(uint16_t group) const { return chains_.contains(group); }
+  /// Returns whether a command on the groups in `footprint` can start now without overtaking a
   /// script, transaction or multi-key command in flight.
   bool admits(const Footprint& footprint) const;
 
@@ -58,16 +59,17 @@ class PipelineOrder {
   void set_stale_routes(bool are_stale) { has_stale_routes_ = are_stale; }
 
  private:
-  /// The sequence of requests in flight that use one partition. All of them were sent to the leader
-  /// of the same partition, `home`, which runs them in order.
+  /// The sequence of requests in flight that use one group. All of them were sent to the leader
+  /// of the same group, `home`, which runs them in order.
   struct Chain {
     uint64_t last_id = 0;
     uint16_t home = 0;
     bool is_ended = false;
-    bool is_local = false;  // Local transactions run at another node, and form their own chains.
+    /// Local transactions run at a replica of their partition, and form their own chains.
+    std::optional<uint16_t> local_partition;
   };
 
-  boost::container::flat_map<uint16_t, Chain> chains_;  // Keyed by partition.
+  boost::container::flat_map<uint16_t, Chain> chains_;  // Keyed by group.
   size_t bytes_ = 0;
   uint32_t barriers_ = 0;
   uint32_t unconfined_ = 0;

@@ -379,7 +379,6 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
       handler = run_as_procedure;
     }
   } else if (publishes(spec)) {
-    result_.is_confined = false;
     handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
   } else if (!is_on_keys(spec) && spec.needs_cluster) {
     return start_cluster_call(spec);
@@ -392,7 +391,6 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
 /// only committed data, so they could miss the writes of the connection's unanswered commands. If
 /// there are any, the client's node is told to send the request again later.
 void CommandRunner::start_cluster_call(const commands::CommandSpec& spec) {
-  result_.is_confined = false;
   if (changes_whole_store(spec)) {
     result_.status = ProcedureResult::Status::kFlushes;
   } else if (has_effect(spec) && spec.waits_for_all) {

@@ -15,19 +15,6 @@ namespace {
 constexpr size_t kCompletedRequestsMax = 16'384;
 constexpr size_t kFreeSessionsMax = 256;
 constexpr size_t kCachedUsersMax = 256;
-constexpr size_t kProfiledScriptsMax = 10'000;
-
-uint64_t script_identity(const ScriptRequest& script) {
-  const std::hash<std::string_view> hash;
-  return hash(script.sha) ^ hash(script.function);
-}
-
-/// Returns whether a script's source mentions PUBLISH. Observing its runs is not enough to rule out
-/// publishing, because many scripts publish only occasionally.
-bool mentions_publish(std::string_view text) {
-  return text.find("publish") != std::string_view::npos ||
-         text.find("PUBLISH") != std::string_view::npos;
-}
 
 }  // namespace
 
@@ -89,19 +76,6 @@ std::shared_ptr<const access::User> WorkerScripts::user_with(const std::string& 
                          : access::with_committed({}, {{"caller", rules}}).find("caller");
   }
   return user;
-}
-
-bool WorkerScripts::is_confined(const ScriptRequest& script) const {
-  const auto found = confined_.find(script_identity(script));
-  return found != confined_.end() && found->second;
-}
-
-void WorkerScripts::note_confined(const ScriptRequest& script, bool is_confined) {
-  if (confined_.size() > kProfiledScriptsMax) {
-    confined_.clear();
-  }
-  const auto [entry, is_new] = confined_.try_emplace(script_identity(script), true);
-  entry->second &= is_confined && !(is_new && mentions_publish(script.body));
 }
 
 void WorkerScripts::set_completed(uint64_t id, bool is_completed) {

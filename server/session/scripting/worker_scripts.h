@@ -64,12 +64,6 @@ class WorkerScripts {
   const std::string& rules_of(const std::shared_ptr<const access::User>& user);
   std::shared_ptr<const access::User> user_with(const std::string& rules);
 
-  /// Returns true if this worker has seen the script run, and in every run it accessed only its
-  /// declared KEYS and published nothing. Pipelined commands on other partitions need not wait for
-  /// such a script.
-  bool is_confined(const ScriptRequest& script) const;
-  void note_confined(const ScriptRequest& script, bool is_confined);
-
   uint64_t next_request_id() { return last_request_id_ += 2; }
   /// These record and look up which requests this worker has recently completed as a partition
   /// leader, so that a pipelined request runs only after its predecessor. Entries may be
@@ -92,7 +86,7 @@ class WorkerScripts {
   std::vector<std::unique_ptr<ScriptSession>> free_sessions_;
   std::map<std::shared_ptr<const access::User>, std::string> rules_;
   std::map<std::string, std::shared_ptr<const access::User>> users_;
-  std::map<uint64_t, bool> confined_;
+
   uint64_t last_request_id_;         // Always odd, so that it is never 0.
   std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
   boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;

@@ -88,8 +88,8 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
     return stop(kNeedsLeader);
   }
   if (result_.status == kDone && !request_.is_ordered &&
-      !declared_partitions_.contains(key.partition)) {
-    // The key is in a partition that the request did not declare, where an earlier command of the
+      !declared_groups_.contains(hub_.gateway().layout().log_group(key.partition))) {
+    // The key is in a group that the request did not declare, where an earlier command of the
     // same connection may still be in flight. To keep their order, have the request sent again
     // later.
     result_.status = kResend;
@@ -112,7 +112,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
 
 bool KeyAccess::declare(const KeyRef& key) {
   hashes_.push_back(key.hash + key.database);
-  declared_partitions_.insert(key.partition);
+  declared_groups_.insert(hub_.gateway().layout().log_group(key.partition));
   return open(key);
 }
 
@@ -137,7 +137,6 @@ void KeyAccess::count_key(const KeyRef& key) {
     refuse_as_too_large();
   } else if (!std::ranges::binary_search(std::span(hashes_).first(sorted_),
                                          key.hash + key.database)) {
-    result_.is_confined = false;
     computed_prefix_.add(key.database, key.key);
     memory_.add(key.key.size());  // The lock keeps the name even if the key is only read.
     hashes_.push_back(key.hash + key.database);

@@ -29,22 +29,6 @@ bool adds_data(const ProcedureCommand& command) {
   return command.spec->has(commands::CommandFlag::kDenyoom);
 }
 
-/// Returns whether one of the script's KEYS also appears in its ARGV. The script might then be
-/// taking the key name from ARGV, so this call is no evidence that it accesses only declared keys.
-bool repeats_key_as_argument(const ProcedureCommand& command) {
-  const auto keys = command.args.subspan(kFirstScriptKey, command.script->key_count);
-  const std::set<std::string_view> names(keys.begin(), keys.end());
-  return std::ranges::any_of(command.args.subspan(kFirstScriptKey + keys.size()),
-                             [&](std::string_view arg) { return names.contains(arg); });
-}
-
-void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, bool was_confined) {
-  if (!was_confined ||
-      (!scripts.is_confined(*command.script) && !repeats_key_as_argument(command))) {
-    scripts.note_confined(*command.script, was_confined);
-  }
-}
-
 /// Makes the request's scripts use this node's command names wherever they run.
 void attach_renames(SessionHub& hub, ProcedureRequest* request) {
   const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
@@ -97,17 +81,6 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
   }
 }
 
-bool ProcedureCall::is_confined() const {
-  if (input_->request.commands.size() != input_->queue.size()) {
-    // Some queued commands are not sent to the leader, and one of them may be a PUBLISH.
-    return false;
-  }
-  return std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
-    return command.script ? hub_.scripts().is_confined(*command.script)
-                          : !computes_keys(*command.spec);
-  });
-}
-
 void ProcedureCall::start(Call& call) {
   ProcedureRequest& request = input_->request;
   if (!fits_procedure(footprint_, input_->queue.queued_bytes())) {
@@ -124,16 +97,18 @@ void ProcedureCall::start(Call& call) {
       });
   const size_t bytes =
       std::min<size_t>(sizeof(*this) + sizeof(Input) + input_->queue.queued_bytes(), UINT32_MAX);
-  // `ends_chain` keeps later commands from being pipelined behind a cross-partition request that
+  // `ends_chain` keeps later commands from being pipelined behind a cross-group request that
   // may fall back to running key by key. The leader starts the next request before it knows whether
   // this one commits, so that request could run before the fallback does.
-  call.slot().procedure = {.id = request.id,
-                           .bytes = static_cast<uint32_t>(bytes),
-                           .home = footprint_.home.partition,
-                           .spans_partitions = footprint_.spans_partitions(),
-                           .ends_chain = (footprint_.spans_partitions() || has_computed_keys) &&
-                                         (is_bare_read() || works_without_majority()),
-                           .is_confined = is_confined()};
+  call.slot().procedure = {
+      .id = request.id,
+      .bytes = static_cast<uint32_t>(bytes),
+      .home = footprint_.home_group,
+      .spans_groups = footprint_.spans_groups(),
+      .ends_chain = (footprint_.spans_groups() || has_computed_keys) &&
+                    (is_bare_read() || works_without_majority()),
+      // A queued command that is not sent to the leader may be a PUBLISH.
+      .is_confined = !has_computed_keys && request.commands.size() == input_->queue.size()};
   const PipelineOrder::Entry& entry = call.slot().procedure;
   request.predecessor = session_.order().add(entry, footprint_);
   if (has_computed_keys) {
@@ -144,8 +119,7 @@ void ProcedureCall::start(Call& call) {
   }
   if (input_->runs_key_by_key) {
     begin_key_by_key(call);
-  } else if (has_computed_keys && entry.spans_partitions && !entry.is_confined &&
-             !request.is_ordered) {
+  } else if (has_computed_keys && entry.spans_groups && !request.is_ordered) {
     // The request is likely to access undeclared keys while earlier commands of the connection are
     // in flight, which would make the leader roll it back. Send it only after those commands have
     // been answered.
@@ -216,8 +190,7 @@ void ProcedureCall::resend(Call& call) {
     resend_deadline_ms_ = now_ms + hub_.request_timeout_ms();
   } else if (now_ms > resend_deadline_ms_) {
     return fail(
-        call,
-        "TRYAGAIN the partition's leader has another cluster configuration, nothing was applied");
+        call, "TRYAGAIN the group's leader has another cluster configuration, nothing was applied");
   }
   stamp_request(call, &request);
   request.predecessor = 0;
@@ -427,11 +400,6 @@ void ProcedureCall::count(const ProcedureResult& result) {
 
 void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
   using enum ProcedureResult::Status;
-  for (const ProcedureCommand& command : input_->request.commands) {
-    if (command.script && (result.status == kDone || result.status == kFlushes)) {
-      profile_script(hub_.scripts(), command, result.is_confined && result.status == kDone);
-    }
-  }
   switch (result.status) {
     case kDone:
       count(result);

@@ -10,7 +10,7 @@
 
 namespace kindred::session {
 
-/// Sends the command to a partition leader, which runs it atomically. This is the handler of EVAL
+/// Sends the command to a group's leader, which runs it atomically. This is the handler of EVAL
 /// and FCALL, and route_command() also selects it for multi-key commands.
 void run_as_procedure(Call& call);
 /// Returns whether a group of commands is within the key count and size limits for running
@@ -18,7 +18,7 @@ void run_as_procedure(Call& call);
 [[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
 
 /// Drives a procedure (a script, transaction or multi-key command) from the node that the client is
-/// connected to. It sends the request to a partition leader, and sends it again if the leader asks
+/// connected to. It sends the request to a group's leader, and sends it again if the leader asks
 /// for that. If atomic execution is impossible, some requests fall back to running command by
 /// command (docs/design/transactions.md). Subclasses override how the reply is written.
 class ProcedureCall : public ReplayTask, private ScriptCaller {
@@ -53,7 +53,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   virtual void fail(Call& call, std::string_view error) { call.error(error); }
   /// Runs the commands non-atomically. All earlier commands of the connection have been answered.
   virtual void fall_back(Call& call);
-  /// Runs the request on this node instead of at a partition leader. `is_atomic` is for requests
+  /// Runs the request on this node instead of at a group's leader. `is_atomic` is for requests
   /// that declare no keys: if one accesses a key after all, it stops and is sent to that key's
   /// leader. Without `is_atomic`, the commands take effect one by one.
   void run_locally(Call& call, bool is_atomic);
@@ -64,7 +64,6 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   uint64_t request_id() const override { return input_->request.id; }
   std::string_view abort_reason(uint64_t running_ms) override;
 
-  bool is_confined() const;
   bool is_mergeable() const;
   bool is_sloppy() const;
   bool is_bare_read() const;
@@ -86,7 +85,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   Session& session_;
   SessionHub& hub_;
   std::shared_ptr<Input> input_;
-  /// The request is sent to the leader of this key's partition. It is empty while no key is known.
+  /// The request is sent to the leader of this key's group. It is empty while no key is known.
   std::optional<KeyName> key_;
   /// The partitions of the request's keys. The key name in `footprint_.home` may dangle after the
   /// constructor returns, so use `key_` instead.

@@ -263,7 +263,7 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   writer.u8(static_cast<uint8_t>(result.status));
   writer.varint(result.hits);
   writer.varint(result.misses);
-  writer.boolean(result.is_confined);
+
   writer.boolean(result.is_trace_complete);
   writer.boolean(result.uses_whole_store);
   writer.sized(result.error);
@@ -298,7 +298,7 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   result->status = static_cast<ProcedureResult::Status>(reader.u8());
   result->hits = reader.varint();
   result->misses = reader.varint();
-  result->is_confined = reader.boolean();
+
   result->is_trace_complete = reader.boolean();
   result->uses_whole_store = reader.boolean();
   result->error = reader.sized();

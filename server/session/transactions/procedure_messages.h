@@ -130,8 +130,6 @@ struct ProcedureResult {
   std::vector<notifications::KeyEvent> events;
   uint64_t hits = 0;
   uint64_t misses = 0;
-  /// Whether the commands accessed only the keys named in their arguments, and published nothing.
-  bool is_confined = true;
   bool is_trace_complete = true;
   bool uses_whole_store = false;
   std::string error;

@@ -132,10 +132,10 @@ void plan_locally(Session& session, QueuePlan* plan) {
 QueuePlan plan_segment(Session& session, size_t start) {
   QueuePlan plan = SegmentPlanner(session, start).plan();
   const KeyRef& home = plan.footprint.home;
-  plan.footprint.is_one_key = plan.footprint.is_one_partition() &&
-                              std::ranges::all_of(plan.commands, [&](const auto& entry) {
-                                return uses_only(entry.second, home.database, home.key);
-                              });
+  plan.footprint.is_one_key =
+      plan.footprint.is_one_group() && std::ranges::all_of(plan.commands, [&](const auto& entry) {
+        return uses_only(entry.second, home.database, home.key);
+      });
   plan_locally(session, &plan);
   return plan;
 }

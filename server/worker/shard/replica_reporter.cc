@@ -31,16 +31,8 @@ void ReplicaReporter::report_transfer_progress() {
   if (!state_.is_startup_scan_done) {
     return;
   }
-  membership::MemberProgress progress;
-  progress.epoch = state_.view->cluster_config->epoch;
-  progress.is_handing_off = !state_.driver->shard().is_ready_to_leave();
-  for (const shard::Transfer& transfer : state_.driver->shard().transfers()) {
-    if (transfer.state != core::ReplicaState::kHandingOff) {
-      progress.not_bootstrapped.push_back(transfer.partition);
-    }
-  }
   mail_.post_to_main([&events = state_.node.replicas, index = state_.index,
-                      report = std::move(progress)]() mutable {
+                      report = state_.driver->shard().progress()]() mutable {
     events.report_replica_progress(index, std::move(report));
   });
 }

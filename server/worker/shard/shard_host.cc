@@ -42,6 +42,8 @@ std::function<void()> for_current_request(std::function<void()> job) {
 
 void ShardHost::apply_cluster(core::ReplicaState initial_replica_state) {
   if (!driver_) {
+    const bool is_pinned = engine_capabilities_.thread_bound && engine_capabilities_.persistent;
+    state_.lanes = is_pinned ? state_.worker_count : state_.view->cluster_config->log_groups.lanes;
     core::ShardConfig config = current_config();
     config.id_seed = io::random_number();
     ShardOutlet& outlet = *this;
@@ -68,7 +70,7 @@ void ShardHost::apply_config() {
 void ShardHost::resize_page_cache() {
   // An in-memory engine holds all pages already, so the cache only saves decoding them.
   constexpr uint64_t kBesideMemoryEngineBytes = uint64_t{32} << 20;
-  const uint64_t share = config::memory_plan(*state_.config).collections / state_.worker_count;
+  const uint64_t share = config::memory_plan(*state_.config).collections / state_.shard_count();
   store_.page_cache().set_capacity(
       engine_capabilities_.nonblocking ? std::min(share, kBesideMemoryEngineBytes) : share);
 }
@@ -77,10 +79,11 @@ void ShardHost::resize_page_cache() {
 void ShardHost::start_collector() {
   const auto cluster = state_.view->cluster_config;
   store_.collector().start([cluster, partitions = cluster->partitions(), index = state_.index,
+                            lanes = state_.lanes,
                             count = state_.worker_count](std::string_view stored_key) {
     KeyRef key;
     return record::decode_stored_key(stored_key, partitions, &key) &&
-           worker_for_partition(key.partition, cluster->ring, count) == index;
+           worker_for_partition(key.partition, cluster->ring, lanes, count) == index;
   });
 }
 
@@ -111,7 +114,7 @@ storage::Inventory ShardHost::take_inventory(const std::optional<record::Shutdow
   visitor.skipped = [&](uint32_t partition) {
     shard.count_later(static_cast<uint16_t>(partition));
   };
-  visitor.data_bytes_max = kStartupDataBytesMax / state_.worker_count;
+  visitor.data_bytes_max = kStartupDataBytesMax / state_.shard_count();
   storage::Inventory inventory =
       kindred::storage::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
   if (!inventory.status.ok()) {
@@ -219,7 +222,10 @@ void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now
 }
 
 core::ShardConfig ShardHost::current_config() const {
-  return shard_config(*state_.config, engine_capabilities_, state_.index, state_.worker_count);
+  core::ShardConfig config =
+      shard_config(*state_.config, engine_capabilities_, state_.index, state_.shard_count());
+  config.lanes = state_.lanes;
+  return config;
 }
 
 void ShardHost::tick() {

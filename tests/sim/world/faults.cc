@@ -131,6 +131,7 @@ void Faults::schedule() {
   every(plan.link_reset_every_ms, &Faults::reset_connection);
   every(plan.address_change_every_ms, &Faults::change_addresses);
   every(plan.flush_every_ms, &Faults::flush);
+  every(plan.regroup_every_ms, &Faults::regroup);
   every(plan.clocks_jump ? 4'000 : 0, &Faults::jump_clock);
   if (plan.hangs) {
     const uint64_t latest_us = cluster_.end_us() - Plan::kHangUs - 5 * kSecondUs;
@@ -681,6 +682,23 @@ void Faults::jump_clock() {
       static_cast<int64_t>(
           cluster_.prng(RandomPurpose::kFaults).below(static_cast<uint64_t>(2 * bound + 1))) -
       bound;
+}
+
+/// Changes `log-groups`, which transfers partitions between groups.
+void Faults::regroup() {
+  SimNode& node = any_node();
+  const uint32_t wanted =
+      Plan::kLogGroups[cluster_.prng(RandomPurpose::kFaults).below(Plan::kLogGroups.size())];
+  if (node.is_ready()) {
+    node.ask_edit(
+        [wanted](membership::ClusterConfig* next) {
+          next->log_groups.per_replica_set = wanted;
+          return std::string();
+        },
+        [this](const std::string& error, uint64_t) {
+          cluster_.probes().add(error.empty() ? "regrouped" : "regroup_refused");
+        });
+  }
 }
 
 void Faults::flush() {

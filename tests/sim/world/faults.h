@@ -66,6 +66,7 @@ class Faults {
   void freeze(SimNode& node, uint64_t length_us);
   void reset_connection();
   void flush();
+  void regroup();
   void jump_clock();
 
   SimCluster& cluster_;

@@ -20,22 +20,22 @@ using namespace peer;
 namespace {
 
 /// Returns the index of the shard that must handle a message.
-size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) {
+size_t shard_for(const Message& message, size_t slot_partitions, size_t lanes, size_t shards) {
   return std::visit(
-      [slot_partitions, shards](const auto& one) -> size_t {
+      [slot_partitions, lanes, shards](const auto& one) -> size_t {
         using Type = std::decay_t<decltype(one)>;
         if constexpr (std::is_same_v<Type, Replicate> || std::is_same_v<Type, Fetch> ||
                       std::is_same_v<Type, Await> || std::is_same_v<Type, DifferenceFetch>) {
-          return one.key.partition % slot_partitions % shards;
+          return one.key.partition % slot_partitions % lanes % shards;
         } else if constexpr (std::is_same_v<Type, Forward>) {
-          return one.operation->key.partition % slot_partitions % shards;
+          return one.operation->key.partition % slot_partitions % lanes % shards;
         } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
                              std::is_same_v<Type, KeyDigestsFetch> ||
                              std::is_same_v<Type, RoundCall> ||
                              std::is_same_v<Type, AccessReport> ||
                              std::is_same_v<Type, ScrubRequest> ||
                              std::is_same_v<Type, LeaderMessage>) {
-          return one.partition % slot_partitions % shards;
+          return one.partition % slot_partitions % lanes % shards;
         } else {
           return core::TableId::shard_of(one.id) % shards;
         }
@@ -239,7 +239,7 @@ bool SimNode::deliver(Number from, const SimPacket& packet) {
     reader_.set_partitions(cluster_.plan().partitions);
     reader_.start(frame);
     while (const Message* message = reader_.next()) {
-      const size_t index = shard_for(*message, cluster_.plan().partitions, shard_count_);
+      const size_t index = shard_for(*message, cluster_.plan().partitions, lanes_, shard_count_);
       if (shards_[index] != nullptr) {
         shards_[index]->receive(packet.sender, *message, packet.metadata);
       }
@@ -255,7 +255,7 @@ bool SimNode::deliver(Number from, const SimPacket& packet) {
     reader_.set_partitions(shards_[index]->partitions());
     reader_.start(frame);
     while (const Message* message = reader_.next()) {
-      if (shard_for(*message, cluster_.plan().partitions, shard_count_) == index) {
+      if (shard_for(*message, cluster_.plan().partitions, lanes_, shard_count_) == index) {
         shards_[index]->receive(packet.sender, *message, packet.metadata);
       }
       if (mine != incarnation) {
@@ -270,7 +270,7 @@ bool SimNode::deliver(Number from, const SimPacket& packet) {
 }
 
 size_t SimNode::index_of_partition(uint16_t partition) const {
-  return partition % cluster_.plan().partitions % shard_count_;
+  return partition % cluster_.plan().partitions % lanes_ % shard_count_;
 }
 
 /// Delivers the frames that arrived before the configuration was installed, as the server does.
@@ -493,6 +493,7 @@ MembershipConfig SimNode::membership_config() const {
   config.client_address = {address_.host, static_cast<uint16_t>(config.peer_address.port - 10'000)};
   config.seeds = current_seeds();
   config.partition_count = cluster_.plan().partitions;
+  config.log_groups = cluster_.plan().log_groups;
   config.replicas = cluster_.plan().replicas;
   config.read_quorum = cluster_.plan().quorum.read;
   config.auto_join = joins_by_itself;
@@ -654,6 +655,9 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
     count_is_exact = false;  // Writes during a flush are counted correctly only after a restart.
   }
   const auto before = cluster_config_;
+  if (shards_[0] == nullptr) {
+    lanes_ = cluster_config->log_groups.lanes;
+  }
   addresses_changed(std::move(cluster_config));
   codec_.emplace(cluster_config_->cluster_id, cluster_config_->tag_keys);
   for (const Member& member : cluster_config_->members) {
@@ -715,6 +719,7 @@ void SimNode::install_in_shard(uint8_t shard,
     config.hinted_changes_min = 4 + plan.seed % 9;
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);
+    config.lanes = lanes_;
     config.id_seed = random();
     config.quorum = plan.quorum;
     config.cache = plan.cache;
@@ -753,28 +758,12 @@ void SimNode::install_in_shard(uint8_t shard,
 /// inventory, which discovers the replicas that need a handoff.
 void SimNode::report_transfer_progress(uint8_t index) {
   post(index, [this, index] {
-    const shard::Shard& shard = shards_[index]->shard();
-    MemberProgress progress;
-    progress.epoch = shards_[index]->config_epoch();
-    progress.is_handing_off = !shard.is_ready_to_leave();
-    for (const shard::Transfer& transfer : shard.transfers()) {
-      if (transfer.state != core::ReplicaState::kHandingOff) {
-        progress.not_bootstrapped.push_back(transfer.partition);
-      }
-    }
-    post(0, [this, index, progress] {
+    post(0, [this, index, progress = shards_[index]->shard().progress()] {
       progress_[index] = progress;
       MemberProgress sum = progress_.front();
-      for (const MemberProgress& each : progress_) {
-        sum.epoch = std::min(sum.epoch, each.epoch);
-        sum.is_handing_off |= each.is_handing_off;
+      for (size_t i = 1; i < progress_.size(); ++i) {
+        sum.add(progress_[i]);
       }
-      sum.not_bootstrapped.clear();
-      for (const MemberProgress& each : progress_) {
-        sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
-                                    each.not_bootstrapped.end());
-      }
-      std::sort(sum.not_bootstrapped.begin(), sum.not_bootstrapped.end());
       step_membership([&](Membership& membership, LocalTime now) {
         membership.set_progress(std::move(sum), now);
       });

@@ -245,6 +245,7 @@ class SimNode final : public membership::MembershipPorts {
   const Number number_;
   Number namesake_ = number_;
   const uint32_t shard_count_;
+  uint32_t lanes_ = 1;  // The LogGroups::lanes with which the process started.
   membership::Address address_ = address_of(number_);
   std::vector<membership::Address> seeds_;
   Disk disk_;

@@ -169,8 +169,9 @@ bool Operator::is_steady() {
   const auto cluster_config = newest();
   const std::vector<Number> wanted = of_role(Role::kIn);
   return cluster_config != nullptr && cluster_config->moves.empty() &&
-         cluster_config->staged.empty() && cluster_config->members.size() == wanted.size() &&
-         of_role(Role::kGoing).empty() && of_role(Role::kDead).empty() &&
+         !cluster_config->log_groups.has_transfers() && cluster_config->staged.empty() &&
+         cluster_config->members.size() == wanted.size() && of_role(Role::kGoing).empty() &&
+         of_role(Role::kDead).empty() &&
          std::all_of(wanted.begin(), wanted.end(), [&](Number number) {
            const Member* member = SimNode::member_in(*cluster_config, number);
            return member != nullptr && !member->is_leaving;

@@ -17,6 +17,8 @@ void choose_cluster(Plan& plan, Prng& prng) {
   plan.nodes = prng.one_in(3) ? static_cast<uint32_t>(prng.between(4, 5)) : 3;
   plan.replicas = 3;
   plan.partitions = prng.one_in(2) ? 16 : 4;
+  plan.log_groups = Plan::kLogGroups[plan.seed / 3 % Plan::kLogGroups.size()];
+  plan.regroup_every_ms = std::array{0U, 0U, 3000U, 1000U}[plan.seed / 15 % 4];
   for (uint32_t i = 0; i < plan.nodes; ++i) {
     plan.shards.push_back(prng.one_in(3) ? 2 : 1);
   }
@@ -374,6 +376,7 @@ std::string describe(const Plan& plan) {
   }
   return sites + number("nodes", plan.nodes) +
          number("founding", static_cast<uint64_t>(plan.formation)) + number("Q", plan.partitions) +
+         number("groups", plan.log_groups) + number("regroup", plan.regroup_every_ms) +
          number("R", plan.quorum.read) + number("W", plan.quorum.write) +
          number("sloppy", static_cast<uint64_t>(plan.quorum.sloppy)) +
          number("durability", static_cast<uint64_t>(plan.durability)) +
@@ -407,6 +410,9 @@ std::string describe(const Plan& plan) {
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   Prng prng(plan.seed * 2 + 0xc047e57);
   plan.is_fault_free = prng.one_in(4) || plan.busy_disks;
+  if (plan.is_fault_free && plan.has_sites()) {
+    plan.regroup_every_ms = 0;  // Across a WAN, the elections of a transfer outlast short timeouts.
+  }
   if (plan.is_fault_free) {
     remove_faults(plan);
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -107,7 +108,10 @@ struct Plan {
   uint32_t nodes = 3;
   uint32_t replicas = 3;
   uint32_t partitions = 16;
-  std::vector<uint32_t> shards;  // The number of shards of each node.
+  static constexpr std::array<uint32_t, 5> kLogGroups{1, 1, 2, 3, 16};
+  uint32_t regroup_every_ms = 0;  // The mean interval between changes of `log_groups`, or 0.
+  uint32_t log_groups = 1;        // The initial number of groups for each set of replicas.
+  std::vector<uint32_t> shards;   // The number of shards of each node.
   core::QuorumDefaults quorum;
   CacheSettings cache;
   Durability durability = Durability::kSynced;

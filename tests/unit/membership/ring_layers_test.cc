@@ -69,7 +69,7 @@ TEST(RingPlan, ANarrowerPatternIsSplitOffTheWiderOne) {
   ASSERT_EQ(split.ring.partition_count(), 48u);
   EXPECT_TRUE(std::ranges::equal(split.ring.owners(32), wide.ring.owners(16)));
   EXPECT_EQ(split.epoch_of(16), split.epoch);
-  EXPECT_LT(split.epoch_of(0), split.epoch) << "its keys stay where they are";
+  EXPECT_TRUE(split.log_groups.log(0).sources.empty()) << "its keys stay where they are";
   EXPECT_EQ(settled(split).ring.owners(32).size(), 3u);
 }
 

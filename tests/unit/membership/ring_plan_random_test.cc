@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <random>
 
+#include "replication/membership/changes/group_plan.h"
 #include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/samples.h"
 
@@ -32,7 +33,13 @@ class RandomChanges {
   void act() {
     ClusterConfig next = next_config(cluster_config_);
     bool changes = false;
-    if (below(12) == 0) {
+    if (below(15) == 0) {
+      next.log_groups.per_replica_set = static_cast<uint32_t>(1 + below(4));
+      changes = true;
+    } else if (below(6) == 0) {
+      changes = has_groups_to_merge(next);
+      merge_groups(&next);
+    } else if (below(12) == 0) {
       changes = change_replicas(&next);
     } else if (below(3) == 0) {
       changes = apply_change(random_change(), below(4) == 0, &next).empty();
@@ -118,6 +125,9 @@ class RandomChanges {
       reported.epoch =
           cluster_config_.epoch - std::min(cluster_config_.epoch - 1, below(2) * below(4));
       reported.is_handing_off = below(2) == 0;
+      if (below(6) == 0) {
+        reported.released = all_done(cluster_config_)[member.id].released;
+      }
       for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
         if (below(8) == 0) {
           reported.not_bootstrapped.push_back(p);
@@ -127,10 +137,33 @@ class RandomChanges {
     return progress;
   }
 
+  /// A group's partitions must be interchangeable, and on the same nodes and thread as its sources.
+  static void check_groups(const ClusterConfig& next) {
+    const LogGroups& groups = next.log_groups;
+    const auto is_beside = [&](PartitionIndex a, PartitionIndex b) {
+      const uint32_t per_layer = next.ring.slot_partitions();
+      return std::ranges::is_permutation(next.ring.owners(a), next.ring.owners(b)) &&
+             std::ranges::is_permutation(next.serving_replicas(a), next.serving_replicas(b)) &&
+             a % per_layer % groups.lanes == b % per_layer % groups.lanes;
+    };
+    for (PartitionIndex p = 0; p < next.ring.partition_count(); ++p) {
+      const uint16_t group = groups.group_of(p);
+      ASSERT_TRUE(is_beside(p, group));
+      ASSERT_EQ(next.epoch_of(p), next.epoch_of(group));
+      for (const Member& member : next.members) {
+        ASSERT_EQ(next.holds(p, member.id), next.holds(group, member.id));
+      }
+      for (const uint16_t source : groups.log(group).sources) {
+        ASSERT_TRUE(is_beside(p, source));
+      }
+    }
+  }
+
   void install(ClusterConfig next) {
     start_moves(&next);
     ASSERT_TRUE(may_follow(cluster_config_, next));
     check_layers_added(next);
+    check_groups(next);
     for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
       ASSERT_FALSE(next.ring.owners(p).empty());
       ASSERT_FALSE(next.serving_replicas(p).empty());

@@ -58,6 +58,9 @@ Progress all_done(const ClusterConfig& cluster_config) {
   Progress progress;
   for (const Member& member : cluster_config.members) {
     progress[member.id].epoch = cluster_config.epoch;
+    for (const uint16_t source : cluster_config.log_groups.sources()) {
+      progress[member.id].released.push_back({source, cluster_config.log_groups.epoch});
+    }
   }
   return progress;
 }

@@ -36,8 +36,11 @@ class LeaderMessageTest : public testing::Test {
     const SharedEntry entry = sample_entry();
     const auto outcome = std::make_shared<Outcome>(failure(OutcomeCode::kLocksLost));
     outcome->value = Value::copied("old");
-    const auto locked = std::make_shared<StepReply>(StepReply{
-        StepReply::Status::kCommitted, true, 1, {2, 3}, {{true, Value::copied("record"), 4, 5}}});
+    const auto locked =
+        std::make_shared<StepReply>(StepReply{StepReply::Status::kCommitted,
+                                              true,
+                                              1,
+                                              {{true, Value::copied("record"), 4, 5, {}, {2, 3}}}});
     KeyVersion version{KeyHolder(record::make_key("another partition", kSamplePartitions)), {}, 1};
     version.context.raise(2, 3);
     version.context.add_dot({4, 5});
@@ -57,7 +60,8 @@ class LeaderMessageTest : public testing::Test {
                       {entry},
                       {10, 11},
                       entry->replies,
-                      entry->observed_sets},
+                      entry->observed_sets,
+                      {{1, 2, 3}}},
             append({entry}),
             AppendReply{1, AppendReply::Status::kUnable, true, false, true, 2, 6, 5, 4, 3},
             execute("k"),
@@ -166,14 +170,6 @@ TEST_F(LeaderMessageTest, AFetchKeepsItsLeaderlessFlag) {
   const Message* decoded = decode(bytes);
   ASSERT_NE(decoded, nullptr);
   EXPECT_TRUE(std::get<Fetch>(*decoded).is_leaderless);
-}
-
-TEST_F(LeaderMessageTest, KeysMustBeInThePartitionsSlots) {
-  EXPECT_FALSE(is_accepted(execute("another")));
-  partition_ += kSamplePartitions;
-  EXPECT_TRUE(is_accepted(append({sample_entry()}))) << "the shard checks the layer";
-  ++partition_;
-  EXPECT_FALSE(is_accepted(append({sample_entry()})));
 }
 
 TEST_F(LeaderMessageTest, AFinishedRequestMustHaveAnOutcome) {

@@ -80,14 +80,20 @@ TEST(NodeFileTest, AClusterRoundTrips) {
 TEST(NodeFileTest, AClusterOfKindred010IsConverted) {
   ClusterConfig stored = small_cluster();
   stored.protocol_version = 8;
-  std::string without_settings = encode(stored);
+  // Format 7 ends after the settings, and format 6 before them.
+  constexpr size_t kSwapAndGroupBytes = 8 + 17;
+  std::string with_settings = encode(stored);
+  with_settings.erase(with_settings.size() - 8 - kSwapAndGroupBytes, kSwapAndGroupBytes);
+  with_settings[8] = 7;
+  std::string without_settings = with_settings;
   const size_t settings_bytes = 1 + stored.keyspaces.size();
   without_settings.erase(without_settings.size() - 8 - settings_bytes, settings_bytes);
   without_settings[8] = 6;
   ClusterConfig expected = stored;
   expected.protocol_version = kSupportedProtocols.oldest;
+  expected.log_groups = {.per_replica_set = 1, .lanes = 1};
   ClusterConfig decoded;
-  for (const std::string& bytes : {encode(stored), summed(without_settings)}) {
+  for (const std::string& bytes : {summed(with_settings), summed(without_settings)}) {
     ASSERT_EQ(decode_cluster(bytes, &decoded), ClusterBytes::kValid);
     EXPECT_EQ(decoded, expected);
   }
@@ -111,6 +117,14 @@ TEST(NodeFileTest, AnOlderClusterIsRefused) {
   EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kVersionOlder);
 }
 
+TEST(NodeFileTest, LogGroupsRoundTrip) {
+  ClusterConfig cluster = small_cluster();
+  cluster.log_groups = {3, 1, 2, {{1}, {1, 4, {0}, 5, 6}}};
+  ClusterConfig decoded;
+  ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
+  EXPECT_EQ(decoded, cluster);
+}
+
 TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
   ClusterConfig cluster = small_cluster();
   cluster.layers = {{"a*", 5, 2}};
@@ -127,12 +141,12 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
 
 TEST(NodeFileTest, GoldenBytes) {
   const std::string bytes = encode(small_cluster());
-  EXPECT_EQ(bytes.size(), 704U);
+  EXPECT_EQ(bytes.size(), 729U);
   EXPECT_EQ(testing_record::hex(bytes.substr(0, 84)),
-            "4b494e44524544430700c10000000000000002000000030000000000000002000000040000000000"
+            "4b494e44524544430800c10000000000000002000000030000000000000002000000040000000000"
             "00000207000000000000004600000000000000066e6f64652d37093132372e302e302e31591b0931"
             "32372e30");
-  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "2f4baf15cf5f1b4d");
+  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "0d9c7bac55ac47ec");
 }
 
 TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
@@ -199,7 +213,7 @@ TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "123456789"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
-  newer[8] = 8;
+  newer[8] = 9;
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
   uint64_t valid = 0;
   for (size_t bit = 80; bit < (bytes.size() - 8) * 8; ++bit) {

@@ -68,10 +68,10 @@ TEST_F(ScriptsTest, CommandsOfOnePartitionAreInFlightTogether) {
   EXPECT_EQ(asked().size(), 5U);
 }
 
-TEST_F(ScriptsTest, OtherPartitionsWaitUnlessTheScriptHasUsedOnlyDeclaredKeys) {
-  for (const size_t expected : {1, 2}) {
+TEST_F(ScriptsTest, OtherGroupsWaitForAScriptWhateverKeysItHasUsedBefore) {
+  for (int run = 0; run < 2; ++run) {
     receive(session_, incr_script("a") + line("GET b"));
-    EXPECT_EQ(in_flight(), expected);
+    EXPECT_EQ(in_flight(), 1U);
     serve_all();
     receive(session_, incr_script("a", "redis.call('GET', '{a}computed')") + line("GET b"));
     EXPECT_EQ(in_flight(), 1U);

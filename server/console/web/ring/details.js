@@ -41,6 +41,7 @@ export const PartitionDetails = {
       </template>
       <dl class="ring-facts">
         <div><dt>Replicas</dt><dd v-for="name in partition.replicas">{{ name }}</dd></div>
+        <div><dt>Log group</dt><dd>{{ partition.group }}</dd></div>
         <div><dt>Leader</dt><dd>{{ partition.leader || 'None. A leader is elected when a command needs one.' }}</dd></div>
         <div v-if="partition.arriving.length"><dt>Moving to</dt><dd v-for="name in partition.arriving">{{ name }}</dd></div>
       </dl>

@@ -16,14 +16,14 @@ inline ActorId log_actor_of(ActorId replica_actor) {
   return replica_actor ^ ~kActorNodeBits;
 }
 
-/// The interface through which quorum reads, plain writes and repairs consult the partitions'
+/// The interface through which quorum reads, plain writes and repairs consult the log groups'
 /// replicated logs (docs/design/leader.md). All calls are made on the shard's thread.
-class PartitionLogs {
+class GroupLogs {
  public:
   /// Identifies log entries that may have been acknowledged to a client but that this replica has
   /// not applied yet. Reads must wait for them.
   struct Pending {
-    uint16_t partition = 0;
+    uint16_t group = 0;
     LogIndex through = 0;
 
     /// True if a two-phase transaction is prepared on the key. Reads must wait for it, because it
@@ -34,14 +34,14 @@ class PartitionLogs {
 
     explicit operator bool() const { return through != 0 || is_prepared; }
     Pending ignoring_prepared_if(bool ignores) const {
-      return {partition, through, is_prepared && !ignores, key};
+      return {group, through, is_prepared && !ignores, key};
     }
   };
   /// The callback of wait(). `is_decided` is false if the wait was abandoned, because no leader
   /// could commit or discard the entries, or because a transaction stayed prepared for too long.
   using Callback = std::function<void(bool is_decided, Now now)>;
 
-  virtual ~PartitionLogs() = default;
+  virtual ~GroupLogs() = default;
 
   virtual Pending pending(const KeyRef& key) const = 0;
   virtual Pending pending(uint16_t partition) const = 0;

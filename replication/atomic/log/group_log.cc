@@ -1,4 +1,4 @@
-#include "replication/atomic/log/partition_log.h"
+#include "replication/atomic/log/group_log.h"
 
 #include <algorithm>
 #include <utility>
@@ -14,6 +14,8 @@ namespace {
 /// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
 /// up later by anti-entropy.
 constexpr size_t kLogBacklogMax = 512;
+/// How long a log without partitions stays after its release.
+constexpr uint64_t kLastRetriesUs = 1'000'000;
 
 /// Returns a position that a commit reaches once all of the other log is committed or discarded.
 LogPosition end_of(const AppendRequest& other) {
@@ -23,38 +25,116 @@ LogPosition end_of(const AppendRequest& other) {
 
 }  // namespace
 
-bool PartitionLog::is_recovering() const {
-  return context_.core.replicas.at(partition_).state == core::ReplicaState::kBootstrapping;
+const GroupLog::Partitions& GroupLog::partitions() const {
+  const core::ShardCore& core = context_.core;
+  if (partitions_.role_changes == core.replicas.role_changes()) {
+    return partitions_;
+  }
+  partitions_ = {core.replicas.role_changes()};
+  // A log without partitions is stored and bootstrapped with the partition that it is named after.
+  const auto members = core.topology.partitions_of(group_);
+  for (const uint16_t partition : members.empty() ? std::span(&group_, 1) : members) {
+    const core::LocalReplica& replica = core.replicas.at(partition);
+    partitions_.is_any_bootstrapping |= replica.state == core::ReplicaState::kBootstrapping;
+    partitions_.is_any_being_emptied |= replica.missed_round != 0;
+    partitions_.are_all_serving &= core.replicas.serves(partition);
+    partitions_.actors += replica.actor;
+  }
+  return partitions_;
 }
 
-bool PartitionLog::is_writable() const {
+bool GroupLog::is_recovering() const {
+  return partitions().is_any_bootstrapping;
+}
+
+bool GroupLog::is_writable() const {
   return context_.core.storage.accepts_writes() && context_.core.is_admitted &&
-         context_.core.replicas.at(partition_).missed_round == 0 &&
-         store_.pending_writes() < kLogBacklogMax;
+         !partitions().is_any_being_emptied && store_.pending_writes() < kLogBacklogMax;
 }
 
-bool PartitionLog::can_execute() const {
-  return is_writable() && context_.core.replicas.serves(partition_) && context_.core.knows_time;
+bool GroupLog::can_execute() const {
+  return is_writable() && partitions().are_all_serving && context_.core.knows_time;
 }
 
-bool PartitionLog::is_suitable_leader() const {
+bool GroupLog::is_suitable_leader() const {
   return can_execute() && !is_disk_stalled_ && !context_.core.yields && !context_.core.draining;
 }
 
-LogIndex PartitionLog::stored() const {
+std::vector<PartitionRounds> GroupLog::rounds_for(std::span<const SharedEntry> entries) const {
+  const core::ShardCore& core = context_.core;
+  std::vector<PartitionRounds> listed;
+  for (const SharedEntry& entry : entries) {
+    for_each_key(*entry, [&](const KeyRef& key) {
+      const uint16_t partition = core.topology.with_partition(key).partition;
+      const Rounds rounds = core.round_marks.rounds(partition);
+      const auto at = std::ranges::lower_bound(listed, partition, {}, &PartitionRounds::partition);
+      if (rounds.clean != 0 && (at == listed.end() || at->partition != partition)) {
+        listed.insert(at, {partition, rounds.committed, rounds.clean});
+      }
+    });
+  }
+  return listed;
+}
+
+void GroupLog::note_release(const LogBase& base, Now now) {
+  if (release() == nullptr) {
+    release_ = {group_, context_.core.topology.log_groups().epoch, base.horizon.sets};
+    released_through_ = base.position.index;
+    const core::Topology& topology = context_.core.topology;
+    const uint64_t retries_us =
+        kLastRetriesUs + membership::kRoundTripsPerRequest * topology.farthest_us();
+    report_at_us_ = topology.partitions_of(group_).empty() ? now.mono_us + retries_us : 0;
+    context_.core.ports.replicas_changed();
+  }
+}
+
+void GroupLog::watch_release(Now now) {
+  if (is_release_held() && now.mono_us >= report_at_us_) {
+    report_at_us_ = 0;
+    context_.core.ports.replicas_changed();
+  }
+}
+
+const membership::ReleasedLog* GroupLog::release() const {
+  const bool is_current =
+      release_ && release_->grouping == context_.core.topology.log_groups().epoch;
+  return is_current ? &*release_ : nullptr;
+}
+
+bool GroupLog::has_applied_release() const {
+  return release() != nullptr && durably_applied() >= released_through_ && !gap_.is_open();
+}
+
+bool GroupLog::are_sources_released() const {
+  return std::ranges::all_of(config().sources, [this](uint16_t source) {
+    const GroupLog* log = context_.find_log(source);
+    return log != nullptr && log->release() != nullptr;
+  });
+}
+
+Stamp GroupLog::set_horizon() const {
+  KINDRED_ASSERT(are_sources_released(), "No request is executed before the sources are released.");
+  Stamp horizon = std::max(history_.horizon().sets, config().observed_sets);
+  for (const uint16_t source : config().sources) {
+    horizon = std::max(horizon, context_.find_log(source)->release()->observed_sets);
+  }
+  return horizon;
+}
+
+LogIndex GroupLog::stored() const {
   const LogPosition durable = store_.durable_last();
   return entries_.contains(durable) ? durable.index : 0;
 }
 
-LogIndex PartitionLog::applied() const {
+LogIndex GroupLog::applied() const {
   return applier_.first_unapplied().value_or(entries_.committed().index + 1) - 1;
 }
 
-LogIndex PartitionLog::durably_applied() const {
+LogIndex GroupLog::durably_applied() const {
   return applier_.first_undurable().value_or(entries_.committed().index + 1) - 1;
 }
 
-void PartitionLog::restore(uint32_t slot, LogRecord record) {
+void GroupLog::restore(uint32_t slot, LogRecord record) {
   // The restart lost the in-memory history of executed requests. Mark the requests that this record
   // covers as forgotten, so that their retries are not mistaken for new requests.
   history_.forget(record.base.horizon);
@@ -66,18 +146,21 @@ void PartitionLog::restore(uint32_t slot, LogRecord record) {
   gap_.restore(store_.durable_gap());
 }
 
-void PartitionLog::make_promise(Term term, NodeId leader) {
+void GroupLog::make_promise(Term term, NodeId leader) {
   KINDRED_ASSERT(term >= promise_.term, "A replica never returns to an earlier term.");
-  promise_ = {term, leader, context_.core.topology.epoch(partition_)};
+  if (has_missed_transfer(config().adopted)) {
+    open_gap({{.term = term}});  // The mark is stored together with the promise.
+  }
+  promise_ = {term, leader, context_.core.topology.epoch(group_)};
 }
 
-void PartitionLog::append(SharedEntry entry) {
+void GroupLog::append(SharedEntry entry) {
   KINDRED_ASSERT(entry->position.term <= promise_.term,
                  "No log entry is newer than the term that the replica has accepted.");
   entries_.append(std::move(entry));
 }
 
-void PartitionLog::commit_through(LogIndex index, Now now) {
+void GroupLog::commit_through(LogIndex index, Now now) {
   while (entries_.committed().index < index) {
     const SharedEntry& entry = entries_.commit_next();
     transactions_.add(entry);
@@ -86,7 +169,7 @@ void PartitionLog::commit_through(LogIndex index, Now now) {
   }
 }
 
-void PartitionLog::learn_commit(const LogPosition& committed, Now now) {
+void GroupLog::learn_commit(const LogPosition& committed, Now now) {
   committed_term_ = std::max(committed_term_, committed.term);
   if (entries_.contains(committed)) {
     commit_through(committed.index, now);
@@ -97,7 +180,7 @@ void PartitionLog::learn_commit(const LogPosition& committed, Now now) {
 
 /// Whether the other log lacks an entry that is committed here. That happens only after a majority
 /// has lost data, for example by a forced removal or a restore.
-bool PartitionLog::contradicts(const AppendRequest& other) const {
+bool GroupLog::contradicts(const AppendRequest& other) const {
   const LogPosition committed = entries_.committed();
   const auto conflicts = [&](const LogPosition& position) {
     return position.index >= entries_.base().position.index && position.index <= committed.index &&
@@ -110,7 +193,7 @@ bool PartitionLog::contradicts(const AppendRequest& other) const {
                              [&](const SharedEntry& entry) { return conflicts(entry->position); });
 }
 
-void PartitionLog::start_from(const LogBase& base) {
+void GroupLog::start_from(const LogBase& base) {
   history_.forget(entries_.base().horizon);
   history_.forget(base.horizon);
   applier_.skip_through(entries_.last().index);
@@ -119,20 +202,20 @@ void PartitionLog::start_from(const LogBase& base) {
   std::ranges::for_each(waiters_, &Waiter::give_up_on_prepared);
 }
 
-void PartitionLog::open_gap(const GapMark& mark) {
+void GroupLog::open_gap(const GapMark& mark) {
   gap_.open(mark);
   for (Waiter& waiter : waiters_) {
     require_check(waiter);
   }
 }
 
-void PartitionLog::close_gap(Now now) {
+void GroupLog::close_gap(Now now) {
   if (gap_.is_open() && !awaits_gap_end() && can_execute()) {
     gap_.synchronise(promise_.leader, now);
   }
 }
 
-void PartitionLog::advance_base(const AppendRequest& other, Now now) {
+void GroupLog::advance_base(const AppendRequest& other, Now now) {
   const LogPosition& base = other.base.position;
   if (base.index <= entries_.base().position.index) {
     return;
@@ -155,7 +238,7 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   // is harmless: the entries committed without it, so every majority includes a replica that has
   // seen them. A new or wiped replica may replace one that had seen them, so it must mark those
   // requests as forgotten.
-  if (entries_.last().index == 0 || !context_.core.replicas.serves(partition_)) {
+  if (entries_.last().index == 0 || !partitions().are_all_serving) {
     history_.forget(other.base.horizon);
   }
   // This replica cannot tell whether the writes that it now discards were committed. If they were,
@@ -170,7 +253,7 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   entries_ = ReplicatedLog(other.base);
 }
 
-std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now) {
+std::optional<LogIndex> GroupLog::follow(const AppendRequest& other, Now now) {
   advance_base(other, now);
   if (contradicts(other)) {
     start_from(other.base);
@@ -188,7 +271,7 @@ std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now
   return equal;
 }
 
-std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, Now now) {
+std::optional<LogIndex> GroupLog::take_entries(const AppendRequest& other, Now now) {
   const LogIndex base = entries_.base().position.index;
   if (other.previous.index >= base && !entries_.contains(other.previous)) {
     // A log that ends earlier in the same term is a prefix of the other one. It takes the commit
@@ -210,14 +293,38 @@ std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, N
   return std::max(equal, entries_.committed().index);
 }
 
-void PartitionLog::apply(Now now) {
-  const core::ShardCore& core = context_.core;
-  if (core.replicas.at(partition_).missed_round != 0 &&
-      (!entries_.empty() || applier_.size() > 0)) {
-    // The replica is being erased, so drop its log too. The entries could bring back deleted data
-    // whose tombstones the other replicas have removed.
-    start_from({});
+bool GroupLog::drop_unclean_entries() {
+  core::ShardCore& core = context_.core;
+  if (std::exchange(cleaned_at_, core.replicas.role_changes()) == core.replicas.role_changes()) {
+    return false;
   }
+  const auto is_unclean = [&core](const KeyRef& key) {
+    return core.replicas.at(core.topology.with_partition(key).partition).missed_round != 0;
+  };
+  const std::vector<SharedEntry> logged = entries_.entries_after(entries_.base().position.index);
+  const auto for_each_entry = [&](const auto& visit) {
+    applier_.for_each(visit);
+    for (const SharedEntry& entry : logged) {
+      visit(*entry);
+    }
+  };
+  bool must_drop = false;
+  for_each_entry([&](const LogEntry& entry) { must_drop |= mentions_any(entry, is_unclean); });
+  if (!must_drop) {
+    return false;
+  }
+  for_each_entry([this](const LogEntry& entry) { gap_.suspect(entry.effects); });
+  for_each_prepared([this](const PrepareRecord& record) { gap_.suspect(record.effects); });
+  const LogPosition last = entries_.last();
+  start_from({});
+  open_gap({last, /*has_dropped_writes=*/true});
+  if (!is_recovering()) {
+    core.replicas.lose_writes(group_);  // Its votes must not count until it has caught up.
+  }
+  return true;
+}
+
+void GroupLog::apply(Now now) {
   if (const LogPosition base = entries_.base().position;
       applier_.size() > kLogBacklogMax && durably_applied() < base.index) {
     applier_.for_each([&](const LogEntry& entry) {
@@ -231,13 +338,13 @@ void PartitionLog::apply(Now now) {
   applier_.run(promise_.leader, now);
 }
 
-void PartitionLog::save() {
+void GroupLog::save() {
   if (context_.core.storage.accepts_writes()) {
     store_.save(entries_, promise_, gap_.mark());
   }
 }
 
-void PartitionLog::watch_disk(Now now) {
+void GroupLog::watch_disk(Now now) {
   const core::ShardCore& core = context_.core;
   const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
@@ -249,7 +356,7 @@ void PartitionLog::watch_disk(Now now) {
   is_disk_stalled_ = now.mono_us > start_us + context_.request_timeout_us() / 4;
 }
 
-void PartitionLog::on_stored(StoreToken token, bool ok) {
+void GroupLog::on_stored(StoreToken token, bool ok) {
   is_disk_stalled_ = is_disk_stalled_ && !ok;
   if (core::TableId::kind_of(token) == core::IdKind::kLog) {
     store_.on_stored(token, ok);
@@ -258,7 +365,7 @@ void PartitionLog::on_stored(StoreToken token, bool ok) {
   }
 }
 
-bool PartitionLog::may_apply(const KeyRef& key) const {
+bool GroupLog::may_apply(const KeyRef& key) const {
   bool is_found = store_.holds(key);
   const auto search = [&](const LogEntry& entry) { is_found = is_found || mentions(entry, key); };
   applier_.for_each(search);
@@ -269,8 +376,7 @@ bool PartitionLog::may_apply(const KeyRef& key) const {
   return is_found;
 }
 
-void PartitionLog::wait(const core::PartitionLogs::Pending& pending,
-                        core::PartitionLogs::Callback then) {
+void GroupLog::wait(const core::GroupLogs::Pending& pending, core::GroupLogs::Callback then) {
   Waiter& waiter =
       waiters_.emplace_back(Waiter{pending.through, std::move(then), KeyHolder(pending.key)});
   if (pending.is_prepared) {
@@ -279,18 +385,19 @@ void PartitionLog::wait(const core::PartitionLogs::Pending& pending,
   }
 }
 
-bool PartitionLog::is_suspect(const KeyRef& key) const {
+bool GroupLog::is_suspect(const KeyRef& key) const {
   // A later entry may have been applied on top of a skipped one, which a minority could all lack.
-  return gap_.is_suspect(key.hash) || (gap_.is_open() && has_minority_reads(key));
+  return gap_.is_suspect(key.hash) ||
+         ((gap_.is_open() || has_missed_transfer(config().adopted)) && has_minority_reads(key));
 }
 
-void PartitionLog::require_check(Waiter& waiter) const {
-  if (waiter.key.hash() != 0 && is_suspect(waiter.key.ref())) {
+void GroupLog::require_check(Waiter& waiter) const {
+  if (waiter.key.hash() != 0 ? is_suspect(waiter.key.ref()) : may_lack_stored_writes()) {
     waiter.check = std::make_shared<LogGap::Check>();
   }
 }
 
-void PartitionLog::list_prepared(Waiter& waiter) const {
+void GroupLog::list_prepared(Waiter& waiter) const {
   const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
   for_each_prepared([&](const PrepareRecord& record) {
     if (waiter.key.hash() == 0 ||
@@ -300,9 +407,9 @@ void PartitionLog::list_prepared(Waiter& waiter) const {
   });
 }
 
-void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
+void GroupLog::watch_prepared(Waiter& waiter, Now now) {
   if (waiter.check != nullptr && !awaits_gap_end() &&
-      gap_.verify(waiter.key.ref(), waiter.check, now)) {
+      (waiter.key.hash() == 0 || gap_.verify(waiter.key.ref(), waiter.check, now))) {
     // A dropped transaction that no store has applied is in the log again, prepared or resolved.
     waiter.check.reset();
     waiter.through = std::max(waiter.through, entries_.committed().index);
@@ -318,7 +425,7 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
   if (resolved > 0) {
     waiter.through = std::max(waiter.through, entries_.committed().index);
   }
-  const uint64_t start_us = context_.core.busy.timeout_start_us(partition_, waiter.began_us);
+  const uint64_t start_us = context_.core.busy.timeout_start_us(group_, waiter.began_us);
   // Across a WAN, a healthy transaction can stay prepared for five round trips.
   const uint64_t wait_us =
       context_.request_timeout_us() / 2 + 2 * context_.core.topology.farthest_us();
@@ -327,7 +434,7 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
   } else if (now.mono_us >=
              std::max(start_us + wait_us,
                       context_.core.large_work.extended_deadline_us(log_progress_id(
-                          context_.core.topology.partitions().first_layer(partition_))))) {
+                          context_.core.topology.partitions().first_layer(group_))))) {
     waiter.give_up_on_prepared();
   }
 }
@@ -335,23 +442,23 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
 /// Returns true if a newer leader that this replica cannot reach directly has already committed or
 /// discarded this replica's uncommitted entries. A read of a majority need not wait for those
 /// entries, because it includes a replica that knows the result.
-bool PartitionLog::is_cut_off(Now now) const {
+bool GroupLog::is_cut_off(Now now) const {
   if (committed_term_ <= entries_.last().term) {
     return false;
   }
-  const LeaderLocator::Route route = context_.locator.route(partition_, now);
+  const LeaderLocator::Route route = context_.locator.route(group_, now);
   return route.next_hop != route.leader;
 }
 
 /// Returns true if the key's read quorum is smaller than a majority of its replicas.
-bool PartitionLog::has_minority_reads(const KeyRef& key) const {
+bool GroupLog::has_minority_reads(const KeyRef& key) const {
   const core::Topology& topology = context_.core.topology;
   const core::QuorumDefaults quorum = topology.quorum_of(topology.keyspace_of(key.key));
   const uint8_t replicas = topology.replica_count_of(topology.with_partition(key).partition);
   return quorum.scope != QuorumScope::kLocal && 2 * quorum_size(quorum.read, replicas) <= replicas;
 }
 
-void PartitionLog::release_waiters(bool gives_up, Now now) {
+void GroupLog::release_waiters(bool gives_up, Now now) {
   const LogIndex committed = entries_.committed().index;
   const LogIndex readable = context_.core.storage.accepts_writes() ? applied() : committed;
   const bool is_cut = is_cut_off(now);
@@ -359,7 +466,7 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
   // so that they cannot pile up behind a hung disk.
   const bool releases_all = (gives_up && readable == committed) ||
                             waiters_.size() > context_.core.config.operations_max ||
-                            !context_.core.topology.cluster().holds(partition_, context_.core.self);
+                            !context_.core.topology.cluster().holds(group_, context_.core.self);
   for (Waiter& waiter : std::exchange(waiters_, {})) {
     if (waiter.awaits_peers()) {
       watch_prepared(waiter, now);
@@ -376,7 +483,13 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
   }
 }
 
-bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
+void GroupLog::abandon_waiters(Now now) {
+  for (Waiter& waiter : std::exchange(waiters_, {})) {
+    waiter.then(/*is_decided=*/false, now);
+  }
+}
+
+bool GroupLog::merge_stranded(const KeyRef& key, State* state) const {
   bool is_found = false;
   applier_.for_each([&](const LogEntry& entry) {
     const KeyEffect* effect = find_effect(entry.effects, key);
@@ -391,9 +504,9 @@ bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
   return is_found;
 }
 
-bool PartitionLog::is_idle() const {
+bool GroupLog::is_idle() const {
   return entries_.empty() && applier_.size() == 0 && store_.is_idle() && waiters_.empty() &&
-         !gap_.is_open() && !is_disk_stalled_;
+         !gap_.is_open() && !is_disk_stalled_ && !is_release_held();
 }
 
 }  // namespace kindred::atomic

@@ -12,25 +12,25 @@
 #include "replication/atomic/log/replicated_log.h"
 #include "replication/atomic/log/request_history.h"
 #include "replication/atomic/log/transaction_records.h"
-#include "replication/core/partition_logs.h"
+#include "replication/core/group_logs.h"
 
 namespace kindred::atomic {
 
-/// The log state that a replica keeps for a partition, whether it leads or follows. It holds the
+/// The log state that a replica keeps for a group, whether it leads or follows. It holds the
 /// replica's vote and the entries, persists and applies them, and tracks the requests that wait for
 /// them.
-class PartitionLog {
+class GroupLog {
  public:
-  PartitionLog(LogContext& context, uint16_t partition)
+  GroupLog(LogContext& context, uint16_t group)
       : context_(context),
-        partition_(partition),
-        store_(context, partition),
-        applier_(context, partition),
-        gap_(context, partition) {}
+        group_(group),
+        store_(context, group),
+        applier_(context, group),
+        gap_(context, group) {}
 
-  uint16_t partition() const { return partition_; }
+  uint16_t group() const { return group_; }
   /// Returns the round-trip time to the farthest replica, or 0 if all are on the same LAN.
-  uint64_t distance_us() const { return context_.core.topology.partition_distance_us(partition_); }
+  uint64_t distance_us() const { return context_.core.topology.partition_distance_us(group_); }
   const ReplicatedLog& entries() const { return entries_; }
   const TermPromise& promise() const { return promise_; }
   const LogStore& store() const { return store_; }
@@ -38,15 +38,48 @@ class PartitionLog {
   const LogGap& gap() const { return gap_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }
-  /// Returns true if this replica has lost data and has not finished copying it from the others.
+  /// Returns true if this replica has lost data of any of the group's partitions, and has not
+  /// finished copying it from the others.
   bool is_recovering() const;
   /// Returns true if this replica can currently persist a vote or a log entry.
   bool is_writable() const;
+  bool is_being_emptied() const { return partitions().is_any_being_emptied; }
   /// Returns true if this replica could execute requests as the leader.
   bool can_execute() const;
   /// Returns true if this replica can execute requests, its disk is not stalled and its node is not
   /// shutting down.
   bool is_suitable_leader() const;
+  /// Returns a number that changes whenever one of the group's partitions gets a new actor.
+  uint64_t actors() const { return partitions().actors; }
+  /// Returns the tombstone cleanup progress to send along with `entries`.
+  std::vector<PartitionRounds> rounds_for(std::span<const SharedEntry> entries) const;
+
+  // Transfers of partitions between groups (docs/design/log-groups.md).
+  const membership::LogGroups::Entry& config() const {
+    return context_.core.topology.log_groups().log(group_);
+  }
+  /// Records that the log holds nothing after `base` for the partitions that have left its group.
+  void note_release(const LogBase& base, Now now);
+  /// Returns what note_release() has recorded, or null if the groups have changed since.
+  const membership::ReleasedLog* release() const;
+  /// Returns true while the release must not be reported yet. A log without partitions would then
+  /// end, but it first has to answer the retries of the requests that it has executed.
+  bool is_release_held() const { return release() != nullptr && report_at_us_ != 0; }
+  /// Ends that delay when it is due. Call it each tick.
+  void watch_release(Now now);
+  /// Returns true if this replica has applied everything that the log had for those partitions.
+  bool has_applied_release() const;
+  /// Returns true once all of the group's sources have released its partitions.
+  bool are_sources_released() const;
+  /// Returns the timestamp up to which it is unknown whether atomic commands have read a SET.
+  Stamp set_horizon() const;
+  /// Returns true if this replica may lack writes of a source whose transfer ended in the epoch
+  /// `adopted`. It then opens a gap with its next promise.
+  bool has_missed_transfer(uint64_t adopted) const {
+    return std::max(core::Topology::number_of(promise_.epoch), followed_transfer_) < adopted;
+  }
+  /// Records that this replica has all writes of the group's former sources.
+  void note_followed_transfer() { followed_transfer_ = config().adopted; }
 
   /// Returns the index up to which the log is durably stored.
   LogIndex stored() const;
@@ -74,13 +107,22 @@ class PartitionLog {
   std::optional<LogIndex> follow(const AppendRequest& other, Now now);
   /// Returns true if this replica has skipped entries, and cannot fetch their writes before a
   /// leader has committed more of the log.
-  bool awaits_gap_end() const { return entries_.committed() < gap_.mark().end; }
+  bool awaits_gap_end() const {
+    return entries_.committed() < gap_.mark().end || has_missed_transfer(config().adopted);
+  }
   /// Returns true if this replica has skipped log entries, and must therefore fetch the key from a
   /// majority before serving a read of it.
   bool is_suspect(const KeyRef& key) const;
+  /// Returns true if this replica has dropped entries that it had stored, and has not caught up
+  /// with a leader since. It cannot answer scans meanwhile.
+  bool may_lack_stored_writes() const { return gap_.mark().has_dropped_writes && awaits_gap_end(); }
   /// Continues to fetch the writes of skipped entries, if there are any.
   void close_gap(Now now);
 
+  /// Drops the log and returns true if it writes a partition that is being erased. Those entries
+  /// could bring back deleted data whose tombstones the other replicas have removed. The other
+  /// partitions keep their data, and only fetch the keys of the dropped entries.
+  [[nodiscard]] bool drop_unclean_entries();
   void apply(Now now);
   void save();
   /// Notices a disk that has stopped completing writes. Call it each tick.
@@ -112,13 +154,15 @@ class PartitionLog {
       std::ranges::for_each(entries_.at(index + 1)->prepared, visit);
     }
   }
-  /// These two implement the methods of the same names in PartitionLogs.
+  /// These two implement the methods of the same names in GroupLogs.
   bool may_apply(const KeyRef& key) const;
-  void wait(const core::PartitionLogs::Pending& pending, core::PartitionLogs::Callback then);
+  void wait(const core::GroupLogs::Pending& pending, core::GroupLogs::Callback then);
   bool has_waiters() const { return !waiters_.empty(); }
   /// Resumes the waiting requests whose log entries have been applied or discarded. If `gives_up`
   /// is true, it also resumes those that wait for uncommitted entries or prepared transactions.
   void release_waiters(bool gives_up, Now now);
+  /// Resumes all waiting requests, because the log is being discarded.
+  void abandon_waiters(Now now);
   /// Merges into `state` the key's committed writes that are not yet durable in storage, for
   /// example because the disk is full. Returns true if there are any. `state` may be null.
   bool merge_stranded(const KeyRef& key, State* state) const;
@@ -129,7 +173,7 @@ class PartitionLog {
  private:
   struct Waiter {
     LogIndex through = 0;
-    core::PartitionLogs::Callback then;
+    core::GroupLogs::Callback then;
     KeyHolder key;                              // Its hash is 0 in a wait for all keys.
     std::vector<TransactionId> prepared = {};   // The transactions to wait for.
     std::shared_ptr<LogGap::Check> check = {};  // Set while the key is suspect.
@@ -145,6 +189,17 @@ class PartitionLog {
     }
   };
 
+  /// The state of the local replicas of the group's partitions.
+  struct Partitions {
+    uint64_t role_changes = 0;  // The LocalReplicas::role_changes() at which this was computed.
+    bool is_any_bootstrapping = false;
+    bool is_any_being_emptied = false;
+    bool are_all_serving = true;
+    uint64_t actors = 0;
+  };
+
+  const Partitions& partitions() const;
+
   void open_gap(const GapMark& mark);
   void require_check(Waiter& waiter) const;
   void list_prepared(Waiter& waiter) const;
@@ -157,7 +212,7 @@ class PartitionLog {
   void start_from(const LogBase& base);
 
   LogContext& context_;
-  const uint16_t partition_;
+  const uint16_t group_;
   TermPromise promise_;
   ReplicatedLog entries_;
   RequestHistory history_;
@@ -168,6 +223,13 @@ class PartitionLog {
   std::vector<Waiter> waiters_;
   /// The latest term in which another replica has reported a committed entry.
   Term committed_term_ = 0;
+  mutable Partitions partitions_;
+  uint64_t cleaned_at_ =
+      0;  // The LocalReplicas::role_changes() at the last drop_unclean_entries().
+  std::optional<membership::ReleasedLog> release_;
+  LogIndex released_through_ = 0;
+  uint64_t report_at_us_ = 0;
+  uint64_t followed_transfer_ = 0;
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;
   bool is_disk_stalled_ = false;

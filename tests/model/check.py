@@ -1,0 +1,56 @@
+"""Checks the model of log groups with Spin: ./kindred test model.
+
+Each search is exhaustive within its bounds. The model must hold in all of them, and must fail in one of them when any
+single rule is removed.
+"""
+
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+MODEL = pathlib.Path(__file__).with_name("log_groups.pml")
+# The bounds of each search, the smallest first.
+SEARCHES = {
+    "one log with a SET and a restart": dict(LAST_CONFIG=0, SETS=1, RESTARTS=1, ELECTIONS=3),
+    "one log with a data loss": dict(LAST_CONFIG=0, SETS=1, LOSSES=1, ELECTIONS=3),
+    "a transfer with a SET": dict(SETS=1, ELECTIONS=4),
+    "a transfer with a restart": dict(RESTARTS=1, ELECTIONS=3),
+    "a transfer with a data loss": dict(LOSSES=1, ELECTIONS=3),
+    "a transfer with a move": dict(MOVES=1, ELECTIONS=3),
+}
+
+
+def search(bounds, without=0):
+    """Returns whether an assertion failed, and the number of states."""
+    defines = [f"-D{name}={value}" for name, value in {**bounds, "WITHOUT": without}.items()]
+    with tempfile.TemporaryDirectory() as directory:
+        def run(*command):
+            return subprocess.run(command, cwd=directory, check=True, text=True, stdout=subprocess.PIPE).stdout
+
+        run("spin", "-a", *defines, MODEL.resolve())
+        run("cc", "-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=8192", "-o", "pan", "pan.c")
+        output = run("./pan", "-n", "-m100000", "-w25")
+    is_violated = "assertion violated" in output
+    if not is_violated and ("errors: 0" not in output or "not completed" in output or "too small" in output):
+        raise RuntimeError(f"the search did not finish:\n{output}")
+    return is_violated, int(float(re.search(r"(\S+) states, stored", output)[1]))
+
+
+def main():
+    results = []
+    for name, bounds in SEARCHES.items():
+        is_violated, states = search(bounds)
+        results.append(not is_violated)
+        print(f"{name}: {'FAILED' if is_violated else 'holds'} in {states:,} states", flush=True)
+    for rule, number in re.findall(r"#define (\w+) (\d+) +/\* [A-Z]", MODEL.read_text().split("#ifndef")[0]):
+        failing = next((name for name, bounds in SEARCHES.items() if search(bounds, number)[0]), None)
+        results.append(failing is not None)
+        print(f"without {rule}: " + (f"fails in {failing}" if failing else "FAILED, because it holds"), flush=True)
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
