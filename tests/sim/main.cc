@@ -162,6 +162,12 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
     add_sites(plan);
   }
   choose_default_sloppiness(plan);
+  // A transfer takes several elections. Where requests must succeed, it has to fit in a timeout.
+  const uint64_t step_us = plan.sync_us_max + plan.delay_us + plan.delay_spread_us;
+  if ((plan.is_fault_free || plan.must_serve()) &&
+      (has_sites || plan.busy_disks || 40 * step_us > uint64_t{plan.request_timeout_ms} * 1000)) {
+    plan.regroup_every_ms = 0;
+  }
   return plan;
 }
 

@@ -99,6 +99,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   arrived.message = message;
   arrived.reply_to = from;
   arrived.transfer = transfer;
+  arrived.arrived_us = now.mono_us;
   if (message.is_query()) {
     return reply(arrived, ExecuteReply::Status::kMissing);
   }
@@ -216,9 +217,8 @@ bool Executor::try_execute(Request& request, Now now) {
   if (!term_.log.are_sources_released()) {
     // A source may be waiting for a transaction in doubt. Refuse the request before it times out,
     // so that its client knows that nothing was applied.
-    const uint64_t patience_ms = term_.context.request_timeout_us() * 3 / 4 / 1000;
     return request.is_new &&
-           now.cluster_ms > stamp_unix_ms(request.message.id.sequence) + patience_ms &&
+           now.mono_us > request.arrived_us + term_.context.request_timeout_us() / 2 &&
            complete(request, failure(OutcomeCode::kKeyInDoubt));
   }
   if (is_procedure && term_.context.pause) {

@@ -92,6 +92,7 @@ class Executor {
     ExecuteRequest message;
     NodeId reply_to = 0;
     MessageId transfer = 0;
+    uint64_t arrived_us = 0;
     Phase phase = Phase::kQueued;
     /// For a kConfirmWrite request, the progress of reconciling its key with a majority of
     /// replicas.

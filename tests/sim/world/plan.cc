@@ -410,9 +410,6 @@ std::string describe(const Plan& plan) {
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   Prng prng(plan.seed * 2 + 0xc047e57);
   plan.is_fault_free = prng.one_in(4) || plan.busy_disks;
-  if (plan.is_fault_free && plan.has_sites()) {
-    plan.regroup_every_ms = 0;  // Across a WAN, the elections of a transfer outlast short timeouts.
-  }
   if (plan.is_fault_free) {
     remove_faults(plan);
   }
