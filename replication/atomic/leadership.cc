@@ -1,7 +1,6 @@
 #include "replication/atomic/leadership.h"
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 #include <variant>
 
@@ -88,9 +87,9 @@ void Leadership::for_each_log(uint16_t partition, Visit visit) const {
   if (const LogReplica* own = find(group); own != nullptr) {
     visit(*own);
   }
-  for (const uint16_t source :
-       core_.topology.log_groups().log(group).sources | std::views::reverse) {
-    if (const LogReplica* former = find(source); former != nullptr) {
+  const std::vector<uint16_t>& sources = core_.topology.log_groups().log(group).sources;
+  for (auto source = sources.rbegin(); source != sources.rend(); ++source) {
+    if (const LogReplica* former = find(*source); former != nullptr) {
       visit(*former);
     }
   }
@@ -586,7 +585,7 @@ bool Leadership::may_apply(const KeyRef& key) const {
                                ? own->executor()->working_set().find(key)
                                : nullptr;
   return (used != nullptr && used->may_be_written()) ||
-         std::ranges::any_of(active_ | std::views::keys, has_key) ||
+         std::ranges::any_of(active_, [&](const auto& one) { return has_key(one.first); }) ||
          std::ranges::any_of(context_.runnable, has_key);
 }
 

@@ -163,9 +163,11 @@ Plan plan_of(uint64_t seed, uint32_t seconds) {
   }
   choose_default_sloppiness(plan);
   // A transfer takes several elections. Where requests must succeed, it has to fit in a timeout.
+  // With W above a majority, any change of leader can end a retry with NOQUORUM.
   const uint64_t step_us = plan.sync_us_max + plan.delay_us + plan.delay_spread_us;
   if ((plan.is_fault_free || plan.must_serve()) &&
-      (has_sites || plan.busy_disks || 40 * step_us > uint64_t{plan.request_timeout_ms} * 1000)) {
+      (has_sites || plan.busy_disks || plan.quorum.write == 3 || !plan.rules.empty() ||
+       40 * step_us > uint64_t{plan.request_timeout_ms} * 1000)) {
     plan.regroup_every_ms = 0;
   }
   return plan;

@@ -17,7 +17,8 @@ void StepRouter::send(uint16_t from, uint16_t to, TransactionStep step, ExecuteR
     // replicas, and any transaction that this group still asks about was aborted.
     ExecuteReply ended;
     ended.outcome = std::make_shared<const Outcome>(failure(OutcomeCode::kNoQuorumWrite));
-    ended.step = std::make_shared<const StepReply>(StepReply{StepReply::Status::kAborted});
+    ended.step = std::make_shared<const StepReply>(
+        StepReply{.status = StepReply::Status::kAborted, .keys = {}});
     mail_.push_back({from, to, ++last_call_, std::move(ended)});
   }
   if (then) {

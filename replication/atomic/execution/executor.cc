@@ -570,7 +570,8 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
-  if (outcome && outcome->code == OutcomeCode::kInterrupted) {
+  if (outcome &&
+      (outcome->code == OutcomeCode::kInterrupted || outcome->code == OutcomeCode::kNotAReplica)) {
     // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
     request.message.replicas = request.message.synced = 0;
   }
