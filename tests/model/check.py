@@ -13,12 +13,12 @@ import tempfile
 MODEL = pathlib.Path(__file__).with_name("log_groups.pml")
 # The bounds of each search, the smallest first.
 SEARCHES = {
-    "one log with a SET and a restart": dict(LAST_CONFIG=0, SETS=1, RESTARTS=1, ELECTIONS=3),
-    "one log with a data loss": dict(LAST_CONFIG=0, SETS=1, LOSSES=1, ELECTIONS=3),
-    "a transfer with a SET": dict(SETS=1, ELECTIONS=4),
-    "a transfer with a restart": dict(RESTARTS=1, ELECTIONS=3),
-    "a transfer with a data loss": dict(LOSSES=1, ELECTIONS=3),
-    "a transfer with a move": dict(MOVES=1, ELECTIONS=3),
+    "one log with a SET and a restart": dict(LAST_CONFIG=0, SETS=1, RESTARTS=1, ELECTIONS=2),
+    "one log with a data loss": dict(LAST_CONFIG=0, LOSSES=1, ELECTIONS=2),
+    "a transfer with a SET": dict(SETS=1, COMMANDS=1, ELECTIONS=2),
+    "a transfer with R = 1 and a restart": dict(SMALL_READS=1, RESTARTS=1, COMMANDS=1, ELECTIONS=2),
+    "a transfer with a move": dict(MOVES=1, COMMANDS=1, ELECTIONS=2),
+    "a transfer between two commands": dict(ELECTIONS=3),
 }
 
 

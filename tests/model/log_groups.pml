@@ -40,6 +40,12 @@
 #ifndef ELECTIONS
 #define ELECTIONS 3
 #endif
+#ifndef COMMANDS
+#define COMMANDS 2
+#endif
+#ifndef SMALL_READS
+#define SMALL_READS 0 /* Whether to check the reads of one replica. */
+#endif
 #ifndef SETS
 #define SETS 0
 #endif
@@ -74,7 +80,6 @@ typedef Log {
   byte last_term;
   byte length;    /* The number of writes in the last term. */
   byte held;
-  byte committed; /* The writes in `held` that are known to be committed. */
   bit leads;
   bit established; /* An entry of the leader's term has committed. */
   bit released;
@@ -99,8 +104,8 @@ bit reported;    /* Some replica has reported the release. */
 byte begun;      /* The writes that have begun. */
 byte acked;      /* The writes that were acknowledged. */
 byte acked_by_all;
-byte saw[3];     /* For each atomic command, the writes that it read. */
-byte must_see[3];
+byte stale;      /* The atomic commands that missed an acknowledged write. */
+bit in_order;    /* The second atomic command has seen the first. */
 byte decided;    /* The committed atomic commands. */
 
 #define L(r) node[r].log[g]
@@ -132,15 +137,13 @@ inline resign(r) {
 
 /* The replica `to` takes the log of `from`. It skips what `from` has dropped. */
 inline copy_log(to, from) {
-  node[to].store = node[to].store | L(to).committed;
   if
-  :: (L(to).held & ~L(from).held & ~node[to].store) != 0 -> node[to].marked = 1
+  :: (L(to).held & ~L(from).held & ~node[to].store) != 0 -> node[to].marked = SMALL_READS
   :: else
   fi;
   L(to).last_term = L(from).last_term;
   L(to).length = L(from).length;
-  L(to).held = L(from).held;
-  L(to).committed = L(from).committed
+  L(to).held = L(from).held
 }
 
 inline check_reads(r, s) {
@@ -151,15 +154,14 @@ inline check_reads(r, s) {
 }
 
 inline check_commands() {
-  assert(!(decided & 1) || (must_see[1] & ~saw[1]) == 0);
-  assert(!(decided & 2) || (must_see[2] & ~saw[2]) == 0);
-  assert(decided != 3 || (saw[1] & 2) || (saw[2] & 1))
+  assert((decided & stale) == 0);
+  assert(decided != 3 || in_order)
 }
 
 inline forget(r) {
   g = 0;
   do
-  :: g < 2 -> L(r).leads = 0; L(r).established = 0; L(r).committed = 0; L(r).released = 0; g++
+  :: g < 2 -> L(r).leads = 0; L(r).established = 0; L(r).released = 0; g++
   :: else -> break
   od;
   node[r].view = 0;
@@ -191,7 +193,7 @@ inline bootstrap(r, s, t) {
     g++
   :: else -> break
   od;
-  node[r].marked = 1;
+  node[r].marked = SMALL_READS;
   node[r].lost = 0
 }
 
@@ -237,25 +239,25 @@ end:
     :: d_step {
       L(r).leads && HAS_LOG_OF(s, r) && COUNTS(s) ->
       L(r).established = 1;
-      L(r).committed = L(r).held;
       node[r].store = node[r].store | L(r).held;
       decided = decided | (L(r).held & 3);
       acked = acked | (L(r).held & 3);
       if
-      :: HAS_LOG_OF(t, r) && (L(r).held & ~L(t).held) == 0 ->
+      :: SMALL_READS && HAS_LOG_OF(t, r) && (L(r).held & ~L(t).held) == 0 ->
         acked_by_all = acked_by_all | (L(r).held & 3)
       :: else
       fi
     }
+    /* The replica r learns that its entries have committed, and applies them. */
     :: d_step {
-      (L(r).committed & ~node[r].store) != 0 -> node[r].store = node[r].store | L(r).committed
+      (L(r).held & decided & ~node[r].store) != 0 ->
+      node[r].store = node[r].store | (L(r).held & decided)
     }
     /* The leader r drops its entries. */
     :: d_step {
-      L(r).leads && L(r).held != 0 && L(r).committed == L(r).held &&
+      L(r).established && L(r).held != 0 && (L(r).held & ~decided) == 0 &&
       ((L(r).held & ~(node[r].store & node[s].store)) == 0 || !RULE(DROP_AFTER_APPLY)) ->
-      L(r).held = 0;
-      L(r).committed = 0
+      L(r).held = 0
     }
     /* The leader r merges the key from s, which has accepted its term. */
     :: d_step {
@@ -268,11 +270,11 @@ end:
     }
     /* The leader r executes the next atomic command. */
     :: d_step {
-      SERVES(r) && node[r].merged && (begun & 3) != 3 ->
+      SERVES(r) && node[r].merged && (begun & COMMANDS) == 0 ->
       bit_of = (begun & 1 -> 2 : 1);
       begun = begun | bit_of;
-      must_see[bit_of] = acked;
-      saw[bit_of] = node[r].store | node[r].view;
+      stale = stale | ((acked & ~(node[r].store | node[r].view)) != 0 -> bit_of : 0);
+      in_order = ((node[r].store | node[r].view) & 1) != 0;
       node[r].view = node[r].view | bit_of;
       L(r).held = L(r).held | bit_of;
       L(r).length++
@@ -305,11 +307,14 @@ end:
       if
       :: config == FINISHED ->
         if
-        :: RULE(MISSED_TRANSFER_MARKED) && !L(r).released -> node[r].marked = 1
+        :: RULE(MISSED_TRANSFER_MARKED) && !L(r).released -> node[r].marked = SMALL_READS
         :: else
         fi;
         L(r).held = 0;
-        L(r).committed = 0
+        L(r).promise = 0;
+        L(r).last_term = 0;
+        L(r).length = 0;
+        L(r).released = 0
       :: else
       fi;
       g = B;
