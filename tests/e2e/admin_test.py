@@ -285,9 +285,10 @@ class AbuseTest(unittest.TestCase):
             self.assertLess(sent, 15)
 
     def test_shutdown_does_not_wait_for_connections(self):
-        with Cluster(1, {"storage-engine": "memory", "admin-port": free_port()}) as cluster:
+        port = free_port()
+        with Cluster(1, {"storage-engine": "memory", "admin-port": port}) as cluster:
             node = cluster.nodes[0]
-            with plain(int(node.command[-1])) as connection:
+            with plain(port) as connection:
                 connection.sendall(b"GET /metr")
                 os.kill(node.pid, signal.SIGTERM)
                 self.assertEqual(node.stop(), 0)

@@ -172,7 +172,8 @@ class DataTransferTest(unittest.TestCase):
         self.assertEqual(self.node.xlen("again"), 20000)
 
     def test_migrate_of_a_server_and_of_a_cluster(self):
-        clustered = start_redis(self, self.folder / "clustered", "--cluster-enabled", "yes")
+        clustered = start_redis(self, self.folder / "clustered", "--cluster-enabled", "yes",
+                                "--cluster-port", free_port())
         clustered.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
         wait_until(lambda: b"cluster_state:ok" in clustered.execute_command("CLUSTER", "INFO"), 30, "a cluster")
         for source in (self.redis, clustered):

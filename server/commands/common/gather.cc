@@ -8,12 +8,19 @@
 
 namespace kindred::commands {
 
+namespace {
+
+/// The most reads in flight until the first result shows how large the values are.
+constexpr size_t kFirstReadsMax = 16;
+
+}  // namespace
+
 void Gather::start(Call& call) {
   args_ = call.args();
   total_ = (args_.size() - first_ + stride_ - 1) / stride_;
   if (keeps_values()) {
     memory_ = call.memory();
-    window_ = read_window(0);
+    window_ = kFirstReadsMax;
   }
   begin(call);
   submit_next(call);
@@ -78,7 +85,8 @@ void Gather::count_memory(size_t part, const Outcome& outcome) {
   const size_t bytes = value_bytes(outcome.state);
   memory_.add_value(bytes);
   memory_.add(bytes * (repeats_.times(part) - 1));
-  window_ = std::min(window_, read_window(bytes));
+  largest_bytes_ = std::max(largest_bytes_, bytes);
+  window_ = read_window(largest_bytes_);
 }
 
 void Gather::record_outcome(Call& call, size_t part, Outcome& outcome) {

@@ -64,6 +64,7 @@ class Gather : public session::Task {
   Repeats repeats_;
   session::RequestMemory memory_;
   bool is_over_limit_ = false;
+  size_t largest_bytes_ = 0;            // The size of the largest value that has been read.
   size_t window_ = session::kPartsMax;  // The limit on operations in flight.
   bool ended_ = false;
   bool some_written_ = false;  // Whether any key may have been written.
