@@ -208,12 +208,15 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
     args.push_back("key:" + std::to_string(i));
   }
   receive(session_, request(args));
-  EXPECT_EQ(asked(), 128U) << "the values in flight are bounded";
+  EXPECT_EQ(asked(), 16U) << "the size of the values is not known yet";
   EXPECT_FALSE(session_.wants_read()) << "the arguments lie in the receive buffer";
   for (size_t answered = 0; answered < keys; ++answered) {
     if (answered != 0 && answered % kPartsMax == 0) {
       ASSERT_EQ(asked(), answered) << "other clients are served between the rounds";
       session_.hub().begin_iteration();
+    }
+    if (answered == 1) {
+      EXPECT_EQ(asked() - answered, 128U) << "the values in flight are bounded";
     }
     ASSERT_LT(answered, asked());
     service().answer_value(answered, std::to_string(answered));
