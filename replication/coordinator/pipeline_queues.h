@@ -13,7 +13,7 @@ namespace kindred::coordinator {
 /// requests on one log group form a queue. Requests that go to the leader run concurrently, because
 /// it preserves their order. Most others are held until their predecessors are answered.
 ///
-/// Requests that do without the leader, such as DPUT and local ones, have a queue for each
+/// Requests that bypass the leader, such as DPUT and local ones, have a queue for each
 /// partition instead. A key can thus be in different queues, and it also changes queues when the
 /// groups change. A connection's requests are therefore divided into phases, in each of which a key
 /// has one queue, and a phase begins only when the previous one has ended.
