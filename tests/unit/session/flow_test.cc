@@ -228,6 +228,21 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
   EXPECT_EQ(reply.elements[keys - 1].text, std::to_string(keys - 1));
 }
 
+TEST_F(FlowTest, ALargeValueReducesTheReadsInFlightForTheRestOfTheCommand) {
+  std::vector<std::string> args = {"MGET"};
+  for (int i = 0; i < 200; ++i) {
+    args.push_back("key:" + std::to_string(i));
+  }
+  receive(session_, request(args));
+  service().answer_value(0, std::string(size_t{3} << 20, 'v'));
+  size_t answered = 1;
+  for (; answered < 50; ++answered) {
+    ASSERT_LT(answered, asked());
+    service().answer_value(answered, "small");
+  }
+  EXPECT_EQ(asked() - answered, 5U) << "16 MB hold five values as large as the first";
+}
+
 TEST_F(FlowTest, RequestsInFlightAreBounded) {
   worker_.settings().in_flight_max = 8;
   std::string pipeline;
