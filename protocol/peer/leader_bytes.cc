@@ -67,7 +67,7 @@ class BodyWriter {
   void write(const KeyHolder& key) { output_.sized(key.ref().key); }
   void write(const OwnedOperation& operation) { output_.add(operation); }
   void write(const Outcome& outcome) { output_.add(outcome); }
-  void write(const SharedEntry& entry) { write(*entry); }
+  void write(const SharedEntry& entry) { (*this)(*entry, entry->fragment); }
   void write(const CausalContext& context) {
     write(context.vector().size());
     for (const CausalContext::Entry& entry : context.vector()) {
@@ -154,7 +154,7 @@ class BodyReader {
   }
   void read(SharedEntry& result) {
     auto entry = std::make_shared<LogEntry>();
-    read(*entry);
+    (*this)(*entry, entry->fragment);
     result = std::move(entry);
   }
   void read(std::shared_ptr<const OwnedOperation>& result) {

@@ -12,7 +12,7 @@ namespace {
 
 // An upper bound on the total size of the numeric fields and length prefixes in an encoded
 // Operation or Outcome.
-constexpr size_t kScalarBytesMax = 64;
+constexpr size_t kScalarBytesMax = 80;
 // The fixed part of an encoded ReplicaReport: the node id, the flags and the length of the key's
 // state.
 constexpr size_t kReportBytes = 8 + 1 + 4;
@@ -125,6 +125,8 @@ char* store_outcome(char* to, const Outcome& outcome) {
   to = record::store_le(to, outcome.integer);
   to = record::store_dot(to, outcome.dot);
   to = record::store_le(to, outcome.epoch);
+  to = record::store_varint(to, outcome.read_ms);
+  to = record::store_le(to, static_cast<uint8_t>(outcome.needs_confirmation));
   to = record::store_client_context(to, outcome.context);
   to = store_sized_payload(to, outcome.value.bytes());
   to = store_sized_state(to, outcome.state);
@@ -149,6 +151,8 @@ bool load_outcome(record::ByteReader& body, Outcome* outcome) {
   outcome->integer = static_cast<int64_t>(body.u64());
   outcome->dot = record::load_dot(body);
   outcome->epoch = body.u64();
+  outcome->read_ms = body.varint();
+  outcome->needs_confirmation = body.boolean();
   outcome->replicas.clear();
   if (!record::load_client_context(body, kNoLimit, &outcome->context)) {
     return false;

@@ -80,6 +80,10 @@ struct PipelinePosition {
   /// A value of `runs_at` that stands for the group's current leader.
   static constexpr NodeId kLeader = ~NodeId{0};
 
+  /// The value of `queue` for the confirmations of answered writes, which never wait for each
+  /// other.
+  static constexpr uint16_t kConfirmations = UINT16_MAX;
+
   /// The client connection, or kNoConnection if the request is not in a queue.
   ConnectionId connection = kNoConnection;
   /// Names the queue: a log group if `is_ordered`, and otherwise a partition. It depends only on
@@ -105,6 +109,10 @@ struct PipelinePosition {
       0;  // The time at which the request was last dispatched, or 0 if it never was.
   /// True if a later request in the queue has finished and may have taken effect.
   bool is_overtaken = false;
+  /// True if the request could not run beside its predecessor on this node, which was waiting for
+  /// the disk or the log, or found the local replica stale. Later requests would probably fare
+  /// alike.
+  bool prefers_leader = false;
 
   bool has_phase_of(const PipelinePosition& other) const {
     return is_ordered == other.is_ordered && grouping == other.grouping;
@@ -116,11 +124,12 @@ struct PipelinePosition {
 /// The state of a quorum read in progress (see Reads).
 struct ReadState {
   enum class Phase : uint8_t {
-    kLoading,    // The read is waiting for local storage.
-    kAsking,     // The read is waiting for other replicas.
-    kComputing,  // The read has its quorum, and its reply is being computed from a paged
-                 // collection.
-    kAnswered,   // The client has its reply. Further responses are used for read repair.
+    kLoading,       // The read is waiting for local storage.
+    kAsking,        // The read is waiting for other replicas.
+    kAwaitingTurn,  // The read has its quorum, but an earlier one of its pipeline is unanswered.
+    kComputing,     // The read has its quorum, and its reply is being computed from a paged
+                    // collection.
+    kAnswered,      // The client has its reply. Further responses are used for read repair.
   };
   /// A node to which the read was sent.
   struct Responder {
@@ -163,8 +172,9 @@ struct ReadState {
   /// The replicas whose states were merged into the local replica after the read arrived. They
   /// count towards the quorum without being asked again.
   std::vector<NodeId> caught_up;
-  /// The forwarding node's cluster time when it sent the read, or 0 if the read was not forwarded.
-  uint64_t forwarded_ms = 0;
+  /// The time against which TTLs are checked. It is at least the forwarding node's cluster time
+  /// when it sent the read.
+  uint64_t time_ms = 0;
 
   void forget_answers() {
     paged.reset();
@@ -402,6 +412,11 @@ struct CoordinatedOp {
   WriteState write;
   Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
 
+  /// Returns true if the request is running on this node, and has read or written the local state.
+  bool has_loaded() const {
+    return stage == Stage::kReading ? read.phase != ReadState::Phase::kLoading
+                                    : stage == Stage::kWriting && written;
+  }
   bool is_local() const { return scope == QuorumScope::kLocal; }
   bool is_sloppy() const { return !quorum.read.is_strict; }
   /// Returns true for a write that begins with a quorum read.
@@ -426,7 +441,7 @@ struct CoordinatedOp {
     forget_answers();
     read.wants_full_states = false;
     read.caught_up.clear();
-    read.forwarded_ms = 0;
+    read.time_ms = 0;
     needs_leader = is_leaderless = false;
     fence = 0;
     write.dot = Dot{};

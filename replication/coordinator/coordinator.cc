@@ -187,7 +187,7 @@ void Coordinator::route_returned(CoordinatedOp& op, Now now) {
 void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
-    op.read.forwarded_ms = operation.forwarded_ms();
+    op.read.time_ms = operation.forwarded_ms();
     if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }
@@ -254,6 +254,13 @@ void Coordinator::on_new_cluster(Now now) {
     // The leaders return these requests, so later ones must not be sent behind them.
     for (const uint64_t id : requests_.ids()) {
       requests_.find(id)->leader_sequence = 0;
+    }
+  }
+  // This gives requests new ids, so it must not happen during the next loop.
+  for (const uint64_t id : requests_.ids_by_arrival()) {
+    const CoordinatedOp* op = requests_.find(id);
+    if (op != nullptr && op->epoch != core_.topology.epoch(op->key.partition())) {
+      request_router_.recall_later_reads(*op, now);
     }
   }
   for (const uint64_t id : requests_.ids_by_arrival()) {

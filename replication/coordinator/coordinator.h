@@ -73,6 +73,7 @@ class Coordinator : private RequestRunner {
   using Stage = CoordinatedOp::Stage;
 
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
+  void answer_read(CoordinatedOp& op, Now now) override { reads_.complete(op, now); }
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;

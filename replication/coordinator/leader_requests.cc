@@ -70,9 +70,13 @@ uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
 
 bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   const uint16_t partition = op.key.partition();
+  // Ordered requests take effect when they read or write the local state, so that must be in order.
+  const CoordinatedOp* const previous = op.pipeline.before;
+  const bool is_next_here = node == core_.self && (previous == nullptr || previous->has_loaded());
   if (is_read(op.kind)) {
-    // A later read must not see an older state of the store than an earlier one.
-    return !op.pipeline.is_ordered || op.is_leaderless || !atomic::is_majority_up(core_, partition);
+    return !op.pipeline.is_ordered || op.is_leaderless ||
+           !atomic::is_majority_up(core_, partition) ||
+           (is_next_here && core_.replicas.serves(partition));
   }
   if (op.kind == OpKind::kModify && op.is_local()) {
     // The coordinator queues the writes of each key in the order of their arrival.
@@ -87,12 +91,12 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   // them. Without a reachable majority there is no leader, but that argument holds only for SETs
   // that run here: another node may still reach a majority.
   return op.kind == OpKind::kSet &&
-         ((node == core_.self && is_lone(core_, op)) || !asks_for_majority(core_, op) ||
+         ((is_next_here && is_lone(core_, op)) || !asks_for_majority(core_, op) ||
           (node == core_.self && !atomic::is_majority_up(core_, partition)));
 }
 
 bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
-  bool must_wait = !may_overlap(op, core_.self);
+  bool must_wait = op.pipeline.prefers_leader || !may_overlap(op, core_.self);
   size_t length = 0;
   for (const CoordinatedOp* one = &op;
        one != nullptr && length < kLongRunRequests && one->arrival - op.arrival < kLongRunSpan;
@@ -108,7 +112,7 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
     return true;
   }
   if ((op.kind != OpKind::kRead && op.kind != OpKind::kSet) || !op.spec.as_configured() ||
-      operation.value.size() >= kLargeValueBytes) {
+      op.is_versioned || operation.value.size() >= kLargeValueBytes) {
     return false;
   }
   if (op.kind == OpKind::kRead && op.quorum.read.needed > 1 && !asks_for_majority(core_, op)) {
@@ -199,6 +203,39 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
       on_result(*waiting, is_written ? result : atomic::Forwarder::Result::kUnknown, outcome,
                 later);
     }
+  };
+  leadership_.forwarder().submit(std::move(submission), now);
+}
+
+void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
+  if (write.pipeline.connection == kNoConnection) {
+    return;
+  }
+  CoordinatedOp& op = requests_.make();
+  op.kind = OpKind::kSet;
+  op.stage = CoordinatedOp::Stage::kAtLeader;
+  op.has_replied = true;
+  op.key = write.key;
+  op.scope = QuorumScope::kGlobal;
+  op.epoch = write.epoch;
+  op.quorum = {};  // The write has met its own.
+  op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+  op.write.dot = dot;
+  requests_.pipelines().enter_confirmation(op, write);
+  send_confirmation(op, now);
+}
+
+/// If the confirmation fails, so has the leader, and the next one reads the key from a majority.
+void LeaderRequests::send_confirmation(CoordinatedOp& op, Now now) {
+  Operation write;
+  write.kind = OpKind::kSet;
+  write.key = op.key.ref();
+  atomic::Forwarder::Submission submission = submission_of(core_, op, write);
+  submission.message.purpose = ExecuteRequest::Purpose::kConfirmWrite;
+  submission.message.dot = op.write.dot;
+  submission.then = [this, &op](atomic::Forwarder::Result result, const ExecuteReply*, Now later) {
+    result == atomic::Forwarder::Result::kRegrouped ? send_confirmation(op, later)
+                                                    : requests_.free(op);
   };
   leadership_.forwarder().submit(std::move(submission), now);
 }

@@ -41,6 +41,9 @@ class LeaderRequests {
   /// not repeat it if an atomic command has read the first attempt, because the SET would take
   /// effect twice. `dot` identifies the first attempt, or is zero if unknown.
   void take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now);
+  /// Makes sure that the leader gets a DPUT or DDEL that is about to be answered. The connection's
+  /// next requests for the leader wait for that, so they see the write.
+  void confirm(CoordinatedOp& write, const Dot& dot, Now now);
   /// Returns true if `node` still counts as reachable, and keeps checking it (see
   /// PeerMonitor::watch()).
   bool watch(NodeId node) { return leadership_.monitor().watch(node); }
@@ -54,6 +57,7 @@ class LeaderRequests {
  private:
   bool is_for_leader(const CoordinatedOp& op, const Operation& operation) const;
   bool starts_long_run(const CoordinatedOp& op) const;
+  void send_confirmation(CoordinatedOp& op, Now now);
   void on_result(CoordinatedOp& op, atomic::Forwarder::Result result, const Outcome* outcome,
                  Now now);
 

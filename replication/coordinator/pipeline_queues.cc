@@ -55,8 +55,28 @@ PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, 
   return decision;
 }
 
-/// A read that did not go to the leader stays marked as running. Reads are not ordered among
-/// themselves, so retrying one need not delay the others.
+void PipelineQueues::enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write) {
+  PipelinePosition& previous = write.pipeline;
+  KINDRED_ASSERT(previous.connection != kNoConnection && !previous.awaits_phase,
+                 "Only a write that has run is confirmed.");
+  confirmation.pipeline = {.connection = previous.connection,
+                           .queue = PipelinePosition::kConfirmations,
+                           .is_ordered = previous.is_ordered,
+                           .grouping = previous.grouping,
+                           .earlier = &write,
+                           .later = previous.later,
+                           .next_connection = previous.next_connection};
+  if (previous.later != nullptr) {
+    previous.later->pipeline.earlier = &confirmation;
+  } else {
+    last_of_connection(previous.connection) = &confirmation;
+  }
+  previous.later = &confirmation;
+  enqueue(confirmation);
+}
+
+/// A read that did not go to the leader stays marked as running. Retrying it need not delay other
+/// reads, unless they are ordered, and then RequestRouter recalls them.
 void PipelineQueues::take_back(CoordinatedOp& op) {
   if (op.pipeline.is_under_way() &&
       (!is_read(op.kind) || op.pipeline.runs_at == PipelinePosition::kLeader)) {
@@ -114,7 +134,9 @@ void PipelineQueues::dequeue(CoordinatedOp& op) {
 }
 
 void PipelineQueues::wake(const CoordinatedOp* op) {
-  if (op != nullptr && op->stage == CoordinatedOp::Stage::kHeld) {
+  if (op != nullptr && (op->stage == CoordinatedOp::Stage::kHeld ||
+                        (op->stage == CoordinatedOp::Stage::kReading &&
+                         op->read.phase == ReadState::Phase::kAwaitingTurn))) {
     woken_.push_back(op->id);
   }
 }

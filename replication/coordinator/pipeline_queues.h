@@ -50,6 +50,9 @@ class PipelineQueues {
     }
   }
 
+  /// Adds a confirmation directly after `write`, so that it prolongs the phase of that request.
+  void enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write);
+
   /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
   /// request counts as running. With `may_overlap`, a read need not wait for another, nor a write
   /// for one of the same kind that was sent to the same node in this event loop iteration.
@@ -82,7 +85,8 @@ class PipelineQueues {
   }
 
   bool has_woken() const { return !woken_.empty(); }
-  /// Returns the id of a held request that may now be able to run. Requires has_woken().
+  /// Returns the id of a held request or a waiting read that may now be able to continue. Requires
+  /// has_woken().
   uint64_t take_woken();
 
  private:

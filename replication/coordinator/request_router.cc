@@ -16,6 +16,11 @@ bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::ranges::find(op.tried, node) != op.tried.end();
 }
 
+/// Returns true if the request's latency depends only on its coordinator and the fastest replicas.
+bool suits_any_replica(const CoordinatedOp& op) {
+  return op.kind == OpKind::kRead || op.kind == OpKind::kPut || op.kind == OpKind::kRemove;
+}
+
 /// Returns true if a fallback node cannot run the request, because it inspects the replicas
 /// themselves or its effect cannot be merged.
 bool needs_replica(const CoordinatedOp& op) {
@@ -72,7 +77,8 @@ bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
 NodeId RequestRouter::next_candidate(const CoordinatedOp& op, QuorumScope scope) const {
   NodeId unresponsive = 0;
   NodeId departing = 0;
-  for (const NodeId node : core_.topology.group(op.key.partition(), scope).others) {
+  const auto& others = core_.topology.group(op.key.partition(), scope).others;
+  for (const NodeId node : others) {
     if (has_tried(op, node)) {
       continue;
     }
@@ -80,7 +86,8 @@ NodeId RequestRouter::next_candidate(const CoordinatedOp& op, QuorumScope scope)
       departing = departing != 0 ? departing : node;
       continue;
     }
-    if (!core_.unresponsive.contains(node)) {
+    if (!core_.unresponsive.contains(node) &&
+        !(suits_any_replica(op) && has_faster_peer(core_, node, {others.data(), others.size()}))) {
       return node;
     }
     unresponsive = unresponsive != 0 ? unresponsive : node;
@@ -139,10 +146,14 @@ void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now
 /// Returns true if the connection's request order allows `node` to run the request now. Otherwise
 /// holds or fails the request.
 bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
+  recall_later_reads(op, now);
   const bool may_overlap = op.pipeline.before != nullptr && leader_.may_overlap(op, node);
   const PipelineQueues::Admission decision =
       requests_.pipelines().admit(op, node, may_overlap, now);
   if (decision == PipelineQueues::Admission::kLater) {
+    const CoordinatedOp* before = op.pipeline.before;
+    op.pipeline.prefers_leader |=
+        before != nullptr && before->pipeline.runs_at == core_.self && !before->has_loaded();
     op.keep(operation);
     op.stage = CoordinatedOp::Stage::kHeld;
     op.held_us = now.mono_us;
@@ -154,10 +165,33 @@ bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId 
   return decision == PipelineQueues::Admission::kNow;
 }
 
+void RequestRouter::recall_later_reads(const CoordinatedOp& op, Now now) {
+  if (op.kind != OpKind::kRead || !op.pipeline.is_ordered) {
+    return;
+  }
+  for (CoordinatedOp* later = op.pipeline.behind;
+       later != nullptr && later->kind == OpKind::kRead && later->pipeline.runs_at == core_.self;
+       later = later->pipeline.behind) {
+    if (later->stage != CoordinatedOp::Stage::kHeld) {
+      requests_.renew(*later);
+      restore_operation(*later);
+      later->stage = CoordinatedOp::Stage::kHeld;
+      later->held_us = now.mono_us;
+    }
+    later->pipeline.runs_at = 0;
+    later->pipeline.prefers_leader = true;
+  }
+}
+
 bool RequestRouter::route_woken(Now now) {
   const bool any_woken = requests_.pipelines().has_woken();
   while (requests_.pipelines().has_woken()) {
     CoordinatedOp* op = requests_.find(requests_.pipelines().take_woken());
+    if (op != nullptr && op->stage == CoordinatedOp::Stage::kReading &&
+        op->read.phase == ReadState::Phase::kAwaitingTurn) {
+      runner_.answer_read(*op, now);
+      continue;
+    }
     if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
       continue;
     }
@@ -212,6 +246,12 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
 
 void RequestRouter::route_again(CoordinatedOp& op, Now now) {
   requests_.renew(op);
+  restore_operation(op);
+  route(op, op.operation, now);
+}
+
+/// Prepares a request that has run here for being routed again. A plain read keeps no operation.
+void RequestRouter::restore_operation(CoordinatedOp& op) {
   op.fallback_for = 0;
   const bool was_kept = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
   if (!was_kept && (op.kind == OpKind::kRead || op.kind == OpKind::kExplain)) {
@@ -221,7 +261,6 @@ void RequestRouter::route_again(CoordinatedOp& op, Now now) {
     op.operation.key = op.key.ref();
     op.operation.quorum = op.spec;
   }
-  route(op, op.operation, now);
 }
 
 bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
@@ -252,6 +291,7 @@ void RequestRouter::leave(CoordinatedOp& op, Now now) {
 /// The request is routed again after a short delay or when a new cluster configuration arrives. It
 /// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
 void RequestRouter::delay(CoordinatedOp& op, Now now) {
+  recall_later_reads(op, now);
   requests_.renew(op);
   requests_.pipelines().take_back(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
@@ -389,6 +429,10 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
     case ForwardStatus::kOverloaded:
       break;
   }
+  if (suits_any_replica(*op) && op->tried.front() == from) {
+    core_.unresponsive.note_reply(from, now.mono_us - op->started_us,
+                                  core_.topology.partition_distance_us(op->key.partition()), now);
+  }
   Outcome outcome;
   if (reply.status == ForwardStatus::kOverloaded || reply.outcome == nullptr) {
     outcome.code = OutcomeCode::kOverloaded;
@@ -403,6 +447,9 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
   }
   if (op->fence != 0 && outcome.code == OutcomeCode::kOk && !outcome.applied) {
     return take_back_set(*op, outcome, now);
+  }
+  if (outcome.needs_confirmation && !op->is_local()) {
+    leader_.confirm(*op, outcome.dot, now);
   }
   requests_.end(*op, std::move(outcome), now);
 }

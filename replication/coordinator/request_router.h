@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <span>
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/leader_requests.h"
@@ -15,9 +17,19 @@ class RequestRunner {
   virtual ~RequestRunner() = default;
   /// Starts the request. `operation` is valid only during this call.
   virtual void run(CoordinatedOp& op, const Operation& operation, Now now) = 0;
+  /// Answers a read that has its quorum and has become the first request of its pipeline.
+  virtual void answer_read(CoordinatedOp& op, Now now) = 0;
   /// Continues a write that had to read first. The result of the read is in `op.read`.
   virtual void write_over_read(CoordinatedOp& op, Now now) = 0;
 };
+
+/// Returns true if `node` has been answering late, and one of `peers` is likely to be much faster.
+inline bool has_faster_peer(const core::ShardCore& core, NodeId node,
+                            std::span<const NodeId> peers) {
+  return core.unresponsive.is_late(node) && std::ranges::any_of(peers, [&](NodeId other) {
+           return core.unresponsive.is_slower(node, other, core.topology.distance_us(other));
+         });
+}
 
 /// Decides where a request runs: on this node, at the partition's leader, on another replica
 /// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
@@ -40,6 +52,9 @@ class RequestRouter {
   [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
   /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
   void delay(CoordinatedOp& op, Now now);
+  /// Takes back the reads that have started behind an ordered read, because that read will not
+  /// return the state that it saw before they started. They could otherwise return older states.
+  void recall_later_reads(const CoordinatedOp& op, Now now);
   /// Routes the pipelined requests that no longer need to wait for others (see PipelineQueues).
   /// Returns true if there were any.
   bool route_woken(Now now);
@@ -56,6 +71,7 @@ class RequestRouter {
  private:
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
   [[nodiscard]] bool admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
+  void restore_operation(CoordinatedOp& op);
   void take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now);
   void start_peer_timer(CoordinatedOp& op, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);

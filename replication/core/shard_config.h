@@ -52,6 +52,8 @@ struct ShardConfig {
   types::PagingLimits paging;
   /// The work on collections that may run on the event loop in one piece (see pages::WorkScope).
   size_t loop_work_max = pages::kEventLoopWorkMax;
+  /// A write of more than twice this size is logged in pieces of at least this size.
+  size_t fragment_bytes = size_t{512} << 10;
   types::DifferenceLimits difference_limits;
   /// If only one replica of a collection with at least this many elements is reachable, its hints
   /// are deltas instead of full states.

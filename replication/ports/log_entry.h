@@ -63,8 +63,9 @@ struct HistoryHorizon {
 struct KeyEffect {
   /// The key, including its database prefix. Its partition is neither stored nor sent.
   KeyHolder key;
-  Value record;  // The encoded full state or delta, which owns its bytes.
-  Dot highest;   // The id of the key's newest version after the entry is applied.
+  /// The encoded full state or delta, which owns its bytes. It is empty if fragments carry it.
+  Value record;
+  Dot highest;  // The id of the key's newest version after the entry is applied.
   /// If `record` is a full state, `through` is zero. Otherwise `record` is a delta with all changes
   /// that the writer `through.actor` made to the key at timestamps in (`after`, `through.stamp`].
   /// The delta's context lists the versions that were added or removed.
@@ -108,6 +109,21 @@ struct DecisionRecord {
   std::vector<uint16_t> participants;  // The groups that have logged a PrepareRecord.
 };
 
+/// An entry's share of a large write. The write's large records travel in pieces, over a run of
+/// consecutive entries. The last entry of the run has no piece. It holds the write's effects, in
+/// which those records are empty.
+struct Fragment {
+  bool continues = false;  // True if the preceding entry belongs to the same run.
+  bool has_more = false;   // True in all entries of a run except the last.
+  uint64_t record_bytes = 0;
+  uint64_t offset = 0;  // The position of `bytes` in their record.
+  Value bytes = {};     // It may be empty.
+  /// The whole record, which saves the leader from assembling it. It is neither stored nor sent.
+  Value record = {};
+
+  bool is_in_run() const { return continues || has_more; }
+};
+
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
@@ -124,11 +140,12 @@ struct LogEntry {
   /// are in `effects`.
   std::vector<TransactionId> resolved;
   std::vector<DecisionRecord> decisions;
+  Fragment fragment;
 
   /// The approximate size in memory and on the wire.
   size_t bytes() const {
     size_t total = sizeof(*this) + observed_sets.size() * sizeof(Dot) + effect_bytes(effects) +
-                   resolved.size() * sizeof(TransactionId);
+                   resolved.size() * sizeof(TransactionId) + fragment.bytes.size();
     for (const PrepareRecord& record : prepared) {
       total += sizeof(record) + effect_bytes(record.effects);
     }

@@ -89,6 +89,16 @@ void fields(Io& io, Of<Io, DecisionRecord>& record) {
 }
 
 template <typename Io>
+void fields(Io& io, Of<Io, Fragment>& fragment) {
+  io(fragment.continues, fragment.has_more);
+  if (fragment.has_more) {
+    io(fragment.record_bytes, fragment.offset);
+    io.shared(fragment.bytes);
+  }
+}
+
+/// The entry's fragment follows these fields. A stored record omits it if there is none.
+template <typename Io>
 void fields(Io& io, Of<Io, LogEntry>& entry) {
   io(entry.position, entry.previous_term, entry.must_sync);
   io(entry.effects, entry.replies, entry.observed_sets);

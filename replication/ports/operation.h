@@ -149,6 +149,8 @@ inline constexpr uint16_t kMergeable = 1;
 // Marks such a procedure whose first command adds data, so that it needs none of the key's existing
 // data. It shares a bit with kIfPresent.
 inline constexpr uint16_t kAddsFirst = 2;
+// Marks a pop that has ElementRequest::priority_keys. It shares a bit with kReturnOld.
+inline constexpr uint16_t kHasPriorityKeys = 4;
 // Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
 inline constexpr uint16_t kWholePartition = 2;
 // With kWholePartition, says that fewer than W replicas may hold those writes. It shares a bit with
@@ -317,12 +319,18 @@ struct Outcome {
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `integer` or `value` holds the result of a kWantAnswer query.
   bool is_answered = false;
+  /// True if a DPUT or DDEL has its quorum, but its group's leader may not have it yet.
+  bool needs_confirmation = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   int64_t integer = 0;  // The numeric result of a command such as DEL, INCR, APPEND or WAIT.
   Dot dot;              // The id of the version that was written, or zero if nothing was written.
   /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
   Value value;
   uint64_t epoch = 0;
+  /// The cluster time at which a read took effect, against which the TTLs in `state` must be
+  /// checked. A later time could show a key as expired that the next command still finds. It is 0
+  /// within a procedure, which has one time for all its commands.
+  uint64_t read_ms = 0;
   /// The merged state that a read found, including expired siblings. Without kWantState, the
   /// conflict resolver may have reduced it to one sibling.
   State state;

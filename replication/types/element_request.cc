@@ -28,6 +28,10 @@ std::string encode_request(const ElementRequest& request) {
     put_bytes(&bytes, argument);
   }
   put(&bytes, request.reply_bytes_max);
+  for (const KeyRef& key : request.priority_keys) {
+    put(&bytes, key.hash, key.slot);
+    put_bytes(&bytes, key.key);
+  }
   return bytes;
 }
 
@@ -45,8 +49,14 @@ bool decode_request(std::string_view bytes, ElementRequest* request) {
     request->arguments.push_back(decoder.take_bytes());
   }
   decoder.read(&request->reply_bytes_max);
-  return is_marked && decoder.ok() && decoder.at_end() &&
-         data_type(request->type).accepts(request->what);
+  request->priority_keys.clear();
+  while (decoder.ok() && !decoder.at_end()) {
+    KeyRef& key = request->priority_keys.emplace_back();
+    decoder.read(&key.hash, &key.slot);
+    key.key = decoder.take_bytes();
+    decoder.expect(key.slot < kSlotCount);
+  }
+  return is_marked && decoder.ok() && data_type(request->type).accepts(request->what);
 }
 
 std::optional<ElementWriteHead> element_write_of(const Operation& operation) {

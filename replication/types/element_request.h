@@ -114,6 +114,9 @@ struct ElementRequest {
   /// A request whose arguments multiply its reply or its writes fails with kRequestTooLarge instead
   /// of using more memory than this, not counting its largest element.
   uint64_t reply_bytes_max = uint64_t{64} << 20;
+  /// For a pop from the first non-empty of several keys, the stored keys that precede this one. If
+  /// one in the same log group has elements, the leader pops nothing and sets Outcome::is_answered.
+  std::vector<KeyRef> priority_keys = {};
 
   bool writes() const { return what >= What::kPut; }
   /// Returns whether the request is a DPUT or DDEL on a field.

@@ -135,7 +135,8 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_recorded) {
     return session_.internal_.owner->execute(operation, part);
   }
   if (is_write(operation.kind) && is_recorded) {
-    session_.write_history().note_submitted(operation, parts(part));
+    session_.write_history().note_submitted(
+        operation, hub().gateway().layout().log_group(operation.key.partition), parts(part));
   }
   send(operation, part);
 }

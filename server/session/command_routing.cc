@@ -93,6 +93,17 @@ bool stays_in_site(Session& session, uint8_t database, const commands::CommandSp
   return are_local;
 }
 
+bool may_share_transaction(Session& session, const commands::CommandSpec* spec,
+                           std::span<const std::string_view> args) {
+  return spec != nullptr && spec->accepts_arg_count(args.size()) && is_on_keys(*spec) &&
+         suits_procedure(*spec, args) && !is_script_call(*spec) &&
+         !spec->has(commands::CommandFlag::kBlocking) && session.watches().empty() &&
+         !session.replies().skips_next() &&
+         session.transaction().queued_bytes() + Transaction::bytes_of(args) < kLargeValueBytes &&
+         session.user().check(*spec, args).denial == access::Denial::kNone &&
+         !stays_in_site(session, session.database(), *spec, args);
+}
+
 commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
                                        std::span<const std::string_view> args) {
   const bool is_idle = session.replies().slots().empty();
@@ -115,8 +126,7 @@ commands::CommandHandler route_command(Session& session, const commands::Command
       footprint.keys > 1 || computes_keys(spec) || commands::is_compare_and_set(spec, args) ||
       (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);
   const bool stays_parallel =
-      is_per_key(spec) &&
-      (footprint.spans_groups() || !fits_procedure(footprint, Transaction::bytes_of(args)));
+      is_per_key(spec) && footprint.spans_groups() && !spec.has(commands::CommandFlag::kWrite);
   if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
       !stays_parallel && !stays_in_site(session, session.database(), spec, args)) {
     return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;

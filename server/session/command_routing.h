@@ -23,4 +23,9 @@ bool stays_in_site(Session& session, uint8_t database, const commands::CommandSp
 Lane choose_lane(Session& session, const commands::CommandSpec& spec,
                  std::span<const std::string_view> args);
 
+/// Returns whether a command of a strictly ordered pipeline may share a transaction with its
+/// neighbours, without any difference to its reply.
+[[nodiscard]] bool may_share_transaction(Session& session, const commands::CommandSpec* spec,
+                                         std::span<const std::string_view> args);
+
 }  // namespace kindred::session

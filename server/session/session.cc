@@ -206,6 +206,8 @@ bool Session::run() {
       if (replies_.is_behind_barrier() || !run_transaction()) {
         return false;
       }
+    } else if (transaction_.is_gathering() && reader_.is_batch_done()) {
+      run_gathered();
     } else if (reader_.is_batch_done()) {
       if (yield_if_over_budget()) {
         return false;
@@ -271,6 +273,13 @@ bool Session::execute_next() {
   const ParsedRequest& parsed = reader_.current();
   const std::span<const std::string_view> args = reader_.args_of(parsed);
   const commands::CommandSpec* spec = parsed.spec;
+  const bool gathers = hub_.settings().strict_pipeline_order && !transaction_.queueing() &&
+                       (transaction_.is_gathering() || !reader_.is_last_of_batch()) &&
+                       may_share_transaction(*this, spec, args);
+  if (transaction_.is_gathering() && !gathers) {
+    run_gathered();
+    return true;
+  }
   if (hub_.client_pause().hold(*this, spec)) {
     return false;
   }
@@ -288,14 +297,23 @@ bool Session::execute_next() {
     hub_.flow().hold_write(*this);
     return false;
   }
-  if (const std::string error = admit_request(*this, spec, args); !error.empty()) {
+  std::string error = admit_request(*this, spec, args);
+  if (error.empty() && pressure == health::MemoryPressure::kFull &&
+      is_denied_when_full(*this, *spec, args)) {
+    error = kOutOfMemory;
+  } else if (error.empty() && verdict == FlowControl::Write::kFails) {
+    error =
+        "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or "
+        "use another node";
+  }
+  if (!error.empty() && transaction_.is_gathering()) {
+    run_gathered();  // Those commands must be answered first.
+    return true;
+  }
+  if (!error.empty()) {
     reject(spec, error);
-  } else if (pressure == health::MemoryPressure::kFull && is_denied_when_full(*this, *spec, args)) {
-    reject(spec, kOutOfMemory);
-  } else if (verdict == FlowControl::Write::kFails) {
-    reject(spec,
-           "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or "
-           "use another node");
+  } else if (gathers) {
+    transaction_.gather(*spec, args);
   } else if (transaction_.queueing() && !bypasses_queue(spec->id)) {
     queue(*spec, args);
   } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr, spec->run)) {
@@ -446,6 +464,13 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
 
 // --- the queued commands of EXEC ---
 
+void Session::run_gathered() {
+  transaction_.run(/*silent=*/false);
+  if (transaction_.size() > 1) {
+    transaction_.set_next_segment(0, commands::find_command("exec")->run);
+  }
+}
+
 /// Processes the next command of the MULTI queue during EXEC. If the partition leader has already
 /// run the command, this sends the stored reply. Otherwise it starts the command. A command without
 /// keys runs only while no other is in flight. Returns false if the session has to wait.
@@ -523,7 +548,7 @@ void Session::start_segment() {
 }
 
 void Session::end_transaction() {
-  if (hub_.pubsub().is_monitored()) {
+  if (hub_.pubsub().is_monitored() && !transaction_.is_pipeline()) {
     constexpr std::string_view kShown[] = {"exec"};
     show_to_monitors(*this, *commands::find_command("exec"), kShown);
   }

@@ -278,7 +278,7 @@ void Participant::resolve(bool commits) {
 
 void Participant::run(LogIndex relog_through, Now now) {
   if (phase_ == Phase::kCommitting) {
-    if (term_.log.applied() >= logged_in_) {
+    if (term_.log.is_applied(logged_in_)) {
       for (WorkingKey* key : prepared_keys_) {
         term_.working_set.unload(*key);
       }

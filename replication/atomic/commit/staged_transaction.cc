@@ -193,16 +193,36 @@ uint64_t StagedTransaction::fingerprint(const KeyRef& name) {
   return key.own.fingerprint(now_ms_for(key));
 }
 
+size_t StagedTransaction::logged_bytes(const OpenKey& key) {
+  const size_t held = key.is_written ? key.own.value_bytes() : 0;
+  return key.own.is_large() && key.base.is_large() ? std::min(key.argument_bytes, held) : held;
+}
+
 size_t StagedTransaction::written_bytes() const {
   size_t bytes = 0;
   for (const auto& [name, key] : keys_) {
-    if (key.is_written) {
-      const size_t held = key.own.value_bytes();
-      bytes +=
-          key.own.is_large() && key.base.is_large() ? std::min(key.argument_bytes, held) : held;
-    }
+    bytes += logged_bytes(key);
   }
   return bytes;
+}
+
+std::vector<LargeWrite::Change> StagedTransaction::large_changes() const {
+  const auto is_own_write = [](const OpenKey& key) {
+    return key.is_written && key.shared != nullptr;
+  };
+  size_t bytes = 0;
+  const bool is_large = std::ranges::any_of(keys_, [&](const auto& one) {
+    const OpenKey& key = one.second;
+    bytes += is_own_write(key) ? logged_bytes(key) : 0;
+    return is_own_write(key) && LargeWrite::is_needed(term_.core.config, key.base, key.own, bytes);
+  });
+  std::vector<LargeWrite::Change> changes;
+  for (auto one = keys_.begin(); is_large && one != keys_.end(); ++one) {
+    if (is_own_write(one->second)) {
+      changes.push_back({one->second.shared, one->second.own});
+    }
+  }
+  return changes;
 }
 
 std::vector<KeyChange> StagedTransaction::changes(bool of_copies) const {

@@ -60,6 +60,9 @@ class StagedTransaction {
   std::vector<KeyChange> changes(bool of_copies) const;
   /// Returns the versions of the keys that were used, with or without the transaction's writes.
   std::vector<KeyVersion> seen_versions(bool with_writes) const;
+  /// Returns the writes to this group's keys if they must be logged as a LargeWrite, and otherwise
+  /// nothing.
+  std::vector<LargeWrite::Change> large_changes() const;
   /// Records the transaction's reads of this group in the current batch, so that the values it
   /// read become as durable as its result.
   void commit_reads();
@@ -82,6 +85,7 @@ class StagedTransaction {
     bool is_written = false;
   };
 
+  static size_t logged_bytes(const OpenKey& key);
   OpenKey& opened(const KeyRef& key);
   uint64_t now_ms_for(const OpenKey& key) const;
   bool awaits_expiry(const Operation& operation, const OpenKey& key);

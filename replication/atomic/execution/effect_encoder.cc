@@ -102,7 +102,7 @@ void merge_effects(std::vector<KeyEffect> more, std::vector<KeyEffect>* effects)
   std::ranges::move(more, std::back_inserter(*effects));
   const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
   if (!std::ranges::is_sorted(*effects, {}, hash_of)) {
-    std::ranges::sort(*effects, {}, hash_of);
+    std::ranges::stable_sort(*effects, {}, hash_of);
   }
 }
 

@@ -6,6 +6,7 @@
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
+#include "replication/ports/log_fields.h"
 #include "replication/types/hash/field_commands.h"
 #include "replication/types/outcome_bytes.h"
 
@@ -171,10 +172,11 @@ void Executor::run_concurrent(Now now) {
   for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
     Request& request = **next;
     const RequestScope scope(request.message.tag());
-    const bool is_executed = request.message.step != nullptr ? run_step(request, now)
-                             : request.run != nullptr        ? run_procedure(request, now)
-                             : request.background            ? finish_background(request, now)
-                                                             : run_operation(request, now);
+    const bool is_executed = request.message.step != nullptr  ? run_step(request, now)
+                             : request.run != nullptr         ? run_procedure(request, now)
+                             : request.large_write != nullptr ? finish_large_write(request)
+                             : request.background             ? finish_background(request, now)
+                                                              : run_operation(request, now);
     next = is_executed ? concurrent_.erase(next) : std::next(next);
   }
 }
@@ -300,6 +302,12 @@ bool Executor::load_declared_keys(Request& request, Now now) {
 /// succeeded or failed. This fetches the write that the leader is asked to confirm, because a
 /// majority has already stored it.
 bool Executor::is_checked(Request& request, Now now) {
+  if (core::LocalKeyState stored; request.check == Check::kNotStarted &&
+                                  !request.message.dot.is_zero() &&
+                                  term_.core.store.peek(request.operation().key, &stored) &&
+                                  stored.state.context.covers(request.message.dot)) {
+    request.check = Check::kPassed;
+  }
   if (request.check == Check::kNotStarted) {
     request.check = Check::kRunning;
     const auto then = [this, id = request.message.id](bool ok, Now) {
@@ -339,7 +347,10 @@ bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
 bool Executor::run_operation(Request& request, Now now) {
   const Operation& operation = request.operation();
   const ExecuteRequest::Purpose purpose = request.message.purpose;
-  if (purpose == ExecuteRequest::Purpose::kConfirmWrite && !is_checked(request, now)) {
+  // A DGET must see the DPUTs that were answered before they reached this leader.
+  const bool needs_check = purpose == ExecuteRequest::Purpose::kConfirmWrite ||
+                           (operation.kind == OpKind::kRead && operation.is_versioned());
+  if (needs_check && !is_checked(request, now)) {
     return false;
   }
   const bool is_atomic = operation.kind == OpKind::kModify;
@@ -364,12 +375,62 @@ bool Executor::run_operation(Request& request, Now now) {
     request.awaits_repair = damage.is_repairing(operation.key.hash);
     return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
   }
+  if (std::optional<Outcome> instead; has_priority_keys(operation, now, &instead)) {
+    request.lock.reset();  // The holder of a priority key may be waiting for this key.
+    return instead && complete(request, std::move(instead));
+  }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
     return run_read(request, key, now);
   }
   return purpose == ExecuteRequest::Purpose::kExecute ? run_write(request, operation, key, 0, now)
                                                       : order_plain_write(request, key, now);
+}
+
+/// Returns true if a pop must not run, because one of its ElementRequest::priority_keys may have
+/// elements. It then sets `outcome`, unless the request has to wait for one of those keys.
+bool Executor::has_priority_keys(const Operation& operation, Now now,
+                                 std::optional<Outcome>* outcome) {
+  if (operation.modification != Modification::kElements ||
+      !operation.has_flag(op_flag::kHasPriorityKeys)) {
+    return false;
+  }
+  types::ElementRequest pop;
+  if (!types::decode_request(operation.value.bytes(), &pop)) {
+    return false;  // Executing it reports the error.
+  }
+  std::vector<WorkingKey*> keys;
+  bool are_ready = true;
+  for (const KeyRef& name : pop.priority_keys) {
+    const KeyRef placed = term_.core.topology.with_partition(name);
+    if (term_.core.topology.log_group(placed.partition) != term_.group()) {
+      continue;
+    }
+    WorkingKey& key = *keys.emplace_back(&term_.working_set.get(placed));
+    if (key.prepared && key.lock.holder->error_for_waiters() != OutcomeCode::kOk) {
+      *outcome = failure(key.lock.holder->error_for_waiters());
+      return true;
+    }
+    are_ready &= !key.prepared && term_.working_set.make_ready(key, WorkingSet::Use::kPlain, now);
+  }
+  if (!are_ready) {
+    return true;
+  }
+  const uint64_t now_ms = term_.advance_time(now).now_ms;
+  for (const WorkingKey* key : keys) {
+    if (key->phase == WorkingKey::Phase::kFailed) {
+      *outcome = term_.load_failure(key->name.hash());
+      return true;
+    }
+    const State summary = key->current.is_large() ? key->current.collection()->summary() : State();
+    const Sibling* found =
+        types::winner(key->current.is_large() ? summary : key->current.head(), now_ms);
+    if (found != nullptr && found->type == pop.type) {
+      outcome->emplace().is_answered = true;
+      return true;
+    }
+  }
+  return false;
 }
 
 /// A read that continues in the background needs no lock, because it works on a snapshot.
@@ -383,6 +444,7 @@ bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
   // sending node saw as expired is expired here too.
   const types::StagingContext staging = term_.staging_for(
       operation.key, term_.advance_time(now, stamp_unix_ms(request.message.id.sequence)));
+  request.read_ms = staging.time.now_ms;
   if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &key.current)) {
     return complete(request, std::move(outcome));
   }
@@ -440,15 +502,19 @@ bool Executor::run_write(Request& request, const Operation& operation, WorkingKe
   const bool needs_snapshot = !key.is_in_batch || may_be_oversized(operation);
   types::StagedKey changed = needs_snapshot ? key.current : std::move(key.current);
   if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &changed)) {
-    return complete(request,
-                    accept_write(operation, key, std::move(changed), std::move(*outcome), now));
+    return accept_write(request, key, std::move(changed), std::move(*outcome), needs_snapshot, now);
   }
   key.current = std::move(changed);
+  open_key(request, key, now);
+  request.background.emplace(term_, operation, staging, key.current);
+  return false;
+}
+
+/// Lets a write continue later, while other requests run.
+void Executor::open_key(Request& request, WorkingKey& key, Now now) {
   const bool is_locked = acquire_lock(request, key, now);
   KINDRED_ASSERT(is_locked, "A write runs only while no other request has locked its key.");
   key.is_open = request.is_concurrent = true;
-  request.background.emplace(term_, operation, staging, key.current);
-  return false;
 }
 
 bool Executor::finish_background(Request& request, Now now) {
@@ -474,38 +540,73 @@ bool Executor::finish_background(Request& request, Now now) {
   }
   types::StagedKey changed;
   Outcome outcome = request.background->take(&changed);
-  return complete(request,
-                  writes ? accept_write(operation, key, std::move(changed), std::move(outcome), now)
-                         : std::move(outcome));
+
+  request.background.reset();
+  return writes ? accept_write(request, key, std::move(changed), std::move(outcome),
+                               /*has_base=*/true, now)
+                : complete(request, std::move(outcome));
 }
 
-/// Adds an executed write to the batch and returns its outcome. If the result is too large to
-/// store, it discards `changed` and returns an error.
-Outcome Executor::accept_write(const Operation& operation, WorkingKey& key,
-                               types::StagedKey changed, Outcome outcome, Now now) {
-  if (operation.kind == OpKind::kModify) {
-    term_.working_set.note_read(key);
-  }
-  term_.working_set.note_write(key);
+/// Adds an executed write to the batch, or starts a LargeWrite. If the result is too large to
+/// store, the request fails. `has_base` says whether `key` still holds its state before the write.
+bool Executor::accept_write(Request& request, WorkingKey& key, types::StagedKey changed,
+                            Outcome outcome, bool has_base, Now now) {
+  const Operation& operation = request.operation();
+  OutcomeCode error = OutcomeCode::kOk;
   if (!outcome.dot.is_zero()) {
     const size_t bytes =
         may_be_oversized(operation) && !(changed.is_large() && key.current.is_large())
             ? changed.value_bytes()
             : operation.value.size();
-    if (const OutcomeCode error = term_.working_set.size_error(bytes); error != OutcomeCode::kOk) {
-      return failure(error);
-    }
-    term_.batch.bytes += bytes;
+    error = term_.working_set.size_error(bytes);
     term_.core.clock.observe(now.cluster_ms, outcome.dot.stamp);
+    if (error == OutcomeCode::kOk && has_base &&
+        LargeWrite::is_needed(term_.core.config, key.current, changed, bytes)) {
+      open_key(request, key, now);
+      request.outcome = std::make_shared<const Outcome>(std::move(outcome));
+      request.large_write = std::make_unique<LargeWrite>(
+          term_, std::vector<LargeWrite::Change>{{&key, std::move(changed)}});
+      return finish_large_write(request);
+    }
+    term_.batch.bytes += error == OutcomeCode::kOk ? bytes : 0;
+  }
+  if (operation.kind == OpKind::kModify) {
+    term_.working_set.note_read(key);
+  }
+  term_.working_set.note_write(key);
+  if (error != OutcomeCode::kOk) {
+    return complete(request, failure(error));
   }
   key.current = std::move(changed);
-  return outcome;
+  return complete(request, std::move(outcome));
+}
+
+bool Executor::finish_large_write(Request& request) {
+  const LargeWrite::Status status = request.large_write->advance();
+  if (status == LargeWrite::Status::kWaiting) {
+    return false;
+  }
+  const Operation& operation = request.operation();
+  WorkingKey& key = term_.working_set.get(operation.key);
+  key.is_open = false;
+  if (status == LargeWrite::Status::kFailed) {
+    term_.working_set.release_later(key);
+    return complete(request, term_.load_failure(operation.key.hash));
+  }
+  if (operation.kind == OpKind::kModify) {
+    term_.working_set.note_read(key);
+  }
+  key.unobserved_set = {};
+  return complete(request, std::nullopt);
 }
 
 bool Executor::runs_long_operation(Now now) const {
   const auto has_started = [](const Request* request) {
-    return request->background || request->run != nullptr;
+    return request->background || request->run != nullptr || request->large_write != nullptr;
   };
+  if (term_.fragments.is_active() && term_.log.is_suitable_leader()) {
+    return true;
+  }
   return std::ranges::any_of(concurrent_, has_started) &&
          now.mono_us < term_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
 }
@@ -581,8 +682,10 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   }
   request.run.reset();
   request.background.reset();
+  request.large_write.reset();
   request.lock.reset();
   if (outcome) {
+    outcome->read_ms = request.read_ms;
     term_.batch.bytes += reply_bytes_of(*outcome);
     request.outcome = std::make_shared<const Outcome>(std::move(*outcome));
   }
@@ -612,14 +715,17 @@ Executor::Batch Executor::seal(Now now) {
   entry->previous_term = last.term;
   term_.working_set.seal(entry.get());
   OpenBatch batch = std::exchange(term_.batch, {});
-  const bool is_logged =
-      !entry->effects.empty() || !entry->observed_sets.empty() || batch.has_records();
+  const bool is_logged = !entry->effects.empty() || !entry->observed_sets.empty() ||
+                         batch.has_records() || batch.has_large_write ||
+                         term_.fragments.has_bytes_left();
   merge_effects(std::move(batch.committed), &entry->effects);
   entry->prepared = std::move(batch.prepared);
   entry->resolved = std::move(batch.resolved);
   entry->decisions = std::move(batch.decisions);
   entry->must_sync = batch.must_sync;
+  KINDRED_ASSERT(log_fields::are_sorted(entry->effects), "An entry has one effect for each key.");
   if (is_logged) {
+    entry->fragment = term_.fragments.next();
     entry->replies = std::exchange(unlogged_, {}).replies();
     if (!term_.log.entries().has_uncommitted()) {
       being_logged_ = {};
@@ -628,6 +734,7 @@ Executor::Batch Executor::seal(Now now) {
   }
   for (const RequestId& id : open_) {
     Request& request = requests_.at(id);
+    KINDRED_ASSERT(request.phase == Phase::kExecuted, "A request is in one batch.");
     request.phase = Phase::kSealed;
     entry->must_sync = entry->must_sync || request.message.synced > 0;
     if (request.message.step != nullptr) {
@@ -686,6 +793,7 @@ void Executor::resign() {
   for (const auto& [id, request] : requests_) {
     const ProcedureAttempt* attempt = request.run != nullptr ? request.run->attempt() : nullptr;
     const bool has_begun = request.phase == Phase::kExecuted || request.background ||
+                           request.large_write != nullptr ||
                            (attempt != nullptr && attempt->has_begun());
     reply(request, request.phase == Phase::kSealed ? ExecuteReply::Status::kDeposed
                    : has_begun                     ? ExecuteReply::Status::kInterrupted

@@ -49,7 +49,9 @@ class Executor {
   void run(LogIndex relog_through, bool is_handing_over, Now now);
   void tick(Now now) { term_.working_set.tick(now, queue_.size()); }
 
-  bool has_open_batch() const { return !open_.empty() || term_.batch.has_records(); }
+  bool has_open_batch() const {
+    return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left();
+  }
   /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
   const ExecuteRequest& request(const RequestId& id) const { return requests_.at(id).message; }
@@ -58,6 +60,7 @@ class Executor {
   /// Tells the senders of all unanswered requests to retry at the next leader.
   void resign();
 
+  FragmentStream& fragments() { return term_.fragments; }
   WorkingSet& working_set() { return term_.working_set; }
   const WorkingSet& working_set() const { return term_.working_set; }
   /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
@@ -109,8 +112,10 @@ class Executor {
     /// The lock of a single-key operation that found its key locked or writes in the background.
     std::unique_ptr<LockOwner> lock;
     std::optional<BackgroundOperation> background;
+    std::unique_ptr<LargeWrite> large_write;  // `outcome` already holds its result.
     /// True if the operation has met damaged data, and runs again after the repair.
     bool awaits_repair = false;
+    uint64_t read_ms = 0;    // See Outcome::read_ms.
     Digest read_digest = 0;  // The digest of the snapshot that a read in the background was given.
     std::shared_ptr<const StepReply> step_reply;
     std::unique_ptr<SiteWrites>
@@ -136,7 +141,10 @@ class Executor {
   [[nodiscard]] bool order_plain_write(Request& request, WorkingKey& key, Now now);
   [[nodiscard]] bool run_write(Request& request, const Operation& operation, WorkingKey& key,
                                Stamp above, Now now);
+  [[nodiscard]] bool accept_write(Request& request, WorkingKey& key, types::StagedKey changed,
+                                  Outcome outcome, bool has_base, Now now);
   [[nodiscard]] bool finish_background(Request& request, Now now);
+  [[nodiscard]] bool finish_large_write(Request& request);
   [[nodiscard]] bool run_procedure(Request& request, Now now);
   [[nodiscard]] bool run_step(Request& request, Now now);
   bool complete(Request& request, std::optional<Outcome> outcome);
@@ -148,8 +156,8 @@ class Executor {
   StepResult answer_inquiry(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
-  Outcome accept_write(const Operation& operation, WorkingKey& key, types::StagedKey changed,
-                       Outcome outcome, Now now);
+  void open_key(Request& request, WorkingKey& key, Now now);
+  bool has_priority_keys(const Operation& operation, Now now, std::optional<Outcome>* outcome);
   void reply(const Request& request, ExecuteReply::Status status);
 
   TermState term_;

@@ -11,10 +11,6 @@ namespace kindred::atomic {
 
 namespace {
 
-// The leader stops appending when this many entries or bytes have not yet been applied by a
-// majority.
-constexpr size_t kTailEntriesMax = 256;
-constexpr size_t kTailBytesMax = size_t{64} << 20;
 // A two-phase commit record that blocks the truncation of this many entries is appended again, so
 // that its old entry can be dropped.
 constexpr size_t kRetainedEntriesMax = 128;
@@ -90,13 +86,14 @@ void Leader::advance_window(Now now) {
 }
 
 /// Returns true if the leader must pause appending. Entries that a majority has applied are not
-/// counted, because truncating them may require appending another entry first.
-bool Leader::is_log_full() const {
+/// counted, because truncating them may require appending another entry first. Fragments delay only
+/// the next large write.
+bool Leader::is_log_full(bool counts_fragments) const {
   const ReplicatedLog& entries = log_.entries();
   size_t bytes = 0;
   if (entries.bytes() >= kTailBytesMax) {
     for (const SharedEntry& entry : entries.entries_after(settled_)) {
-      bytes += entry->bytes();
+      bytes += entry->bytes() - (counts_fragments ? 0 : entry->fragment.bytes.size());
     }
   }
   return entries.last().index - settled_ >= kTailEntriesMax || bytes >= kTailBytesMax;
@@ -111,6 +108,7 @@ void Leader::run(Now now) {
   truncate();
   release_departed(now);
   if (executor_ && is_established() && can_continue(now)) {
+    executor_->fragments().set_has_room(!is_log_full(/*counts_fragments=*/true));
     executor_->run(relog_limit(), /*is_handing_over=*/now.mono_us < paused_until_us_, now);
     if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() &&
         window_.is_open(log_.distance_us(), now.mono_us) && !is_log_full() && can_continue(now)) {
@@ -208,8 +206,9 @@ void Leader::truncate() {
   }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
   // reports it as stored, and would wrongly count towards a W above the majority.
-  const LogIndex limit = std::min({settled_, first_needed_record() - 1,
-                                   batches_.empty() ? UINT64_MAX : batches_.front().index - 1});
+  const LogIndex limit = log_.entries().truncation_point(
+      std::min({settled_, first_needed_record() - 1,
+                batches_.empty() ? UINT64_MAX : batches_.front().index - 1}));
   for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
     log_.truncate_through(next);
     if (!followers_.is_stored(next, /*at_least=*/UINT8_MAX)) {
@@ -274,8 +273,11 @@ void Leader::seal(Now now) {
 
 void Leader::answer(Now now) {
   for (SealedBatch& batch : batches_) {
-    if (batch.index > log_.applied() || !is_replicated(batch.index, batch.probe)) {
+    if (!is_replicated(batch.index, batch.probe)) {
       break;
+    }
+    if (batch.probe == 0 && !log_.is_applied(batch.index)) {
+      continue;
     }
     KINDRED_ASSERT(batch.index <= log_.entries().committed().index,
                    "A request is answered only after its commit.");

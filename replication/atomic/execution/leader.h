@@ -45,7 +45,7 @@ class Leader {
  private:
   struct SealedBatch {
     std::vector<RequestId> requests;
-    LogIndex index = 0;  // The log entry that must be applied before the requests are answered.
+    LogIndex index = 0;  // The index of the batch's log entry, or of the last entry before it.
     /// For a read-only batch, the probe number that a majority must echo to prove that this node
     /// still leads. Otherwise 0.
     uint64_t probe = 0;
@@ -62,7 +62,7 @@ class Leader {
   bool is_replicated(LogIndex index, uint64_t probe) const;
   void advance_window(Now now);
   bool awaits_majority() const;
-  bool is_log_full() const;
+  bool is_log_full(bool counts_fragments = false) const;
   void seal(Now now);
   void answer(Now now);
   uint64_t handover_pause_us() const;

@@ -84,6 +84,9 @@ bool ProcedureAttempt::is_contended() const {
 }
 
 ProcedureAttempt::Progress ProcedureAttempt::advance(Decisions& decisions, Now now) {
+  if (large_write_ != nullptr) {
+    return decide(decisions);  // All groups have voted, so nothing can abort the attempt any more.
+  }
   std::optional<Progress> progress;
   while (!progress) {
     progress = await_keys(now);
@@ -137,8 +140,11 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
     case Phase::kPreparing:
       break;
   }
-  decide(decisions);
-  return Progress::kEnded;
+  if (auto changes = commits_ ? staged_.large_changes() : std::vector<LargeWrite::Change>();
+      !changes.empty()) {
+    large_write_ = std::make_unique<LargeWrite>(term_, std::move(changes));
+  }
+  return decide(decisions);
 }
 
 std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
@@ -193,20 +199,33 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::send_prepares() {
   return std::nullopt;
 }
 
-void ProcedureAttempt::decide(Decisions& decisions) {
+ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
+  if (large_write_ != nullptr) {
+    const LargeWrite::Status status = large_write_->advance();
+    if (status == LargeWrite::Status::kWaiting) {
+      return Progress::kWaiting;
+    }
+    if (status == LargeWrite::Status::kFailed) {
+      outcome_ = term_.load_failure();
+      commits_ = false;
+    }
+  }
   term_.batch.operations += staged_.operations();
   if (!commits_) {
-    return;
+    return Progress::kEnded;
   }
   term_.batch.bytes += written_bytes_;
   staged_.commit_reads();
-  staged_.commit_writes();
+  if (large_write_ == nullptr) {
+    staged_.commit_writes();
+  }
   if (remote_ != nullptr) {
     ++term_.core.metrics.cross_partition_commits;
     if (DecisionRecord decision = remote_->take_decision(); !decision.participants.empty()) {
       decisions.add(std::move(decision), request_);
     }
   }
+  return Progress::kEnded;
 }
 
 }  // namespace kindred::atomic

@@ -63,7 +63,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   std::optional<Progress> resume();
   std::optional<Progress> send_prepares();
   void raise_write_quorum(const KeyRef& key);
-  void decide(Decisions& decisions);
+  Progress decide(Decisions& decisions);
 
   TermState& term_;
   ExecuteRequest& request_;
@@ -73,6 +73,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   StagedTransaction staged_;
   std::unique_ptr<RemoteKeys> remote_;
   std::optional<EffectEncoder> encoder_;
+  std::unique_ptr<LargeWrite> large_write_;
   std::unique_ptr<Procedure> procedure_;
   Phase phase_ = Phase::kNew;
   /// The value of TermState::procedure_wakes when the procedure was suspended. It resumes once that

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/atomic/execution/large_write.h"
 #include "replication/atomic/execution/working_set.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
@@ -18,9 +19,11 @@ struct OpenBatch {
   size_t work = 0;  // The work done on the event loop, in the units of pages::charge_work().
   std::vector<PrepareRecord> prepared;
   std::vector<TransactionId> resolved;
-  std::vector<KeyEffect> committed;  // The writes of those transactions in `resolved` that commit.
+  /// The writes of those transactions in `resolved` that commit, and of a LargeWrite.
+  std::vector<KeyEffect> committed;
   std::vector<DecisionRecord> decisions;
   bool must_sync = false;
+  bool has_large_write = false;
 
   /// Returns true if the batch should take no more requests. This limits the size of a log entry,
   /// and how long one group can occupy its worker thread.
@@ -29,7 +32,7 @@ struct OpenBatch {
     constexpr size_t kBytesTarget = size_t{512} << 10;
     constexpr size_t kWorkMax = 32 * pages::kEventLoopWorkMax;
     // Unfinished procedures add work too, but a batch without requests is never closed.
-    return operations >= kOperationsMax || bytes >= kBytesTarget ||
+    return has_large_write || operations >= kOperationsMax || bytes >= kBytesTarget ||
            (operations > 0 && work >= kWorkMax);
   }
   bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
@@ -73,6 +76,7 @@ class TermState {
   WorkingSet working_set;
   MergedChanges merged_changes{context};
   OpenBatch batch;
+  FragmentStream fragments;
   uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
 
  private:

@@ -84,7 +84,7 @@ const WorkingKey* WorkingSet::find(const KeyRef& key) const {
 }
 
 bool WorkingSet::has_unapplied_effects(const WorkingKey& key) const {
-  return key.is_in_batch || key.logged_in > log_.applied();
+  return key.is_in_batch || (key.logged_in != 0 && !log_.is_applied(key.logged_in));
 }
 
 WorkingKey& WorkingSet::get(const KeyRef& name) {
@@ -169,6 +169,10 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
   if (key.phase == WorkingKey::Phase::kUnloaded && !log_.are_sources_released()) {
     return false;  // The key's former group may still write it.
   }
+  if (key.has_large_write && has_unapplied_effects(key)) {
+    return false;  // A later effect on the key would delay all entries behind it.
+  }
+  key.has_large_write = false;
   if (use == Use::kAtomic && key.gathered_at != context_.core.topology.returns() &&
       gather(key, now)) {
     return false;
@@ -363,6 +367,17 @@ void WorkingSet::note_write(WorkingKey& key) {
   }
 }
 
+void WorkingSet::note_large_write(WorkingKey& key, types::StagedKey changed, LogIndex index) {
+  KINDRED_ASSERT(key.is_open && !key.is_in_batch, "A log entry has one effect for each key.");
+  key.is_unsure = false;  // The effect is then the full state.
+  key.has_large_write = true;
+  key.current = std::move(changed);
+  key.logged_in = index;
+  if (unsaved_bytes_of(key) > 0) {
+    release_later(key);
+  }
+}
+
 bool WorkingSet::has_observed(const Dot& set) const {
   bool is_found = log_.history().has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
   log_.for_each_unapplied([&](const LogEntry& entry) {
@@ -405,6 +420,7 @@ void WorkingSet::seal(LogEntry* entry) {
   entry->effects = encoder_->take();
   encoder_.reset();
   for (WorkingKey* key : batch_) {
+    KINDRED_ASSERT(key->logged_in < entry->position.index, "A key's effects are logged in order.");
     key->logged_in = needs_effect(*key) ? entry->position.index : key->logged_in;
     key->base = {};
     key->is_in_batch = key->is_unsure = false;

@@ -51,9 +51,10 @@ struct WorkingKey {
   bool was_loaded = false;
   /// True if the key was reconciled with a majority just before it was loaded.
   bool is_checked = false;
-  bool is_open = false;         // True while the lock holder is working on a snapshot of the key.
-  bool awaits_release = false;  // True while the key is listed for release_applied().
-  bool was_used = true;         // True if the key was used since the last eviction pass.
+  bool is_open = false;          // True while the lock holder is working on a snapshot of the key.
+  bool has_large_write = false;  // True if the entry `logged_in` ends a LargeWrite.
+  bool awaits_release = false;   // True while the key is listed for release_applied().
+  bool was_used = true;          // True if the key was used since the last eviction pass.
 
   bool may_be_written() const { return is_in_batch || is_open || prepared; }
 };
@@ -104,6 +105,9 @@ class WorkingSet {
   void note_read(WorkingKey& key);
   /// Adds the key to the current batch. Call it before changing `key.current`.
   void note_write(WorkingKey& key);
+  /// Gives the key the result of a LargeWrite, whose effect the entry at `index` will hold. The key
+  /// is not ready again until that entry is applied.
+  void note_large_write(WorkingKey& key, types::StagedKey changed, LogIndex index);
   /// Returns true if an atomic command is known to have read the value of the SET with this
   /// version.
   bool has_observed(const Dot& set) const;

@@ -11,9 +11,6 @@ namespace kindred::atomic {
 
 namespace {
 
-/// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
-/// up later by anti-entropy.
-constexpr size_t kLogBacklogMax = 512;
 /// How long a log without partitions stays after its release.
 constexpr uint64_t kLastRetriesUs = 1'000'000;
 
@@ -161,6 +158,7 @@ void GroupLog::append(SharedEntry entry) {
 }
 
 void GroupLog::commit_through(LogIndex index, Now now) {
+  KINDRED_ASSERT(index <= entries_.last().index, "A replica commits only entries that it has.");
   while (entries_.committed().index < index) {
     const SharedEntry& entry = entries_.commit_next();
     transactions_.add(entry);
@@ -224,12 +222,12 @@ void GroupLog::advance_base(const AppendRequest& other, Now now) {
   if (entries_.contains(base)) {
     // Keep entries until they are durably applied here, unless the backlog is too long. This
     // replica's acknowledgement may have counted towards a W above the majority.
-    const bool is_backlogged = applier_.size() > kLogBacklogMax;
+    const bool is_backlogged = applier_.is_backlogged();
     if (is_backlogged && base.index > durably_applied()) {
       open_gap({base, /*has_dropped_writes=*/true});
     }
-    return entries_.truncate_through(is_backlogged ? base.index
-                                                   : std::min(base.index, durably_applied()));
+    return entries_.truncate_through(entries_.truncation_point(
+        is_backlogged ? base.index : std::min(base.index, durably_applied())));
   }
   if (other.inherited.index <= base.index) {
     learn_commit(other.inherited, now);
@@ -326,7 +324,7 @@ bool GroupLog::drop_unclean_entries() {
 
 void GroupLog::apply(Now now) {
   if (const LogPosition base = entries_.base().position;
-      applier_.size() > kLogBacklogMax && durably_applied() < base.index) {
+      applier_.is_backlogged() && durably_applied() < base.index) {
     applier_.for_each([&](const LogEntry& entry) {
       if (entry.position.index <= base.index) {
         gap_.suspect(entry.effects);
@@ -458,6 +456,17 @@ bool GroupLog::has_minority_reads(const KeyRef& key) const {
   return quorum.scope != QuorumScope::kLocal && 2 * quorum_size(quorum.read, replicas) <= replicas;
 }
 
+/// Returns true if the log is committed up to `through`, and its writes of the key are applied.
+bool GroupLog::is_key_applied(const KeyRef& key, LogIndex through) const {
+  bool is_applied = through <= entries_.committed().index;
+  if (is_applied) {
+    applier_.for_each_unapplied([&](const LogEntry& entry) {
+      is_applied &= entry.position.index > through || find_effect(entry.effects, key) == nullptr;
+    });
+  }
+  return is_applied;
+}
+
 void GroupLog::release_waiters(bool gives_up, Now now) {
   const LogIndex committed = entries_.committed().index;
   const LogIndex readable = context_.core.storage.accepts_writes() ? applied() : committed;
@@ -474,7 +483,10 @@ void GroupLog::release_waiters(bool gives_up, Now now) {
     const bool skips_tail =
         is_cut && (waiter.key.hash() == 0 || !has_minority_reads(waiter.key.ref()));
     const LogIndex last = skips_tail ? committed : entries_.last().index;
-    const bool is_decided = !waiter.awaits_peers() && std::min(waiter.through, last) <= readable;
+    const LogIndex through = std::min(waiter.through, last);
+    const bool is_decided = !waiter.awaits_peers() &&
+                            (through <= readable ||
+                             (waiter.key.hash() != 0 && is_key_applied(waiter.key.ref(), through)));
     if (is_decided || releases_all) {
       waiter.then(is_decided && !waiter.has_given_up, now);
     } else {

@@ -87,6 +87,10 @@ class GroupLog {
   /// replica skipped because it lagged count as applied.
   LogIndex applied() const;
   LogIndex durably_applied() const;
+  /// Returns true if the entry at `index` has been applied, whether or not all earlier ones have.
+  bool is_applied(LogIndex index) const {
+    return index <= entries_.committed().index && applier_.is_applied(index);
+  }
   bool is_applying() const { return applier_.is_waiting(); }
 
   void restore(uint32_t slot, LogRecord record);
@@ -133,12 +137,7 @@ class GroupLog {
   /// Calls `visit`, in log order, with each entry that has not been applied to storage yet.
   template <typename Visit>
   void for_each_unapplied(Visit visit) const {
-    const LogIndex shown = applied();
-    applier_.for_each([&](const LogEntry& entry) {
-      if (entry.position.index > shown) {
-        visit(entry);
-      }
-    });
+    applier_.for_each_unapplied(visit);
     for (LogIndex index = entries_.committed().index; index < entries_.last().index; ++index) {
       visit(*entries_.at(index + 1));
     }
@@ -206,6 +205,7 @@ class GroupLog {
   void watch_prepared(Waiter& waiter, Now now);
   std::optional<LogIndex> take_entries(const AppendRequest& other, Now now);
   bool is_cut_off(Now now) const;
+  bool is_key_applied(const KeyRef& key, LogIndex through) const;
   bool has_minority_reads(const KeyRef& key) const;
   bool contradicts(const AppendRequest& other) const;
   void advance_base(const AppendRequest& other, Now now);

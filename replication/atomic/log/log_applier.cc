@@ -24,9 +24,81 @@ bool is_stored(ShardPorts& ports, const KeyEffect& effect, const KeyRef& key, co
 }  // namespace
 
 void LogApplier::push(SharedEntry entry) {
-  if (!entry->effects.empty()) {
-    items_.push_back({std::move(entry)});
+  const Fragment& fragment = entry->fragment;
+  if (!fragment.continues) {
+    assembled_.clear();
+    partial_.reset();
   }
+  if (fragment.has_more) {
+    take_fragment(fragment);
+  } else if (fragment.continues) {
+    entry = with_assembled_records(*entry);
+  }
+  if (!entry->effects.empty()) {
+    const size_t bytes = entry->bytes();
+    items_.push_back({std::move(entry), bytes});
+  }
+}
+
+/// Ignores a piece that does not fit. Its record is then missing, which counts as corruption.
+void LogApplier::take_fragment(const Fragment& fragment) {
+  const std::string_view piece = fragment.bytes.bytes();
+  if (piece.empty() || fragment.record_bytes > UINT32_MAX / 2) {
+    return;
+  }
+  if (fragment.record.size() != 0) {
+    if (fragment.offset == 0) {
+      assembled_.push_back(fragment.record);
+    }
+    return;
+  }
+  if (fragment.offset == 0) {
+    partial_ = ByteBlock::make(static_cast<uint32_t>(fragment.record_bytes));
+    partial_bytes_ = 0;
+  }
+  if (partial_ == nullptr || fragment.offset != partial_bytes_ ||
+      piece.size() > partial_->size() - partial_bytes_) {
+    return;
+  }
+  std::ranges::copy(piece, partial_->data() + partial_bytes_);
+  partial_bytes_ += piece.size();
+  if (const std::string_view all(partial_->data(), partial_->size());
+      all.size() == partial_bytes_) {
+    assembled_.push_back(Value::shared(std::exchange(partial_, nullptr), all));
+  }
+}
+
+SharedEntry LogApplier::with_assembled_records(const LogEntry& entry) {
+  auto whole = std::make_shared<LogEntry>(entry);
+  for (KeyEffect& effect : whole->effects) {
+    if (effect.record.size() == 0 && !assembled_.empty()) {
+      effect.record = std::move(assembled_.front());
+      assembled_.pop_front();
+    }
+  }
+  return whole;
+}
+
+bool LogApplier::is_applied(LogIndex index) const {
+  const auto index_of = [](const Item& item) { return item.entry->position.index; };
+  const auto found = std::ranges::lower_bound(items_, index, {}, index_of);
+  return found == items_.end() || index_of(*found) != index ||
+         is_applied_at(static_cast<size_t>(found - items_.begin()));
+}
+
+bool LogApplier::is_backlogged() const {
+  if (items_.size() <= kLogBacklogMax) {
+    return false;
+  }
+  // The entries that have overtaken a slow one are kept too, but they do not wait for the disk.
+  size_t waiting = 1;
+  size_t bytes = 0;
+  for (size_t offset = 1; offset < items_.size(); ++offset) {
+    waiting += is_applied_at(offset) && items_[offset].pending_stores == 0 ? 0 : 1;
+    bytes += items_[offset].bytes;
+  }
+  return waiting > kLogBacklogMax || items_.size() > 2 * kTailEntriesMax ||
+         bytes > 4 * kTailBytesMax;
 }
 
 std::optional<LogIndex> LogApplier::index_at(size_t offset) const {
@@ -178,13 +250,14 @@ std::optional<core::Updated> LogApplier::store_effect(const KeyEffect& effect, c
   const Dot through = lacks_base ? Dot{} : effect.through;
   std::optional<core::Updated> updated;
   replica::Replica::Incoming incoming;
-  if (effect.versions > core.config.loop_work_max &&
+  const bool has_record = effect.record.size() != 0;
+  if (has_record && effect.versions > core.config.loop_work_max &&
       effect.highest.stamp > core.topology.dead().up_to(key)) {
     KeyEffect large = effect;
     large.through = through;
     updated = store_large_effect(std::move(large), key, held, std::move(options), now);
-  } else if (context_.replica.read(key, effect.record.bytes(), &incoming, now) ==
-             AckStatus::kStored) {
+  } else if (has_record && context_.replica.read(key, effect.record.bytes(), &incoming, now) ==
+                               AckStatus::kStored) {
     const std::string_view record =
         incoming.is_changed ? std::string_view() : effect.record.bytes();
     updated =

@@ -10,6 +10,14 @@
 
 namespace kindred::atomic {
 
+/// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
+/// up later by anti-entropy.
+inline constexpr size_t kLogBacklogMax = 512;
+/// The leader stops appending when this many entries or bytes have not yet been applied by a
+/// majority. They must last for as long as one huge collection takes to apply.
+inline constexpr size_t kTailEntriesMax = 8192;
+inline constexpr size_t kTailBytesMax = size_t{64} << 20;
+
 /// Applies a group's committed log entries to local storage, in order for each key. Updates
 /// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
 /// its writes are durable, and is applied again if one fails.
@@ -17,6 +25,7 @@ class LogApplier {
  public:
   LogApplier(LogContext& context, uint16_t group) : context_(context), group_(group) {}
 
+  /// Adds the next committed entry.
   void push(SharedEntry entry);
   /// Applies as many entries as possible without blocking. If a key has missed earlier entries, the
   /// missing data is fetched from `leader`.
@@ -36,6 +45,20 @@ class LogApplier {
       visit(*item.entry);
     }
   }
+  /// Like for_each(), but only for the entries whose writes are not yet visible in storage. A slow
+  /// entry does not delay later ones on other keys, so these need not be consecutive.
+  template <typename Visit>
+  void for_each_unapplied(Visit visit) const {
+    for (size_t offset = applied_; offset < items_.size(); ++offset) {
+      if (!is_applied_at(offset)) {
+        visit(*items_[offset].entry);
+      }
+    }
+  }
+  /// Returns true if the writes of the committed entry at `index` are visible in storage.
+  bool is_applied(LogIndex index) const;
+  /// Returns true if so many entries are waiting that the replica should skip some.
+  bool is_backlogged() const;
   size_t size() const { return items_.size(); }
   /// Returns true while keys are being loaded or updated, in the background or in slices.
   bool is_waiting() const {
@@ -46,12 +69,18 @@ class LogApplier {
  private:
   struct Item {
     SharedEntry entry;
+    size_t bytes = 0;
     size_t started_effects = 0;
     size_t deferred_updates = 0;
     size_t pending_stores = 0;
   };
 
   std::optional<LogIndex> index_at(size_t offset) const;
+  bool is_applied_at(size_t offset) const {
+    return offset < started_ && items_[offset].deferred_updates == 0;
+  }
+  void take_fragment(const Fragment& fragment);
+  SharedEntry with_assembled_records(const LogEntry& entry);
   void report_progress(Now now);
   bool must_wait(const Item& next) const;
   void load_next(Now now);
@@ -77,6 +106,10 @@ class LogApplier {
   size_t applied_ = 0;
   size_t started_ = 0;  // Like `applied_`, but it includes entries with deferred updates.
   std::unordered_map<StoreToken, Item*> stores_;
+  /// The complete records of the current run of fragments, and the incomplete one.
+  std::deque<Value> assembled_;
+  boost::intrusive_ptr<ByteBlock> partial_;
+  size_t partial_bytes_ = 0;
   NodeId leader_ = 0;
   bool is_loading_ = false;
   uint64_t retry_at_us_ = 0;

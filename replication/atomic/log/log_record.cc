@@ -147,6 +147,9 @@ State encode_log_record(const LogRecord& record) {
   }
   if (record.entry != nullptr) {
     writer(*record.entry);
+    if (record.entry->fragment.is_in_run()) {
+      writer(record.entry->fragment);
+    }
   }
   return std::move(writer).finish();
 }
@@ -164,6 +167,9 @@ std::optional<LogRecord> decode_log_record(const State& state) {
   if (reader.has_more()) {
     auto entry = std::make_shared<LogEntry>();
     reader(*entry);
+    if (reader.has_more()) {
+      reader(entry->fragment);
+    }
     record.entry = std::move(entry);
   }
   return reader.is_complete() ? std::optional(std::move(record)) : std::nullopt;

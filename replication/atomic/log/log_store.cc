@@ -29,13 +29,16 @@ ReplicatedLog LogStore::restore(uint32_t slot, LogRecord record) {
     free_slots_.push_back(stored.slot);
   }
   ReplicatedLog log(durable_.base);
+  std::vector<uint32_t> used;
   for (const auto& [index, stored] : found_) {
     if (follows(*stored.entry, log.last())) {
       log.append(stored.entry);
       entries_.push_back(stored);
-      std::erase(free_slots_, stored.slot);
+      used.push_back(stored.slot);
     }
   }
+  std::ranges::sort(used);
+  std::erase_if(free_slots_, [&](uint32_t one) { return std::ranges::binary_search(used, one); });
   return log;
 }
 

@@ -48,6 +48,15 @@ const SharedEntry& ReplicatedLog::commit_next() {
   return at(++committed_);
 }
 
+LogIndex ReplicatedLog::truncation_point(LogIndex index) const {
+  // A leader that resigns leaves its run unfinished. That is certain once the next entry commits.
+  while (index > base_.position.index && at(index)->fragment.has_more &&
+         (index >= committed_ || at(index + 1)->fragment.continues)) {
+    --index;
+  }
+  return index;
+}
+
 void ReplicatedLog::truncate_through(LogIndex index) {
   KINDRED_ASSERT(index <= committed_, "Only committed entries are truncated.");
   while (base_.position.index < index) {

@@ -39,6 +39,9 @@ class ReplicatedLog {
   void discard_from(LogIndex index);
   /// Commits one more entry and returns it.
   const SharedEntry& commit_next();
+  /// Returns the highest index up to `index` through which the log may be truncated. A run of
+  /// fragments is dropped only as a whole, because its last entry cannot be applied without them.
+  LogIndex truncation_point(LogIndex index) const;
   /// Drops the entries up to and including `index`, which must all be committed.
   void truncate_through(LogIndex index);
 

@@ -98,6 +98,7 @@ void answer_paged_later(core::ShardCore& core, const KeyRef& key,
 }  // namespace
 
 void Reads::begin(Op& op, Now now) {
+  parts_.request_router.recall_later_reads(op, now);
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
   op.read.rule = op.kind == OpKind::kReadLocal ? core::QuorumRule{} : op.quorum.read;
@@ -142,6 +143,7 @@ void Reads::on_local_state(Op& op, State&& state, Now now) {
   read.clean =
       op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).clean : read.merged.round;
   read.phase = Phase::kAsking;
+
   read.acks.add(parts_.own.ack(op, core_.config.durability, read.merged.never_written()));
   if (op.fallback_for == 0 && read.rule.needed <= 1 && read.rule.primary <= 1 &&
       op.kind != OpKind::kExplain) {
@@ -167,7 +169,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
 }
 
 bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
-  if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms)) {
+  if (at_ms > op.read.time_ms) {
     return false;
   }
   const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
@@ -229,15 +231,16 @@ bool Reads::ask_other_site(Op& op) {
   return may_use_other_sites(op) && ask_replica(op, core_.topology.others_up(op.key.partition()));
 }
 
-/// Asks the first replica that has not been asked, leaving unresponsive ones until last.
+/// Asks the first replica that has not been asked, leaving slow and unresponsive ones until last.
 bool Reads::ask_replica(Op& op, std::span<const NodeId> replicas) {
   const auto ask_one = [&](bool is_unresponsive) {
     return std::ranges::any_of(replicas, [&](NodeId node) {
-      return core_.unresponsive.contains(node) == is_unresponsive &&
+      return (core_.unresponsive.contains(node) || has_faster_peer(core_, node, replicas)) ==
+                 is_unresponsive &&
              ask_once(op, node, /*is_fallback=*/false);
     });
   };
-  return ask_one(false) || (!core_.unresponsive.empty() && ask_one(true));
+  return ask_one(false) || ask_one(true);
 }
 
 /// Asks the next fallback node for its hints. Returns false if none is left.
@@ -307,7 +310,7 @@ void Reads::hedge(Op& op, Now now) {
 }
 
 void Reads::on_due(Op& op, Now now) {
-  if (op.read.phase == Phase::kComputing) {
+  if (op.read.phase == Phase::kComputing || op.read.phase == Phase::kAwaitingTurn) {
     op.deadline_us = core_.large_work.deadline_after(now.mono_us);
     return parts_.requests.wake_at(op, op.deadline_us);
   }
@@ -324,8 +327,8 @@ void Reads::on_due(Op& op, Now now) {
 void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   core_.unresponsive.heard(from);
   Op* op = parts_.requests.find(reply.id);
-  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading ||
-      op->read.phase == Phase::kComputing) {
+  if (op == nullptr || op->stage != Op::Stage::kReading ||
+      (op->read.phase != Phase::kAsking && op->read.phase != Phase::kAnswered)) {
     return;
   }
   ReadState& read = op->read;
@@ -337,6 +340,9 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
       asked->status == Responder::Status::kRefused && reply.status == FetchStatus::kFailed;
   if (asked->status != Responder::Status::kWaiting && !gives_up) {
     return;
+  }
+  if (asked == read.asked.begin() && !asked->is_catching_up && reply.status == FetchStatus::kOk) {
+    core_.unresponsive.note_reply(from, now.mono_us - read.asked_us, read.distance_us, now);
   }
   const bool needs_local_replica = op->kind != OpKind::kReadLocal && op->kind != OpKind::kExplain;
   if (parts_.own.is_lost_by(*op, reply.rounds.committed) && needs_local_replica &&
@@ -480,13 +486,23 @@ void Reads::evaluate_quorum(Op& op, Now now) {
   }
 }
 
-/// Replies to a read that has its quorum, or continues the write that needed the read.
 void Reads::complete(Op& op, Now now) {
   KINDRED_ASSERT(core::is_met(op.read.acks, op.read.rule), "A read succeeds only with its quorum.");
-  // The estimate excludes the distance, because near and distant reads share it.
-  learn_p99(&core_.replicas.at(op.key.partition()).read_p99_us,
-            static_cast<double>(now.mono_us -
-                                std::min(now.mono_us, op.started_us + op.read.distance_us)));
+  if (op.read.phase != Phase::kAwaitingTurn) {
+    // The estimate excludes the distance, because near and distant reads share it.
+    learn_p99(&core_.replicas.at(op.key.partition()).read_p99_us,
+              static_cast<double>(now.mono_us -
+                                  std::min(now.mono_us, op.started_us + op.read.distance_us)));
+  }
+  if (op.kind == OpKind::kRead && op.pipeline.is_ordered && op.pipeline.before != nullptr) {
+    op.read.phase = Phase::kAwaitingTurn;
+    return;
+  }
+  op.read.phase = Phase::kAsking;
+  if (op.read.differs) {
+    parts_.request_router.recall_later_reads(op, now);
+  }
+  op.read.time_ms = std::max(op.read.time_ms, now.cluster_ms);
   if (op.fallback_for != 0 && !op.read.merged.never_written() &&
       types::Collection::is_change(op.read.merged)) {
     // The hints hold only deltas, from which the full collection cannot be reconstructed.
@@ -535,6 +551,7 @@ void Reads::answer(Op& op, Now now) {
       std::ranges::count(read.asked, Responder::Status::kWaiting, &Responder::status) != 0;
   Outcome outcome;
   outcome.strict = core::is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
+  outcome.read_ms = read.time_ms;
   const bool may_repair = read.differs || waits;
   if (may_repair) {
     outcome.state = read.merged;
@@ -548,8 +565,8 @@ void Reads::answer(Op& op, Now now) {
   if ((op.flags & op_flag::kWantUsage) != 0) [[unlikely]] {
     core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
   }
-  if (!try_build_reply(op, &outcome, now)) {
-    answer_in_background(op, std::move(outcome), now);
+  if (!try_build_reply(op, &outcome)) {
+    answer_in_background(op, std::move(outcome));
     return waits ? void() : end(op, now);
   }
   if (!may_repair) {
@@ -564,21 +581,21 @@ void Reads::answer(Op& op, Now now) {
   }
 }
 
-types::ReadQuery Reads::query_of(const Op& op, Now now) const {
+types::ReadQuery Reads::query_of(const Op& op) const {
   return {op.kind,
           op.flags,
           op.key.ref(),
           op.operation.value.bytes(),
           core_.topology.keyspace_of(op.key.ref().key),
-          now.cluster_ms};
+          op.read.time_ms};
 }
 
 /// Returns false if building the reply would take too long for the event loop.
-bool Reads::try_build_reply(const Op& op, Outcome* outcome, Now now) {
+bool Reads::try_build_reply(const Op& op, Outcome* outcome) {
   if (types::needs_no_reply_processing(op.flags, outcome->state)) {
     return true;
   }
-  const types::ReadQuery query = query_of(op, now);
+  const types::ReadQuery query = query_of(op);
   const auto build = [&] { count(types::build_read_reply(query, core_.ports, outcome)); };
   if (!core_.large.has_background_threads()) {
     build();
@@ -648,6 +665,7 @@ void Reads::on_local_paged(Op& op, const core::LocalKeyState& held, Now now) {
   read.paged = held.large;
   read.clean = core_.round_marks.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
+
   read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
   if (read.rule.needed <= 1 && read.rule.primary <= 1) {
     return complete(op, now);
@@ -681,7 +699,7 @@ void Reads::answer_from_paged(Op& op, Now now) {
     read.value = op.operation.value;
   }
   if (Outcome outcome; read.value.size() < kLargeValueBytes && core_.page_work.try_now([&] {
-        outcome = paged_answer(paged, read, now.cluster_ms);
+        outcome = paged_answer(paged, read, op.read.time_ms);
       })) {
     return finish_paged(op, std::move(outcome), now);
   }
@@ -692,7 +710,7 @@ void Reads::answer_from_paged(Op& op, Now now) {
                 : parts_.request_router.leave(*waiting, later);
     }
   };
-  answer_paged_later(core_, op.key.ref(), paged, read, now.cluster_ms, then);
+  answer_paged_later(core_, op.key.ref(), paged, read, op.read.time_ms, then);
 }
 
 void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {
@@ -700,6 +718,7 @@ void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {
     core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
   }
   outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
+  outcome.read_ms = op.read.time_ms;
   parts_.requests.end(op, std::move(outcome), now);
 }
 
@@ -768,7 +787,8 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
 /// again.
 void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now) {
   Op* op = parts_.requests.find(id);
-  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kComputing) {
+  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kComputing ||
+      op->read.phase == Phase::kAwaitingTurn) {
     return;
   }
   ReadState& read = op->read;
@@ -805,7 +825,7 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& resu
 
 /// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
 /// because the request may be freed first.
-void Reads::answer_in_background(Op& op, Outcome&& outcome, Now now) {
+void Reads::answer_in_background(Op& op, Outcome&& outcome) {
   struct ReplyTask {
     KeyHolder key;
     Value asked;
@@ -815,7 +835,7 @@ void Reads::answer_in_background(Op& op, Outcome&& outcome, Now now) {
     types::ReadConflict conflict = types::ReadConflict::kNone;
   };
   const auto task = std::make_shared<ReplyTask>();
-  types::ReadQuery& query = task->query = query_of(op, now);
+  types::ReadQuery& query = task->query = query_of(op);
   task->key.assign(query.key);
   query.key = task->key.ref();
   task->asked = Value::kept(query.bytes);

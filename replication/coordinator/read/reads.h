@@ -44,6 +44,9 @@ class Reads {
   /// one more replica.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
+  /// Replies to a read that has its quorum, or continues the write that needed the read. An ordered
+  /// read first waits for the earlier ones of its pipeline.
+  void complete(CoordinatedOp& op, Now now);
 
   /// Returns the repair for the replicas that the read found to be stale.
   ReadRepair plan_repair(const CoordinatedOp& op) const;
@@ -71,13 +74,13 @@ class Reads {
   void accept(Op& op, Responder& asked) const;
   void take_state(Op& op, Responder& asked, const FetchReply& reply);
   void evaluate_quorum(Op& op, Now now);
-  void complete(Op& op, Now now);
+
   void answer_watch(Op& op, Now now);
   void answer(Op& op, Now now);
-  types::ReadQuery query_of(const Op& op, Now now) const;
-  [[nodiscard]] bool try_build_reply(const Op& op, Outcome* outcome, Now now);
+  types::ReadQuery query_of(const Op& op) const;
+  [[nodiscard]] bool try_build_reply(const Op& op, Outcome* outcome);
   void count(types::ReadConflict conflict);
-  void answer_in_background(Op& op, Outcome&& outcome, Now now);
+  void answer_in_background(Op& op, Outcome&& outcome);
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool is_bootstrapped, const State& state);
   void finish_explain(Op& op, Now now);

@@ -35,6 +35,12 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
   if (order.phase == Phase::kCollecting && order.is_accepted() && is_strict && !is_overtaken) {
     return Next::kComplete;
   }
+  if (op.is_versioned && op.kind != OpKind::kModify && is_strict && !op.is_leaderless &&
+      asks_for_majority(core_, op)) {
+    // The latency of DPUT and DDEL must not depend on one node (Dynamo paper, section 2.2).
+    op.write.outcome.needs_confirmation = true;
+    return Next::kComplete;
+  }
   // A later atomic command must see a Redis command that a majority has stored, even if its quorum
   // is sloppy. That majority can elect a leader, so the write waits for one until its deadline.
   // The exception is a partition whose elections need more replicas, after a forced removal.

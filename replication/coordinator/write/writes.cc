@@ -258,6 +258,7 @@ bool Writes::track_store(Op& op, StoreStatus status, Now now) {
     return false;
   }
   op.written = true;
+
   if (status == StoreStatus::kPending) {
     KINDRED_ASSERT(!is_storing(op), "A request has at most one storage write in progress.");
     if (op.fallback_for == 0) {
@@ -303,6 +304,9 @@ void Writes::finish(Op& op, Outcome&& outcome, Now now) {
   const Origin origin = Requests::claim_reply(op);
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
+  }
+  if (outcome.needs_confirmation) {
+    parts_.leader.confirm(op, outcome.dot, now);
   }
   const auto batch = std::move(op.batch);
   parts_.requests.pipelines().leave(op);

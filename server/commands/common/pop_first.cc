@@ -1,9 +1,11 @@
 #include "server/commands/common/pop_first.h"
 
 #include <algorithm>
+#include <numeric>
 #include <span>
 
 #include "protocol/command/errors.h"
+#include "protocol/record/key.h"
 #include "protocol/resp/number.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -106,7 +108,17 @@ void PopFirst::check_sizes(Call& call, size_t first) {
 
 Operation PopFirst::pop_operation(Call& call, uint32_t key) {
   const KeyRef ref = key_argument(call, options_.first_key + key);
-  Operation operation = request_operation(ref, request(), &bytes_);
+  // Another client may have filled an earlier key since its size was read. Within a script or
+  // transaction, those keys are locked.
+  types::ElementRequest pop = request();
+  const colocation::KeyLayout& layout = call.hub().gateway().layout();
+  std::vector<std::string> names(call.session().internal().is_in_procedure ? 0 : key);
+  for (size_t i = 0; i < names.size(); ++i) {
+    names[i] = layout.full_key(layout.id_of(ref.database), arg(options_.first_key + i));
+    pop.priority_keys.push_back(record::make_key(names[i], layout.partitions()));
+  }
+  Operation operation = request_operation(ref, pop, &bytes_);
+  operation.flags |= names.empty() ? 0 : op_flag::kHasPriorityKeys;
   if (wait_) {
     wait_->set_wait_position(&operation);
   }
@@ -128,6 +140,14 @@ void PopFirst::try_next(Call& call) {
 
 void PopFirst::pop_done(Call& call, uint32_t key, Outcome& outcome) {
   const bool has_failed = outcome.code != OutcomeCode::kOk;
+  if (!has_failed && outcome.is_answered) {
+    // An earlier key has elements. Try them all, because their sizes may be read at stale replicas.
+    keys_.resize(key + 1);
+    std::iota(keys_.begin(), keys_.end(), 0);
+    next_ = 0;
+    checked_keys_ = keys_.size();
+    return try_next(call);
+  }
   const bool is_empty = outcome.value.size() == 0;
   if (!has_failed && is_empty && wait_ && wait_->is_behind_others()) {
     // The pop may have returned nothing only because other blocked clients are ahead of this one.

@@ -28,7 +28,7 @@ struct PopOptions {
                                                     std::string_view end);
 
 /// Pops elements from the first non-empty key, and optionally blocks until there is one. Each key
-/// is tried separately, because the keys may be on different nodes.
+/// is tried separately, and its leader checks that the earlier keys of its group are still empty.
 class PopFirst : public Stages {
  public:
   explicit PopFirst(const PopOptions& options) : options_(options) {}

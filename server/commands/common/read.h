@@ -12,10 +12,16 @@
 
 namespace kindred::commands {
 
+/// Returns the time against which the TTLs in a read's outcome are checked. `now_ms` applies only
+/// if the outcome has no time of its own.
+[[nodiscard]] inline uint64_t time_of(const Outcome& outcome, uint64_t now_ms) {
+  return outcome.read_ms != 0 ? outcome.read_ms : now_ms;
+}
+
 /// Returns the version of the key that GET would show, chosen among the concurrent versions in a
 /// read's outcome, or null if the key does not exist. The pointer is valid as long as `outcome`.
 [[nodiscard]] inline const Sibling* found_sibling(const Outcome& outcome, uint64_t now_ms) {
-  return types::winner(outcome.state, now_ms);
+  return types::winner(outcome.state, time_of(outcome, now_ms));
 }
 
 /// Returns the tag of the data type that TYPE reports under this name, ignoring case.

@@ -221,6 +221,7 @@ void run_later_segment(Call& call) {
   }
   auto input = std::make_shared<session::ProcedureCall::Input>();
   std::vector<size_t> positions = build_exec_request(session, plan, input.get());
+  input->is_pipeline = session.transaction().is_pipeline();
   for (session::ProcedureCommand& command : input->request.commands) {
     input->queue.queue(*command.spec, command.args);
     command.args = input->queue.args_of(input->queue.size() - 1);
@@ -260,6 +261,9 @@ void refuse_transaction(Call& call, std::string_view error) {
 void run_exec(Call& call) {
   session::Session& session = call.session();
   session::Transaction& transaction = session.transaction();
+  if (transaction.is_pipeline()) {
+    return run_later_segment(call);
+  }
   if (!transaction.queueing()) {
     return call.error(error_text::kExecWithoutMulti);
   }

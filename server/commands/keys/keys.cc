@@ -40,7 +40,7 @@ void render_expiry(Call& call, Outcome& outcome) {
     return;
   }
   const CommandId id = call.spec().id;
-  const uint64_t now_ms = call.now_ms();
+  const uint64_t now_ms = time_of(outcome, call.now_ms());
   const Sibling* sibling = found_sibling(outcome, now_ms);
   if (sibling == nullptr || sibling->expire_at_ms == 0) {
     return call.reply().integer(sibling == nullptr ? -2 : -1);

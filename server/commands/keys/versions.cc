@@ -16,6 +16,7 @@
 #include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
 #include "server/commands/keys/key_description.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/cluster_text.h"
@@ -190,7 +191,7 @@ std::string subset_request(std::optional<std::string_view> field) {
 /// without a leader.
 void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
                     std::optional<std::string_view> field = std::nullopt) {
-  const uint64_t now_ms = call.now_ms();
+  const uint64_t now_ms = time_of(outcome, call.now_ms());
   const bool is_collection = !field && types::holds_collection(outcome.state, now_ms);
   const std::vector<Sibling> versions = field ? versions_of_field(outcome.state, *field, now_ms)
                                         : is_collection ? live_strings(outcome.state, now_ms)
@@ -403,7 +404,7 @@ class InspectKey final : public session::Task {
     if (call.failed(outcome)) {
       return;
     }
-    const uint64_t now_ms = call.now_ms();
+    const uint64_t now_ms = time_of(outcome, call.now_ms());
     if (request_.field && !accepts_field(outcome.state, now_ms)) {
       return call.error(error_text::kWrongType);
     }

@@ -30,7 +30,18 @@ void WriteHistory::lower_watermark(const Write& write) {
   at->second.replicas = std::min(at->second.replicas, write.replicas);
 }
 
-void WriteHistory::note_submitted(const Operation& write, const TokenParts& token) {
+std::optional<WriteHistory::Write> WriteHistory::take_versioned_write() {
+  if (versioned_.empty()) {
+    return std::nullopt;
+  }
+  return std::move(versioned_.extract(versioned_.begin()).mapped());
+}
+
+void WriteHistory::note_submitted(const Operation& write, uint16_t group, const TokenParts& token) {
+  if (write.is_versioned() && !versioned_.contains(group)) {
+    versioned_[group] = {
+        std::string(write.key.key), {}, std::nullopt, write.key.partition, write.key.database};
+  }
   has_sloppy_writes_ |= write.quorum.w == 1;
   add(write.key.partition, write.key.database, write.key.key).pending = token;
 }

@@ -47,7 +47,12 @@ class WriteHistory {
            watermark_key_bytes_;
   }
 
-  void note_submitted(const Operation& write, const TokenParts& token);
+  bool has_versioned_writes() const { return !versioned_.empty(); }
+  /// Returns a DPUT or DDEL for each log group, once. Such a write is answered before its leader
+  /// has confirmed it.
+  std::optional<Write> take_versioned_write();
+
+  void note_submitted(const Operation& write, uint16_t group, const TokenParts& token);
   /// Stores the dot of a finished operation if that operation is one of the writes.
   void note_outcome(const TokenParts& token, const Outcome& outcome) {
     has_sloppy_writes_ |= !outcome.strict && !outcome.dot.is_zero();
@@ -72,6 +77,7 @@ class WriteHistory {
 
   Writes writes_;
   Watermarks watermarks_;
+  std::unordered_map<uint16_t, Write> versioned_;  // Keyed by log group.
   size_t writes_max_ = kFirstWritesMax;
   size_t key_bytes_ = 0;
   size_t watermark_key_bytes_ = 0;

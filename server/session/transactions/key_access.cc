@@ -14,10 +14,6 @@ namespace kindred::session {
 
 namespace {
 
-/// The most data that a read such as MGET may return through the partition leader, outside a script
-/// or transaction. A larger read is retried as one quorum read per key, so that it does not hold up
-/// the leader.
-constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
 
 /// Returns the memory that a write keeps until the commit.
@@ -198,8 +194,8 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
   }
   std::optional<Outcome> outcome = keys_->run(routed);
   note_outcome(spec, operation, *outcome);
-  if (read_bytes_ > kAtomicReadBytesMax) {
-    result_.refuse("ERR too large to run atomically: the values exceed 16 MB");
+  if (read_memory_.exceeds(hub_.settings().request_memory_bytes_max)) {
+    refuse_as_too_large();
     outcome.reset();
   }
   return outcome;
@@ -231,10 +227,7 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
     memory_.add_value(written_bytes(operation));
   } else if (!request_.is_transaction && !request_.commands.front().script &&
              spec.has(commands::CommandFlag::kReadonly) && is_per_key(spec)) {
-    read_bytes_ += outcome.value.size();
-    for (const Sibling& sibling : outcome.state.siblings) {
-      read_bytes_ += sibling.value.size();
-    }
+    read_memory_.add_value(outcome.value.size() + value_bytes(outcome.state));
   }
 }
 

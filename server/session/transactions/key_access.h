@@ -106,7 +106,7 @@ class KeyAccess {
   RequestMemory memory_;
   /// The length up to which count_padding() has accounted for each key hash and chunk.
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> padded_;
-  size_t read_bytes_ = 0;
+  RequestMemory read_memory_;  // The values that a lone MGET has read.
 };
 
 }  // namespace kindred::session

@@ -19,8 +19,10 @@ constexpr uint64_t kScriptGraceMs = 1000;
 /// Identifies, in operation_done(), the read that resend() uses to wait until a key has moved to
 /// its new partition.
 constexpr uint32_t kMigrationPart = 1;
+/// Identifies the read with which resend() waits until the connection's DPUTs are confirmed.
+constexpr uint32_t kConfirmationPart = 2;
 /// The reads of probe_keys() use the part numbers from this one on.
-constexpr uint32_t kFirstProbePart = 2;
+constexpr uint32_t kFirstProbePart = 3;
 constexpr uint32_t kProbesInFlightMax = 256;
 static_assert(kFirstProbePart + kProbesInFlightMax <= kPartsMax);
 
@@ -42,11 +44,11 @@ bool only_reads(const ProcedureCommand& command) {
                         : command.spec->has(commands::CommandFlag::kReadonly);
 }
 
-}  // namespace
-
 bool fits_procedure(const Footprint& footprint, size_t bytes) {
   return footprint.keys <= KeyAccess::kKeysMax && bytes <= kRecordBytesMax - (size_t{64} << 20);
 }
+
+}  // namespace
 
 void run_as_procedure(Call& call) {
   Session& session = call.session();
@@ -119,6 +121,9 @@ void ProcedureCall::start(Call& call) {
   }
   if (input_->runs_key_by_key) {
     begin_key_by_key(call);
+  } else if ((has_computed_keys || entry.spans_groups) &&
+             session_.write_history().has_versioned_writes()) {
+    continue_as_first(call, &ProcedureCall::resend);
   } else if (has_computed_keys && entry.spans_groups && !request.is_ordered) {
     // The request is likely to access undeclared keys while earlier commands of the connection are
     // in flight, which would make the leader roll it back. Send it only after those commands have
@@ -173,6 +178,16 @@ void ProcedureCall::resend(Call& call) {
   const colocation::KeyLayout& layout = hub_.gateway().layout();
   ProcedureRequest& request = input_->request;
   const uint64_t now_ms = call.service().mono_ms();
+  if (const auto written = session_.write_history().take_versioned_write()) {
+    // Another worker thread may still be confirming the write with its leader. It answers this read
+    // only afterwards.
+    Operation read;
+    read.key = layout.client_key(written->database, written->key);
+    read.flags = op_flag::kWithoutValues;
+    const core::QuorumDefaults quorum = hub_.gateway().smallest_quorums(read.key);
+    read.quorum.r = std::max(quorum.read, quorum.write);
+    return call.ask(read, kConfirmationPart);
+  }
   for (; !migrating_.empty(); migrating_.pop_back()) {
     const KeyName& key = migrating_.back();
     const auto at = std::lower_bound(request.migrated.begin(), request.migrated.end(), key);
@@ -194,7 +209,7 @@ void ProcedureCall::resend(Call& call) {
   }
   stamp_request(call, &request);
   request.predecessor = 0;
-  send(call);
+  key_ ? send(call) : run_locally(call, /*is_atomic=*/true);
 }
 
 void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) {
@@ -205,9 +220,9 @@ void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) 
     if (--probes_in_flight_ == 0) {
       continue_as_first(call, &ProcedureCall::probe_keys);
     }
-  } else if (outcome.code != OutcomeCode::kOk) {
+  } else if (outcome.code != OutcomeCode::kOk && part != kConfirmationPart) {
     take_failure(call, outcome);
-  } else if (part == kMigrationPart) {
+  } else if (part != 0) {
     continue_as_first(call, &ProcedureCall::resend);
   } else if (ProcedureResult result; accept_result(call, input_->request, outcome, &result)) {
     take_result(call, result);
@@ -282,11 +297,6 @@ bool ProcedureCall::works_without_majority() const {
 
 bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
   const ProcedureRequest& request = input_->request;
-  if (outcome.code == OutcomeCode::kRecordTooLarge) {
-    // The writes are too large for one log entry. A command such as MSET can be retried key by key,
-    // but only if no other command is in flight, because a later one may already have run.
-    return is_bare_per_key() && session_.replies().in_flight() == 1;
-  }
   if (!works_without_majority() || outcome.code == OutcomeCode::kInterrupted) {
     return false;
   }
@@ -316,6 +326,8 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
       (call.slot().procedure.ends_chain || session_.replies().in_flight() == 1);
   if (may_be_behind_own_script || may_have_lost_leader) {
     continue_as_first(call, &ProcedureCall::resend);
+  } else if (input_->is_pipeline && outcome.code != OutcomeCode::kNoQuorumWrite) {
+    continue_as_first(call, &ProcedureCall::fall_back);  // Only some commands may have to fail.
   } else if (!is_busy && may_fall_back(outcome)) {
     begin_key_by_key(call);
   } else {
@@ -422,8 +434,10 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
       migrating_ = std::move(result.keys);
       return continue_as_first(call, &ProcedureCall::resend);
     case kRefused:
-      return is_bare_per_key() ? continue_as_first(call, &ProcedureCall::fall_back)
-                               : fail(call, result.error);
+      // A command on one key is a procedure only because it follows one.
+      return input_->is_pipeline || (is_bare_per_key() && footprint_.keys == 1)
+                 ? continue_as_first(call, &ProcedureCall::fall_back)
+                 : fail(call, result.error);
     case kFlushes:
       return continue_as_first(call, &ProcedureCall::fall_back);
     case kNeedsLeader:

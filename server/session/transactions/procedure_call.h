@@ -13,9 +13,6 @@ namespace kindred::session {
 /// Sends the command to a group's leader, which runs it atomically. This is the handler of EVAL
 /// and FCALL, and route_command() also selects it for multi-key commands.
 void run_as_procedure(Call& call);
-/// Returns whether a group of commands is within the key count and size limits for running
-/// atomically. `bytes` is the sum of their Transaction::bytes_of().
-[[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
 
 /// Drives a procedure (a script, transaction or multi-key command) from the node that the client is
 /// connected to. It sends the request to a group's leader, and sends it again if the leader asks
@@ -29,6 +26,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
     ProcedureRequest request;
     QuorumSpec quorum;
     bool is_whole_store_counted = false;
+    bool is_pipeline = false;      // See Transaction::is_pipeline().
     bool runs_key_by_key = false;  // See QueuePlan::runs_key_by_key.
   };
 

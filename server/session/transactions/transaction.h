@@ -21,6 +21,11 @@ class Transaction {
   bool queueing() const { return state_ == State::kQueueing; }
   /// Returns true from EXEC until the last queued command has finished.
   bool running() const { return state_ == State::kRunning; }
+  /// Returns true if the queue holds part of a strictly ordered pipeline instead of a MULTI block.
+  /// Such commands run as one transaction, because that is faster than one at a time.
+  bool is_pipeline() const { return is_pipeline_; }
+  /// Returns true while more commands of that pipeline may be added.
+  bool is_gathering() const { return is_pipeline_ && state_ == State::kNone; }
   bool broken() const { return broken_; }
   size_t size() const { return commands_.size(); }
   size_t queued_bytes() const { return queued_bytes_; }
@@ -40,6 +45,11 @@ class Transaction {
   }
   /// Appends a command and retains its arguments. Does nothing if the transaction is broken.
   void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
+  /// Appends a command of a pipeline. It gets its reply when the queue runs.
+  void gather(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+    is_pipeline_ = true;
+    queue(spec, args);
+  }
   /// Starts execution. `silent` suppresses the replies, for CLIENT REPLY.
   void run(bool silent) {
     state_ = State::kRunning;
@@ -109,6 +119,7 @@ class Transaction {
   State state_ = State::kNone;
   bool broken_ = false;
   bool silent_ = false;
+  bool is_pipeline_ = false;
   std::vector<Queued> commands_;
   size_t next_ = 0;
   size_t effects_end_ = 0;  // The position after the last command with visible effects.

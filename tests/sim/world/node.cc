@@ -716,6 +716,9 @@ void SimNode::install_in_shard(uint8_t shard,
       config.difference_limits = {
           .ranges_max = 8, .elements_max = 6, .bytes_max = 256, .listed_max = 2, .parts = 2};
     }
+    if (plan.seed % 3 == 0 && !(plan.has_sites() && plan.is_fault_free)) {
+      config.fragment_bytes = 16 + plan.seed % 50;
+    }
     config.hinted_changes_min = 4 + plan.seed % 9;
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);

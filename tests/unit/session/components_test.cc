@@ -109,7 +109,7 @@ TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
   Operation write;
   write.key.key = "k";
   for (uint32_t part = 0; part <= WriteHistory::kFirstWritesMax; ++part) {
-    history.note_submitted(write, token(part));
+    history.note_submitted(write, /*group=*/0, token(part));
   }
   history.note_outcome(token(2), written(20));
   history.note_outcome(token(1), written(10));
