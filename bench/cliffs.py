@@ -7,11 +7,14 @@ import itertools
 import random
 import statistics
 import sys
+import time
 
 import servers
-from closed_loop import drive
+from closed_loop import batches, drive
 from harness.cluster import Cluster
+from harness.failover import TAGS, AtomicClient, PlainClient, run_clients
 from harness.memory import peak_resident_bytes
+from harness.wait import wait_for_time, wait_until
 from redis_benchmark import redis_benchmark
 
 MB = 1 << 20
@@ -22,12 +25,6 @@ CLIENTS = 50
 def noise(size):
     start = random.randrange(len(NOISE) - size)
     return NOISE[start:start + size]
-
-
-def batches(command, count, words, size=1000):
-    """Yields commands that together have the arguments words(0) to words(count - 1)."""
-    for first in range(0, count, size):
-        yield [*command, *(word for number in range(first, min(first + size, count)) for word in words(number))]
 
 
 def peak_mb(running):
@@ -87,6 +84,35 @@ class Cliffs:
                 self._fill(lambda: batches(["SADD", "big"], self._scaled(size), lambda n: [f"m{n}"], 5000))
                 for text in texts:
                     self._time(f"{text} ({self._scaled(size):,})", [text.split()])
+
+    def neighbours(self):
+        """The longest wait of requests on other partitions beside one slow request, on three nodes"""
+        loop = "local n = 0 for i = 1, ARGV[1] do n = n + 1 end return redis.call('INCR', KEYS[1])"
+        members = self._scaled(200_000)
+        with Cluster(3) as cluster:
+            self._drive(cluster, batches(["SADD", "big"], members, lambda n: [f"m{n}"], 10_000), 1)
+            self._drive(cluster, [["EVAL", loop, 1, "slow", 1]], 1)
+            loops_per_s = 10**7 * self._drive(cluster, [["EVAL", loop, 1, "slow", 10**7]], 1).rate
+            # None of these keys is in a partition that the clients use.
+            for what, command in (("nothing", ["PING"]), (f"RENAME of {members:,} members", ["RENAME", "big", "moved"]),
+                                  ("a long script", ["EVAL", loop, 1, "slow", self._scaled(5 * loops_per_s)]),
+                                  ("SET NX of 20 MB", ["SET", "blob", random.randbytes(20 * MB), "NX"])):
+                self._beside_clients(cluster, what, command)
+
+    def _beside_clients(self, cluster, what, command):
+        atomic, plain = ([kind(node, "neighbour") for node in cluster.nodes] for kind in (AtomicClient, PlainClient))
+        with run_clients(atomic + plain):
+            wait_until(lambda: all(client.iterations > TAGS for client in atomic + plain), 60, "every leader is elected")
+            for client in atomic + plain:
+                client.latencies_s.clear()
+            seconds = self._drive(cluster, [command], 1).seconds
+            wait_for_time(time.time() + 2)  # The followers apply the change after the reply.
+        waits = [1000 * max(max(client.latencies_s) for client in clients) for clients in (atomic, plain)]
+        print(f"  {what:28}{seconds:5.1f} s: atomic commands {waits[0]:6,.0f} ms, GET and SET {waits[1]:6,.0f} ms", flush=True)
+        for client in atomic + plain:
+            self.errors += len(client.problems)
+            for problem in client.problems[:1]:
+                print(f"  {len(client.problems)} errors: {problem}", flush=True)
 
     def bitop(self):
         """BITOP that names one 1 MB key 3,000 times: Kindred and Redis"""
@@ -169,7 +195,7 @@ class Cliffs:
 
 
 def main():
-    parts = ("hashes", "hset", "points", "whole", "bitop", "overload", "cold")
+    parts = ("hashes", "hset", "points", "whole", "neighbours", "bitop", "overload", "cold")
     parser = argparse.ArgumentParser(prog="./kindred bench cliffs", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(parts)} (all)")
     parser.add_argument("--seconds", type=float, default=9, help="duration of each measurement (9)")

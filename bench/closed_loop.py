@@ -1,8 +1,10 @@
-"""A load generator for arbitrary commands. Unlike redis-benchmark, it counts errors and continues."""
+"""Load generators for arbitrary commands, with one request in flight on each connection."""
 
 import collections
 import contextlib
 import dataclasses
+import re
+import select
 import selectors
 import socket
 import time
@@ -13,6 +15,21 @@ TIMEOUT_S = 600
 def encode(words):
     words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+
+
+def template(commands):
+    """Encodes commands such as "INCR a:%06d; SET b %100b" as a format string. Each placeholder has a fixed width."""
+    def bulk(word):
+        length = len(re.sub(r"%(\d+)[db]", lambda placeholder: " " * int(placeholder[1]), word))
+        return f"${length}\r\n{word}\r\n"
+
+    return "".join(f"*{len(words)}\r\n" + "".join(map(bulk, words)) for words in map(str.split, commands.split(";"))).encode()
+
+
+def batches(command, count, words, size=1000):
+    """Yields commands that together have the arguments words(0) to words(count - 1)."""
+    for first in range(0, count, size):
+        yield [*command, *(word for number in range(first, min(first + size, count)) for word in words(number))]
 
 
 def skip_reply(stream):
@@ -40,15 +57,54 @@ class Result:
         return self.succeeded / self.seconds
 
 
+def open_links(stack, ports, clients):
+    """Yields sockets that are spread over the ports and close with the ExitStack."""
+    for number in range(clients):
+        link = stack.enter_context(socket.create_connection(("127.0.0.1", ports[number % len(ports)])))
+        link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        yield link
+
+
+def repeat(ports, requests, reply_lines, clients, seconds):
+    """Sends encoded pipelines from an endless iterator, and counts those that were answered. Raises at an error reply.
+
+    The replies to a pipeline must have `reply_lines` lines. They are not parsed, so this is about as fast as a client in C.
+    """
+    with contextlib.ExitStack() as stack:
+        poller = stack.enter_context(select.epoll())
+        links = {link.fileno(): link for link in open_links(stack, ports, clients)}
+        received = dict.fromkeys(links, b"\n")
+        answered, started = 0, time.monotonic()
+        for link in links.values():
+            poller.register(link, select.EPOLLIN)
+            link.sendall(next(requests))
+        while links:
+            if not (ready := poller.poll(TIMEOUT_S)):
+                raise TimeoutError(f"no reply for {TIMEOUT_S} s")
+            goes_on = time.monotonic() - started < seconds
+            for number, _ in ready:
+                if not (data := links[number].recv(16384)):
+                    raise ConnectionError("the server closed a connection")
+                data = received[number] = received[number] + data
+                if b"\n-" in data:
+                    raise RuntimeError("error reply: " + data.partition(b"\n-")[2][:300].decode(errors="replace"))
+                if data.count(b"\n") > reply_lines:
+                    answered += 1
+                    received[number] = b"\n"
+                    if goes_on:
+                        links[number].sendall(next(requests))
+                    else:
+                        poller.unregister(links.pop(number))
+        return Result(answered, time.monotonic() - started)
+
+
 def drive(ports, commands, clients, seconds=float("inf")):
-    """Sends the commands, one at a time on each connection, until they or the seconds run out."""
+    """Sends the commands, one at a time on each connection, until they or the seconds run out. Counts errors."""
     requests = map(encode, commands)
     result = Result()
     with contextlib.ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
-        for number in range(clients):
-            link = stack.enter_context(socket.create_connection(("127.0.0.1", ports[number % len(ports)])))
-            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for link in open_links(stack, ports, clients):
             selector.register(link, selectors.EVENT_READ, stack.enter_context(link.makefile("rb")))
         started = time.monotonic()
 

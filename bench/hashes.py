@@ -3,7 +3,6 @@ with 50 connections. Each result is the median of the per-repetition ratios.
 """
 
 import argparse
-import contextlib
 import itertools
 import pathlib
 import statistics
@@ -26,16 +25,6 @@ RATES = [("HSET", "SET", 0.7), ("SADD", "SET", 0.7), ("HSET of ten", "SET", 0.6)
          ("HGET", "GET", 0.9), ("SISMEMBER", "GET", 0.9), ("HGET of ten", "GET", 0.8), ("SISMEMBER of ten", "GET", 0.8)]
 THREE_NODES = servers.Subject("three nodes", (), nodes=3)
 MEMORY = servers.Subject("one node", (), nodes=1, directives=servers.engine("memory", "none"))
-
-
-@contextlib.contextmanager
-def started(subject):
-    running = subject.servers()
-    try:
-        running.start()
-        yield running
-    finally:
-        running.destroy()
 
 
 def send(running, commands):
@@ -79,7 +68,7 @@ def report_ratio(what, pairs, least=0.0, most=float("inf")):
 
 def rates(options):
     """Requests per second, three nodes with the default engine"""
-    with started(THREE_NODES) as cluster:
+    with THREE_NODES.servers() as cluster:
         fill(cluster)
         for name, baseline, goal in RATES:
             report_ratio(f"{name} to {baseline}",
@@ -89,7 +78,7 @@ def rates(options):
 
 def cpu(options):
     """Microseconds of CPU, one node with the memory engine"""
-    with started(MEMORY) as node, started(servers.REDIS) as redis:
+    with MEMORY.servers() as node, servers.REDIS.servers() as redis:
         fill(node)
         fill(redis)
         for name, _, _ in RATES:
@@ -104,7 +93,7 @@ def memory(_options):
         return int(pathlib.Path(f"/proc/{running.nodes[0].pid}/status").read_text().split("VmRSS:")[1].split()[0]) * 1024
 
     def bytes_per_hash(subject, count=1_000_000):
-        with started(subject) as running:
+        with subject.servers() as running:
             before = resident(running)
             send(running, small_hashes(count))
             return (resident(running) - before) / count
@@ -118,7 +107,7 @@ def size(options):
     huge = (COMMANDS["HSET"], 2 * options.requests, options.elements)
     for subject, name, other, goal in ((MEMORY, "a hash of ten", (f"HSET ten {NUMBER} xxx", huge[1], 10), 1.3),
                                        (THREE_NODES, "SET over as many keys", (COMMANDS["SET"], *huge[1:]), 1.2)):
-        with started(subject) as running:
+        with subject.servers() as running:
             send(running, in_thousands("HSET hash", options.elements, "%012d xxx"))
             if subject is THREE_NODES:
                 send(running, in_thousands("MSET", options.elements, "key:%012d xxx"))

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import subprocess
 
 from servers import ROOT
@@ -44,6 +45,12 @@ def load(servers, client, command, pipeline, value_bytes, *end, connections=CONN
 def cpu_seconds(servers):
     """User and system time of all the servers' threads."""
     return sum(node.cpu_ticks() for node in servers.nodes) / TICKS_PER_SECOND
+
+
+def written_bytes(servers):
+    """The bytes that the servers have sent to storage. A page that is synced twice counts twice."""
+    return sum(int(pathlib.Path(f"/proc/{node.pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0])
+               for node in servers.nodes)
 
 
 def measure(servers, client, command, pipeline, value_bytes, seconds):

@@ -10,10 +10,9 @@ def key_of(row):
     return row["server"], row["client"], row["command"], row["pipeline"], row["value_bytes"]
 
 
-def paired(row, base, figure):
+def paired(repetitions, baselines, figure):
     """The median of the ratios taken inside each repetition; None where there are none."""
-    ratios = [mine[figure] / theirs[figure]
-              for mine, theirs in zip(row["repetitions"], base["repetitions"]) if theirs[figure]]
+    ratios = [mine[figure] / theirs[figure] for mine, theirs in zip(repetitions, baselines) if theirs[figure]]
     return round(statistics.median(ratios), 3) if ratios else None
 
 
@@ -33,8 +32,8 @@ def summarise(rows):
             row[figure] = round(statistics.median(
                 repetition[figure] for repetition in row["repetitions"]), 2)
         if base is not None:
-            row["cpu_ratio"] = paired(row, base, "cpu_us")
-            row["ops_ratio"] = paired(row, base, "ops_per_s")
+            row["cpu_ratio"] = paired(row["repetitions"], base["repetitions"], "cpu_us")
+            row["ops_ratio"] = paired(row["repetitions"], base["repetitions"], "ops_per_s")
             row["redis_noisy"] = noisy(base)
     return index
 

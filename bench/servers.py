@@ -20,7 +20,8 @@ READY_TIMEOUT_S = 60
 class RedisServers:
     """One redis-server, and replicas of it. Nothing is written to disk, unless it `syncs` its log at each write."""
 
-    def __init__(self, replicas, prefix=(), syncs=False):
+    def __init__(self, replicas, prefix=(), syncs=False, program="redis-server"):
+        self._program = program
         self._log = ["yes", "--appendfsync", "always"] if syncs else ["no"]
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-bench-"))
         ports = [free_port() for _ in range(1 + replicas)]
@@ -29,11 +30,18 @@ class RedisServers:
 
     def _process(self, number, port, prefix):
         folder = self._folder / f"redis-{number}"
-        command = [*prefix, "redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "",
-                   "--appendonly", *self._log, "--dir", folder]
+        command = [*prefix, self._program, "--port", port, "--bind", "127.0.0.1", "--save", "",
+                   "--appendonly", *self._log, "--repl-diskless-sync", "no", "--dir", folder]
         if number > 0:
             command += ["--replicaof", "127.0.0.1", self.ports[0]]
         return Process(f"redis-{number}", command, folder)
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.destroy()
 
     def start(self):
         for node in self.nodes:

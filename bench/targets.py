@@ -28,7 +28,7 @@ def ratio(index, mine, base, figure, command, pipeline):
     """A paired ratio between two (server, client) pairs at one load, or None."""
     load = (command, pipeline, VALUE_BYTES)
     rows = index.get((*mine, *load)), index.get((*base, *load))
-    return paired(*rows, figure) if all(rows) else None
+    return paired(*(row["repetitions"] for row in rows), figure) if all(rows) else None
 
 
 CPU_TARGETS = (  # (words, server, client, pipeline, goal, stretch)

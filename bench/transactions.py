@@ -1,29 +1,39 @@
-"""Measures transactions across partitions on three default nodes, in about a minute.
+"""Measures transactions across log groups on five default nodes, in about a minute.
 Each row alternates between two variants and reports the medians. The exit code is 1 if a client saw an error.
 
-  latency    an uncontended transaction on two partitions, against one on a single partition
+  latency    an uncontended transaction on two groups, against one on a single partition
   multi      redis-py's default pipeline (MULTI) of 1,000 SETs, against a plain pipeline
   large      the same with 100,000 SETs
-  order      a plain pipeline with pipeline-order strict, against partition
-  contended  3 to 600 clients run a script on the same two keys, without and with a hash tag
+  order      plain pipelines on random keys with pipeline-order strict, against the default
+  contended  5 to 600 clients run a script on the same two keys, without and with a hash tag
 """
 
 import argparse
 import functools
+import itertools
+import random
 import statistics
 import time
 
 import redis
 import servers
-from apps import NODES, Run
+from apps import Run
+from closed_loop import repeat, template
 from harness.placement import Placement
 from harness.wait import wait_until
 
+NODES = 5
 RATIO_MAX = 3
 SCRIPT = "redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])"
-CLIENTS = (3, 12, 48, 150, 600)
+CLIENTS = (5, 15, 50, 150, 600)
 KEY_PAIRS = 30
-KEY_PATTERNS = {"any partitions": "key:{}", "one partition": "{{tag}}key:{}"}
+PIPELINES = {  # The command, how often a pipeline has it, and the number of clients.
+    "1,000 SETs, one client": ("SET order:%06d value", 1000, 1),
+    "16 SETs, 48 clients": ("SET order:%06d value", 16, 48),
+    "1,000 INCRs, one client": ("INCR count:%06d", 1000, 1),
+    "1,000 GETs, one client": ("GET absent:%06d", 1000, 1),
+}
+KEY_PATTERNS = {"any groups": "key:{}", "one partition": "{{tag}}key:{}"}
 
 
 def milliseconds(function):
@@ -52,7 +62,7 @@ class Benchmarks:
         self._cluster, self._quick = cluster, quick
         self._repetitions = 3 if quick else 21
         self._client = redis.Redis(port=cluster.ports[0], socket_timeout=120)
-        self._write("key:{}", 3000, True)  # This elects the leaders of all partitions.
+        self._write("key:{}", 3000, True)  # This elects the leaders of all groups.
 
     def _write(self, pattern, count, transaction):
         pipeline = self._client.pipeline(transaction=transaction)
@@ -61,12 +71,12 @@ class Benchmarks:
         pipeline.execute()
 
     def latency(self):
-        heading("Latency, ms", "two partitions", "one partition")
-        keys = Placement(self._cluster).keys("latency", 2 * KEY_PAIRS)
+        heading("Latency, ms", "two groups", "one partition")
+        placement = Placement(self._cluster)
+        pairs = [placement.keys(f"latency{number}", 2, different_groups=True) for number in range(KEY_PAIRS)]
         for name, run in (("script", lambda a, b: self._client.eval(SCRIPT, 2, a, b)),
                           ("MULTI", lambda a, b: self._client.pipeline().incr(a).incr(b).execute())):
-            variants = [(functools.partial(run, a, b), functools.partial(run, a, f"{{{a}}}b"))
-                        for a, b in zip(keys[::2], keys[1::2])]
+            variants = [(functools.partial(run, a, b), functools.partial(run, a, f"{{{a}}}b")) for a, b in pairs]
             compare(name, variants * self._repetitions, RATIO_MAX)
 
     def _compare_multi(self, count, repetitions, goal=None):
@@ -81,18 +91,24 @@ class Benchmarks:
         self._compare_multi(100_000, 1)
 
     def order(self):
-        def write(pattern, order):
-            self._client.config_set("pipeline-order", order)
-            self._write(pattern, 1000, False)
+        default = self._client.config_get("pipeline-order")["pipeline-order"]
+        heading("One pipeline, ms", "strict", "default")
+        for name, load in PIPELINES.items():
+            times = [[self._pipeline_ms(order, *load) for order in ("strict", default)] for _ in range(1 if self._quick else 3)]
+            row(name, *map(statistics.median, zip(*times)), RATIO_MAX)
 
-        heading("1,000 pipelined SETs, ms", "strict", "partition")
-        for name, pattern in KEY_PATTERNS.items():
-            compare(name, [[functools.partial(write, pattern, order) for order in ("strict", "partition")]] * (self._repetitions // 3))
+    def _pipeline_ms(self, order, command, length, clients):
+        """redis-py would take longer to build a pipeline than the servers to run it."""
+        for port in self._cluster.ports:
+            redis.Redis(port=port).config_set("pipeline-order", order)
+        text = template(command) * length
+        requests = (text % tuple(random.choices(range(100_000), k=length)) for _ in itertools.count())
+        return 1000 * clients / repeat(self._cluster.ports, requests, length, clients, 0.3 if self._quick else 1).rate
 
     def contended(self):
-        heading("Contended scripts per second", "two partitions", "one partition")
+        heading("Contended scripts per second", "two groups", "one partition")
         for clients in CLIENTS[::4] if self._quick else CLIENTS:
-            a, b = Placement(self._cluster).keys(f"contended{clients}", 2)
+            a, b = Placement(self._cluster).keys(f"contended{clients}", 2, different_groups=True)
             row(f"{clients} clients", self._script_rate(clients, a, b), self._script_rate(clients, f"{{{a}}}a", f"{{{a}}}b"))
 
     def _script_rate(self, clients, *keys):

@@ -1,12 +1,13 @@
 // The Node.js clients of bench/apps.py: workloads.js ROLE COUNT
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const { setTimeout: pause } = require("node:timers/promises");
 const Redis = require("ioredis");
 
 const CONCURRENCY = 50; // BullMQ jobs that one process adds at once
 const CONNECTIONS = 16; // Connections per process in the other workloads
 const REPORT_EVERY_MS = 20;
-const bull = { prefix: process.env.BULL_PREFIX ?? "{bull}", connection: { url: process.env.REDIS_URL } };
+const bull = { prefix: process.env.BULL_PREFIX ?? "bull", connection: { url: process.env.REDIS_URL } };
 const payload = "x".repeat(100);
 let done = 0;
 
@@ -57,6 +58,17 @@ const roles = {
     const queue = await bullQueue();
     await ready();
     await distribute(Array(CONCURRENCY).fill(queue), count, () => queue.add("job", { payload }));
+  },
+
+  // Keeps the workers busy without building a backlog, and adds its `count` jobs after a second signal.
+  async "bullmq-warm-producer"(count) {
+    const queue = await bullQueue();
+    const addJobs = (jobs) => distribute(Array(CONCURRENCY).fill(queue), jobs, () => queue.add("job", { payload }));
+    await ready();
+    let isWarm = false;
+    process.once("SIGUSR2", () => (isWarm = true));
+    while (!isWarm) await ((await queue.getWaitingCount()) < CONCURRENCY ? addJobs(CONCURRENCY) : pause(5));
+    await addJobs(count);
   },
 
   async "bullmq-worker"(concurrency) {

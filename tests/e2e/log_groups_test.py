@@ -2,14 +2,77 @@
 
 import concurrent.futures
 import itertools
+import threading
 import unittest
 
-from harness.clients import connect, metric, repeat_during
+from harness.clients import connect, metric, race, repeat_during
 from harness.cluster import Cluster
 from harness.placement import Placement
 from harness.wait import wait_until
 
 DIRECTIVES = {"workers": 2, "log-groups": 1, "request-timeout-ms": 10_000}
+# A job queue with the access pattern of BullMQ: the scripts compute the keys of jobs, and workers block on a marker.
+ADD_JOB = """local id = redis.call('INCR', KEYS[1])
+redis.call('HSET', ARGV[1] .. id, 'runs', 0)
+redis.call('LPUSH', KEYS[2], id)
+redis.call('ZADD', KEYS[3], 0, 'ready')
+return id"""
+TAKE_JOB = """local id = redis.call('RPOPLPUSH', KEYS[1], KEYS[2])
+if not id then return nil end
+assert(redis.call('SET', ARGV[1] .. id .. ':lock', 1, 'NX', 'PX', 600000))
+return {tonumber(id), redis.call('HINCRBY', ARGV[1] .. id, 'runs', 1)}"""
+FINISH_JOB = """return {redis.call('LREM', KEYS[1], -1, ARGV[2]), redis.call('DEL', ARGV[1] .. ARGV[2] .. ':lock'),
+redis.call('ZADD', KEYS[2], 0, ARGV[2])}"""
+
+
+class JobQueue:
+    """A producer and a worker for each node. They check their replies and never retry."""
+
+    PREFIX = "bull:mail:"
+    ID, WAITING, ACTIVE, MARKER, COMPLETED = map(PREFIX.__add__, ("id", "wait", "active", "marker", "completed"))
+
+    def __init__(self, test, nodes):
+        self.added, self.finished = [], []
+        self._test, self._clients = test, [connect(node) for node in nodes]
+        self._is_ending = threading.Event()
+
+    def run_during(self, change):
+        """Runs jobs before, during and after change(), and checks that each has run once."""
+        def control():
+            try:
+                self._wait_for_more_jobs()
+                change()
+                self._wait_for_more_jobs()
+            finally:
+                self._is_ending.set()
+
+        race(*(lambda client=client: self._serve(client) for client in self._clients), control)
+        while self._work(self._clients[0]):
+            pass
+        self._test.assertEqual(sorted(self.added), list(range(1, len(self.added) + 1)))
+        self._test.assertEqual(sorted(self.finished), sorted(self.added))
+        left = self._clients[-1].pipeline().exists(self.WAITING, self.ACTIVE).zcard(self.COMPLETED).execute()
+        self._test.assertEqual(left, [0, len(self.added)])
+
+    def _wait_for_more_jobs(self):
+        goal = len(self.finished) + 30
+        wait_until(lambda: len(self.finished) >= goal or self._is_ending.is_set(), 60, "more jobs have run")
+
+    def _serve(self, client):
+        try:
+            while not self._is_ending.is_set():
+                self.added.append(client.eval(ADD_JOB, 3, self.ID, self.WAITING, self.MARKER, self.PREFIX))
+                client.bzpopmin(self.MARKER, 0.01)
+                self._work(client)
+        finally:
+            self._is_ending.set()
+
+    def _work(self, client):
+        if job := client.eval(TAKE_JOB, 2, self.WAITING, self.ACTIVE, self.PREFIX):
+            self._test.assertEqual(job[1], 1, f"job {job[0]} runs once")
+            self._test.assertEqual(client.eval(FINISH_JOB, 2, self.ACTIVE, self.COMPLETED, self.PREFIX, job[0]), [1, 1, 1])
+            self.finished.append(job[0])
+        return job
 
 
 class OneGroupTest(unittest.TestCase):
@@ -58,6 +121,63 @@ class OneGroupTest(unittest.TestCase):
                                         lambda: self.clients[2].mget(self.keys)):
                 self.assertEqual(len(set(values)), 1)
 
+    def test_a_queue_without_a_hash_tag_stays_in_the_group(self):
+        JobQueue(self, self.cluster.nodes).run_during(lambda: None)
+
+    def test_transactions_on_two_shared_keys_stay_in_the_group(self):
+        def send(client):
+            return [client.pipeline().incr("sent").lpush("outbox", "v").execute() for _ in range(10)]
+
+        replies = sum(race(*(lambda client=client: send(client) for client in self.clients * 4)), [])
+        self.assertEqual(sorted(replies), [[number, number] for number in range(1, 121)])
+
+
+class SeveralGroupsTest(unittest.TestCase):
+    """Each key is in another group."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(5, DIRECTIVES))
+
+    def setUp(self):
+        self.clients = [connect(node) for node in self.cluster.nodes]
+        self.keys = Placement(self.cluster).keys(self._testMethodName, 4, different_groups=True)
+
+    def test_strict_pipelines_take_effect_in_order(self):
+        self.clients[0].config_set("pipeline-order", "strict")
+        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
+
+        def write():
+            for number in range(1, 100):
+                pipeline = self.clients[0].pipeline(transaction=False)
+                for key in self.keys:
+                    pipeline.set(key, number)
+                pipeline.execute()
+
+        for values in repeat_during(write, lambda: [int(self.clients[1].get(key) or 0) for key in reversed(self.keys)]):
+            self.assertEqual(values, sorted(values))
+
+    def test_a_command_follows_a_script_that_begins_to_compute_its_keys(self):
+        for number, (client, key) in enumerate(itertools.product(self.clients, self.keys[1:])):
+            script = f"if ARGV[1] ~= '' then redis.call('SET', ARGV[1], {number}) end return redis.call('INCR', KEYS[1])"
+            for _ in range(5):
+                client.eval(script, 1, self.keys[0], "")
+            pipeline = client.pipeline(transaction=False)
+            self.assertEqual(pipeline.eval(script, 1, self.keys[0], key).get(key).execute()[1], str(number))
+
+    def test_concurrent_msets_and_deletions_are_atomic(self):
+        """The reader uses MULTI, because a bare MGET reads each group separately."""
+        def write(client, delete):
+            for number in range(40):
+                client.mset(dict.fromkeys(self.keys, f"{id(client)}:{number}"))
+                if number % 2:
+                    self.assertIn(delete(*self.keys), (0, len(self.keys)))
+
+        first, second, reader = self.clients[:3]
+        for values in repeat_during(lambda: race(lambda: write(first, first.delete), lambda: write(second, second.unlink)),
+                                    lambda: reader.pipeline().mget(self.keys).execute()[0]):
+            self.assertEqual(len(set(values)), 1, values)
+
 
 class TransferTest(unittest.TestCase):
     def setUp(self):
@@ -101,6 +221,14 @@ class TransferTest(unittest.TestCase):
             self.wait_for_groups(1)
 
         self.assert_hidden_from_clients(join_and_leave)
+
+    def test_a_node_joins_under_a_queue_without_a_hash_tag(self):
+        def join():
+            self.cluster.add_node().start()
+            self.cluster.settle()
+            self.wait_for_groups(4)
+
+        JobQueue(self, self.cluster.nodes).run_during(join)
 
     def test_the_number_of_groups_changes(self):
         def change():

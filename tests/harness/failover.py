@@ -2,6 +2,7 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import time
 
 import redis
@@ -70,6 +71,37 @@ class PlainClient(Client):
             self.problems.append(f"{self._name}: GET {own} returned {found} after SET {value}")
 
 
+class VersionedClient(Client):
+    """Reads keys of its own with DGET and replaces them with DPUT, in the partitions of the counters."""
+
+    def __init__(self, node, fault):
+        super().__init__(node, fault)
+        self._redis = connect(node, decode_responses=False)  # Contexts are binary.
+        self._written = {}
+
+    def _iterate(self, key):
+        own, value = f"{key}:{self._name}:versioned", b"%d" % self.iterations
+        context, found = self._timed(self._redis.execute_command, "DGET", own)
+        if own in self._written and found != [self._written[own]]:
+            self.problems.append(f"{self._name}: DGET {own} returned {found} after DPUT {self._written[own]}")
+        self._timed(self._redis.execute_command, "DPUT", own, context, value)
+        self._written[own] = value
+
+
+@contextlib.contextmanager
+def run_clients(clients):
+    """Runs each client on a thread of its own until the block ends."""
+    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+        futures = [pool.submit(client.run) for client in clients]
+        try:
+            yield
+        finally:
+            for client in clients:
+                client.stopped = True
+            for future in futures:
+                future.result()
+
+
 class Failover:
     """One fault of a leader. The phases before, during and after it last at least `phase_s` each."""
 
@@ -83,15 +115,8 @@ class Failover:
 
     def run(self):
         """Returns a description of each error and wrong reply."""
-        with concurrent.futures.ThreadPoolExecutor(len(self._clients)) as pool:
-            running = [pool.submit(client.run) for client in self._clients]
-            try:
-                self._inject_fault()
-            finally:
-                for client in self._clients:
-                    client.stopped = True
-                for future in running:
-                    future.result()
+        with run_clients(self._clients):
+            self._inject_fault()
         return [problem for client in self._clients for problem in client.problems] or list(self._wrong_counters())
 
     def _inject_fault(self):

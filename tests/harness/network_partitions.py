@@ -25,6 +25,10 @@ class PartitionableCluster(Cluster):
         """
         self._relay.isolate([self._hosts[node] for node in nodes], [self._hosts[node] for node in spared])
 
+    def slow_down(self, nodes, delay_ms):
+        """Delays everything that these nodes send to their peers."""
+        self._relay.slow_down([self._hosts[node] for node in nodes], delay_ms)
+
     def heal(self):
         self._relay.heal()
 

@@ -32,14 +32,14 @@ class Placement:
         """The first replica leads the key's log group while it is healthy."""
         return self._replicas[self.partition(key)]
 
-    def keys(self, prefix, count, accepts=lambda replicas: True):
-        """Returns `count` keys of different partitions whose lists of replicas satisfy `accepts`."""
+    def keys(self, prefix, count, accepts=lambda replicas: True, different_groups=False):
+        """Returns `count` keys of different partitions, or log groups, whose lists of replicas satisfy `accepts`."""
         found = {}
         for number in range(CANDIDATES_MAX):
             key = f"{prefix}:{number}"
             partition = self.partition(key)
             if accepts(self._replicas[partition]):
-                found.setdefault(partition, key)
+                found.setdefault(self.groups[partition] if different_groups else partition, key)
             if len(found) == count:
                 return list(found.values())
         raise LookupError(f"fewer than {count} partitions have such replicas")

@@ -138,9 +138,9 @@ class Process:
         return self._child.wait(timeout_s)
 
     def cpu_ticks(self):
-        """User and system clock ticks of all its threads."""
+        """User and system clock ticks of all its threads, and of its children that have exited."""
         fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
-        return int(fields[11]) + int(fields[12])
+        return sum(map(int, fields[11:15]))
 
 
 @atexit.register

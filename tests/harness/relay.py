@@ -29,6 +29,10 @@ class Relay:
         """Sets the round-trip time and the bandwidth between any two sites."""
         self._call("shape", round_trip_ms, megabits)
 
+    def slow_down(self, hosts, delay_ms):
+        """Delays everything that these hosts send."""
+        self._call("slow_down", list(hosts), delay_ms)
+
     def isolate(self, hosts, spared=()):
         """Silently drops the traffic between these hosts and the others."""
         self._call("isolate", list(hosts), list(spared))
@@ -59,6 +63,7 @@ class _Network:
         self.broken = set()
         self._servers = []
         self._sites = {}
+        self._host_delays_s = {}
         self._isolated, self._spared = set(), set()
         self._delay_s = self._seconds_per_byte = self._wan_bytes = 0
         self._busy_until = collections.defaultdict(float)
@@ -70,6 +75,9 @@ class _Network:
     async def shape(self, round_trip_ms, megabits):
         self._delay_s = round_trip_ms / 2000
         self._seconds_per_byte = 8e-6 / megabits if megabits else 0
+
+    async def slow_down(self, hosts, delay_ms):
+        self._host_delays_s = dict.fromkeys(hosts, delay_ms / 1000)
 
     async def isolate(self, hosts, spared):
         self._isolated, self._spared = set(hosts), set(spared)
@@ -88,13 +96,14 @@ class _Network:
         return (sender in self._isolated) != (receiver in self._isolated) and not self._spared & {sender, receiver}
 
     def arrival_time(self, sender, receiver, size):
-        """Accounts for data that is sent now. Returns when it arrives, or 0 within a site."""
+        """Accounts for data that is sent now. Returns when it arrives."""
+        host_delay_s = self._host_delays_s.get(sender, 0)
         route = self._sites.get(sender), self._sites.get(receiver)
         if route[0] == route[1]:
-            return 0
+            return self.loop.time() + host_delay_s
         self._wan_bytes += size
         self._busy_until[route] = max(self._busy_until[route], self.loop.time()) + size * self._seconds_per_byte
-        return self._busy_until[route] + self._delay_s
+        return self._busy_until[route] + self._delay_s + host_delay_s
 
 
 class _End(asyncio.Protocol):

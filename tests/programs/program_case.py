@@ -105,10 +105,10 @@ class ProgramCase(unittest.TestCase):
         if self.on_redis:
             self.nodes = self._start_relays_to_redis()
         else:
-            cluster = Cluster(size, {**DIRECTIVES, "workers": workers})
-            self.addCleanup(cluster.destroy)
-            cluster.start()
-            self.nodes = list(cluster.nodes)
+            self.cluster = Cluster(size, {**DIRECTIVES, "workers": workers})
+            self.addCleanup(self.cluster.destroy)
+            self.cluster.start()
+            self.nodes = list(self.cluster.nodes)
         return self.urls()
 
     def urls(self):

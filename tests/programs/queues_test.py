@@ -5,6 +5,7 @@ A producer prints 'queued N', or 'unsure N' after an error; a job prints 'done N
 
 import sys
 
+from harness.placement import Placement
 from harness.wait import wait_until
 from program_case import APPS, TIMEOUT_S, ProgramCase
 
@@ -100,6 +101,9 @@ class QueuesTest(ProgramCase):
         self.need_npm()
         self.environment["REDIS_URLS"] = ",".join(self.start_nodes())
         self.assert_exits_cleanly(self.start_app("bullmq_jobs.js", "spread", prefix, jobs))
+        self.assert_no_error_replies()
+
+    def assert_no_error_replies(self):
         for number in range(3):
             errors = self.client(number).info("errorstats")
             for kind in ("TRYAGAIN", "NOQUORUM", "NOREPLICAS"):
@@ -110,6 +114,28 @@ class QueuesTest(ProgramCase):
 
     def test_tagged_bullmq_on_all_nodes_counts_no_errors(self):
         self.run_bullmq_on_all_nodes("{bull}", 4000)
+
+    def test_bullmq_does_not_notice_a_joining_node(self):
+        if self.on_redis:
+            self.skipTest("a single Redis has no nodes to add")
+        self.need_npm()
+        self.environment["REDIS_URLS"] = ",".join(self.start_nodes(workers=1))
+        program = self.start_app("bullmq_jobs.js", "spread", "bull")
+
+        def wait_for_more_jobs():
+            goal = len(program.reported("done")) + 500
+            wait_until(lambda: len(program.reported("done")) >= goal or not program.alive(), TIMEOUT_S, "more jobs are done")
+
+        with self.logs_on_timeout(program):
+            wait_for_more_jobs()
+            self.cluster.add_node().start()
+            self.cluster.settle()
+            wait_until(lambda: len(set(Placement(self.cluster).groups)) == 4
+                       and not self.client(0).execute_command("RING", "TRANSFERS"), TIMEOUT_S, "the node has its partitions")
+            wait_for_more_jobs()
+        program.notify("enough")
+        self.assert_exits_cleanly(program)
+        self.assert_no_error_replies()
 
     def test_bullmq_with_a_backlog(self):
         self.need_npm()

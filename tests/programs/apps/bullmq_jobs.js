@@ -1,5 +1,6 @@
 // BullMQ: bullmq_jobs.js work | produce | later | backlog | crowded | spread PREFIX [JOBS]
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 const { rounds, run, until } = require("./rounds");
 
@@ -83,23 +84,26 @@ const roles = {
     assert.equal(await queue.getJobCountByTypes("waiting", "active"), queued - done.length);
   },
 
-  // Each node has a producer and a worker.
+  // Each node has a producer and a worker. Without a count, jobs are added until the file "enough" exists.
   async spread({ prefix }, count) {
-    const JOBS = Number(count);
     const nodes = process.env.REDIS_URLS.split(",").map((url) => ({ prefix, connection: { url } }));
     const [done, errors] = [[], []];
+    const work = async (job) => console.log(`done ${done.push(job.data.number)}`);
     const queues = nodes.map((options) => new Queue("spread", options));
     for (const options of nodes) {
-      new Worker("spread", async (job) => void done.push(job.data.number), { ...options, concurrency: 50 })
+      new Worker("spread", work, { ...options, concurrency: 50 })
         .on("error", (error) => errors.push(error.message));
     }
     let queued = 0;
     await Promise.all(queues.map(async (queue) => {
-      while (queued < JOBS) await queue.add("plain", { number: queued++ });
+      while (count ? queued < Number(count) : !fs.existsSync("enough")) {
+        await queue.add("plain", { number: queued++ });
+        if (!count) await until(() => queued - done.length < 100);
+      }
     }));
-    await until(async () => (await queues[0].getCompletedCount()) === JOBS);
+    await until(async () => (await queues[0].getCompletedCount()) === queued);
     assert.deepEqual(errors, []);
-    assert.deepEqual(done.sort((a, b) => a - b), [...Array(JOBS).keys()], "each job runs once");
+    assert.deepEqual(done.sort((a, b) => a - b), [...Array(queued).keys()], "each job runs once");
   },
 
   async later(options) {
