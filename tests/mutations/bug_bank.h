@@ -184,6 +184,10 @@
   X(forgotten_request_repeated, "a retry below the history horizon is executed")                   \
   X(entry_omits_unreplicated_value, "an entry omits a value that only the leader holds")           \
   X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
+  X(fragments_truncated, "the log drops fragments before their write is applied")                  \
+  X(pop_ignores_earlier_keys, "a pop from several keys skips one that has just been filled")       \
+  X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
+  X(put_not_confirmed, "an atomic command misses its own connection's DPUT")                       \
   X(set_without_leader, "a SET is acknowledged without the leader")                                \
   X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
   X(set_acked_by_new_leader, "a leader confirms a SET before its first commit")                    \

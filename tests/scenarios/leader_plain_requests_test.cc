@@ -188,6 +188,107 @@ TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
   EXPECT_EQ(run(2, get()).state.siblings.size(), 2U);
 }
 
+TEST_F(PlainRequests, PutNeedsNoLeaderButPrecedesItsConnectionsNextCommand) {
+  for (const auto& [node, key] : {std::pair(NodeId{2}, size_t{0}), std::pair(NodeId{4}, kOther)}) {
+    Operation put = set("10", key);
+    put.kind = OpKind::kPut;
+    // Node 1 can neither coordinate the write nor receive it.
+    world_.drops = [](NodeId, NodeId to, const Message& message) {
+      return to == 1 && (std::holds_alternative<Replicate>(message) ||
+                         std::holds_alternative<Forward>(message));
+    };
+    run(node, get(2));
+    const uint64_t began_us = world_.now.mono_us;
+    const ClientToken written = submit(node, put, /*connection=*/1);
+    const ClientToken incremented = submit(node, increment(key), /*connection=*/1);
+    EXPECT_EQ(await(written).code, OutcomeCode::kOk);
+    EXPECT_EQ(world_.now.mono_us, began_us) << node;
+    EXPECT_EQ(await(incremented).integer, 11) << node;
+  }
+}
+
+TEST_F(PlainRequests, VersionedReadAtTheLeaderSeesAPutThatMissedIt) {
+  Operation expiring = set("old");
+  expiring.expire_at_ms = world_.now.cluster_ms + 20;
+  run(1, expiring);
+  break_link(1, 2);
+  Operation put = set("new");
+  put.kind = OpKind::kPut;
+  run(2, put);
+  pass_ms(25);
+  Operation read = get();
+  read.flags = op_flag::kWantState | op_flag::kVersioned;
+  EXPECT_EQ(shown(run(3, read).state), "new");  // It has just expired, so the leader reads it.
+}
+
+TEST_F(PlainRequests, ReadsAvoidAReplicaThatAnswersLate) {
+  for (const NodeId node : {2U, 4U}) {
+    delay([](const Message&) { return true; });
+    const ClientToken late = submit(node, get());
+    world_.now.mono_us += 30'000;
+    heal();
+    await(late);
+    isolate(1);
+    const uint64_t began_us = world_.now.mono_us;
+    read(node);
+    EXPECT_EQ(world_.now.mono_us, began_us) << node;
+    heal();
+  }
+}
+
+TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
+  const ClientToken ahead = submit(2, get(), /*connection=*/1);
+  const ClientToken behind = submit(2, get(kOther), /*connection=*/1);
+  hop();
+  hop();
+  EXPECT_TRUE(is_answered(ahead) && is_answered(behind));
+
+  // Only the first read's request is slow. Meanwhile, another client writes data and then a flag.
+  delay([this](const Message& message) {
+    const auto* fetch = std::get_if<Fetch>(&message);
+    return fetch != nullptr && fetch->key.hash == keys_[0].hash;
+  });
+  const ClientToken flag = submit(2, get(), /*connection=*/1);
+  const ClientToken data = submit(2, get(kOther), /*connection=*/1);
+  hop();
+  hop();
+  run(3, set("data", kOther));
+  run(3, set("ready"));
+  heal();
+  EXPECT_EQ(shown(await(flag).state), "ready");
+  EXPECT_EQ(shown(await(data).state), "data");
+}
+
+TEST_F(PlainRequests, ReadReportsTheTimeAtWhichItFoundTheKey) {
+  Operation expiring = set("v");
+  expiring.expire_at_ms = world_.now.cluster_ms + 5;
+  run(1, expiring);
+  for (NodeId node = 1; node <= 4; ++node) {
+    EXPECT_EQ(run(node, get()).read_ms, world_.now.cluster_ms) << node;
+  }
+  pass_ms(10);
+  EXPECT_GE(run(4, get()).read_ms, expiring.expire_at_ms);  // The leader has answered.
+}
+
+TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
+  using What = types::ElementRequest::What;
+  const auto change = [this](size_t key, const types::ElementRequest& request) {
+    Operation operation = modify(Modification::kElements, types::encode_request(request), key);
+    operation.flags = request.priority_keys.empty() ? 0 : op_flag::kHasPriorityKeys;
+    return run(2, operation);
+  };
+  const types::ElementRequest pop{.what = What::kPop, .type = kTypeList, .integer = 1};
+  types::ElementRequest pop_second = pop;
+  pop_second.priority_keys = {keys_[0]};
+  for (const size_t key : {size_t{0}, kOther}) {
+    change(key, {.what = What::kPush, .type = kTypeList, .arguments = {"job"}});
+  }
+  const Outcome refused = change(kOther, pop_second);
+  EXPECT_TRUE(refused.is_answered && refused.dot.is_zero());
+  change(0, pop);
+  EXPECT_TRUE(change(kOther, pop_second).value.bytes().ends_with("job"));
+}
+
 TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
   const Stamp flush = stamp_at_ms(world_.now.cluster_ms + 300);
   world_.install_at(world_.peer(1), flush);

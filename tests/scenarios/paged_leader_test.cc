@@ -224,5 +224,94 @@ TEST_F(ColdKeys, LeaderlessWritesReachTheOtherReplicasAsDeltas) {
   EXPECT_TRUE(shows(run(2, find_field("a")), "2"));
 }
 
+TEST_F(ColdKeys, ASlowEntryDelaysNeitherLaterEntriesNorReadsOfTheirKeys) {
+  const ClientToken slow = submit(1, put_fields(0, kFields));
+  while (!is_answered(slow) && hop()) {
+    world_.peer(2).stalls_page_work = world_.peer(3).stalls_page_work = true;
+  }
+  // The followers cannot apply that entry. They hold more entries than a backlog may have.
+  for (int number = 1; number <= 600; ++number) {
+    const uint64_t began_us = world_.now.mono_us;
+    ASSERT_EQ(run(2, increment(kOther)).integer, number);
+    ASSERT_EQ(read(3, kOther), std::to_string(number));
+    ASSERT_EQ(world_.now.mono_us, began_us);
+  }
+  world_.peer(2).resume_page_work();
+  world_.peer(3).resume_page_work();
+  expect_replicas_with(kFields);
+}
+
+class LargeWrites : public LeaderCluster {
+ protected:
+  LargeWrites() {
+    core::ShardConfig config;
+    config.fragment_bytes = 100;
+    configure(config);
+  }
+
+  /// Submits APPEND, which must not be applied twice.
+  ClientToken append(NodeId node) { return submit(node, modify(Modification::kAppend, value_)); }
+
+  const std::string value_ = std::string(500, 'a') + std::string(500, 'b');
+};
+
+TEST_F(LargeWrites, DelayOnlyTheirOwnKey) {
+  const ClientToken large = append(2);
+  hop();
+  const ClientToken same_key = submit(3, modify(Modification::kAppend, "c"));
+  EXPECT_EQ(run(3, increment(kOther)).integer, 1);
+  EXPECT_FALSE(is_answered(large));
+  EXPECT_EQ(read(3), "");
+  EXPECT_EQ(await(same_key).integer, 1001);
+  pass_ms(1000);
+  for (NodeId node = 1; node <= 3; ++node) {
+    EXPECT_EQ(shown(stored(node)), value_ + "c");
+  }
+}
+
+TEST_F(LargeWrites, AreAtomicWithTheRestOfTheirTransaction) {
+  const ClientToken both = submit(2, procedure({set(value_), increment(kOther)}));
+  while (!is_answered(both)) {
+    const bool is_counted = read(3, kOther) == "1";
+    EXPECT_TRUE(!is_counted || read(3) == value_);
+  }
+  EXPECT_EQ(read(2) + read(2, kOther), value_ + "1");
+}
+
+TEST_F(LargeWrites, AreAppliedOnceIfTheirLeaderFailsAtAnyPoint) {
+  for (int hops = 1; hops <= 30; ++hops) {
+    run(2, modify(Modification::kDelete));
+    const ClientToken large = append(2);
+    for (int count = 0; count < hops; ++count) {
+      hop();
+    }
+    take_down(1);
+    EXPECT_EQ(await(large).integer, 1000) << hops;
+    heal();
+    pass_ms(5000);
+    EXPECT_EQ(shown(stored(1)), value_) << hops;
+  }
+}
+
+TEST_F(LargeWrites, SurviveARestartOfAllReplicasAtAnyPoint) {
+  for (int hops = 1; hops <= 30; ++hops) {
+    run(4, modify(Modification::kDelete));
+    const ClientToken large = append(4);
+    for (int count = 0; count < hops; ++count) {
+      hop();
+    }
+    for (NodeId node = 1; node <= 3; ++node) {
+      world_.restart(node);
+    }
+    core::ShardConfig config;
+    config.fragment_bytes = 100;
+    configure(config);
+    const bool is_acknowledged = await(large).code == OutcomeCode::kOk;
+    const std::string found = read(4);
+    EXPECT_TRUE(found == value_ || (found.empty() && !is_acknowledged)) << hops;
+    pass_ms(5000);
+  }
+}
+
 }  // namespace
 }  // namespace kindred::leader_test

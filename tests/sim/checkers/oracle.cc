@@ -270,7 +270,9 @@ SeenWrites Oracle::logged(uint32_t key, const State& effect, ActorId actor, Stor
 }
 
 SeenWrites& Oracle::events_of(uint32_t key, const KeyEffect& effect) {
-  return keys_[key].effects[std::to_string(effect.through.stamp).append(effect.record.bytes())];
+  return keys_[key].effects[std::to_string(effect.through.stamp)
+                                .append(effect.record.size() != 0 ? effect.record.bytes()
+                                                                  : text(effect.highest))];
 }
 
 SeenWrites Oracle::with_covered(uint32_t key, const SeenWrites& seen_writes,

@@ -505,7 +505,11 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   }
   // A refused entry is noted too, because the replica may have another actor when it tries again.
   const SharedEntry entry = logged ? logged->entry : nullptr;
-  SeenWritesByKey effects = entry ? note_entry(*entry) : SeenWritesByKey();
+  SeenWritesByKey effects =
+      entry ? note_entry(shard_.partitions().in_layer(key.partition,
+                                                      static_cast<uint32_t>(key.hash >> 32)),
+                         *entry)
+            : SeenWritesByKey();
   if (!cluster_.is_healing() &&
       cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_refusal_chance)) {
     return StoreStatus::kFailed;
@@ -529,7 +533,7 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
 void ShardHost::count_existing(uint32_t disk_index, const State& state) {
   if (const SharedEntry& entry = node_.disk().at(disk_index).visible.entry; entry != nullptr) {
     cluster_.probes().add("log_entry_restored");
-    note_entry(*entry);
+    note_entry(/*group=*/UINT16_MAX, *entry);  // The oracle already knows its effects.
   }
   (void)shard_.count_existing(key_at(disk_index), state, node_.now());
 }
@@ -813,10 +817,40 @@ SeenWrites ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is
   return seen_writes;
 }
 
-ShardHost::SeenWritesByKey ShardHost::note_entry(const LogEntry& entry) {
+/// Returns the records of the run of fragments that ends at `last`. Only its leader has them all.
+std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogIndex last) {
+  std::deque<std::string> records;
+  std::string record;
+  for (LogIndex index = last; fragments_[{group, index}].continues;) {
+    const Fragment& fragment = fragments_[{group, --index}];
+    record.insert(0, fragment.bytes.bytes());
+    if (fragment.offset == 0 && fragment.bytes.size() != 0) {
+      records.push_front(std::exchange(record, {}));
+    }
+  }
+  return records;
+}
+
+ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry& entry) {
+  std::deque<std::string> records;
+  if (entry.fragment.is_in_run()) {
+    fragments_[{group, entry.position.index}] = entry.fragment;
+    if (!entry.fragment.has_more) {
+      records = join_fragments(group, entry.position.index);
+    }
+  }
   SeenWritesByKey all;
   for (const KeyEffect& effect : entry.effects) {
     const uint32_t key = cluster_.key_index(effect.key.ref());
+    if (effect.record.size() == 0 && !records.empty()) {
+      if (SeenWrites& known = cluster_.oracle().events_of(key, effect); known == nullptr) {
+        cluster_.probes().add("fragmented_records");
+        KeyEffect whole = effect;
+        whole.record = Value::copied(records.front());
+        known = note_effect(key, whole, /*is_prepared=*/false);
+      }
+      records.pop_front();
+    }
     all.emplace_back(key, note_effect(key, effect, /*is_prepared=*/false));
   }
   for (const PrepareRecord& record : entry.prepared) {
@@ -830,10 +864,10 @@ ShardHost::SeenWritesByKey ShardHost::note_entry(const LogEntry& entry) {
 void ShardHost::note_entries(const Message& message) {
   if (const auto* led = std::get_if<LeaderMessage>(&message)) {
     std::visit(
-        [this](const auto& body) {
+        [&](const auto& body) {
           if constexpr (requires { body.entries; }) {
             for (const SharedEntry& entry : body.entries) {
-              note_entry(*entry);
+              note_entry(led->partition, *entry);
             }
           }
         },
