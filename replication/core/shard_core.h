@@ -6,6 +6,7 @@
 #include <utility>
 #include "replication/causal/clock.h"
 #include "replication/core/busy_nodes.h"
+#include "replication/core/completed_procedures.h"
 #include "replication/core/hints/hint_store.h"
 #include "replication/core/hints/site_backlog.h"
 #include "replication/core/large_work.h"
@@ -71,6 +72,7 @@ struct ShardCore {
   entropy::BackgroundBudget budget;
   LargeWork large_work;
 
+  CompletedProcedures completed_procedures;
   AwaitedKeys awaited;
   WokenRetries woken_retries;
   ReplicaNotifications notifications;

@@ -38,6 +38,17 @@ class ProcedureKeys {
   virtual bool is_contended() const = 0;
 };
 
+/// A procedure's place in its connection's pipeline (see colocation::ProcedureOrder).
+struct ProcedurePosition {
+  uint64_t id = 0;  // It is 0 for a procedure that is in no pipeline.
+  /// The id of the connection's previous procedure with the same home, or 0 if none is in flight.
+  /// The leader runs this one only if it has completed that one.
+  uint64_t predecessor = 0;
+  /// Whether every earlier unanswered command of the connection is in the chain of predecessors.
+  /// Only then can the procedure use undeclared groups without overtaking one of those commands.
+  bool is_ordered = true;
+};
+
 /// A script, a transaction or a multi-key command, made by ShardPorts::make_procedure(). The leader
 /// may destroy it between any two calls and make it again, even after it has ended. It must
 /// therefore have no effects except through ProcedureKeys and its outcome, and it must not call the
@@ -52,6 +63,9 @@ class Procedure {
     kRetry,
     kCommit,    // The procedure has finished. Its writes and its outcome are logged.
     kRollback,  // The procedure has finished. Its writes are discarded and its outcome is returned.
+    /// Like kRollback, but the client's node may run the commands again. The procedures that follow
+    /// in the pipeline are therefore given back too.
+    kGiveBack,
   };
 
   virtual ~Procedure() = default;
@@ -60,9 +74,13 @@ class Procedure {
   /// leader locks and loads them before the first resume(). The views are valid as long as the
   /// procedure.
   virtual std::span<const KeyRef> declared_keys() const = 0;
-  /// Starts or continues the procedure. With kCommit and kRollback it sets `outcome`, which must
+  /// Starts or continues the procedure. When it has finished, it sets `outcome`, which must
   /// own its values.
   [[nodiscard]] virtual Status resume(ProcedureKeys& keys, Outcome* outcome) = 0;
+  virtual ProcedurePosition position() const { return {}; }
+  /// Ends the procedure instead of resume(), because it would overtake an earlier command. It sets
+  /// `outcome` so that the client's node sends it again. Only a procedure in a pipeline needs this.
+  virtual void give_back(Outcome* /*outcome*/) {}
   /// Returns kOk while other requests should wait for this procedure. Otherwise they fail with the
   /// returned code (Redis's BUSY).
   virtual OutcomeCode busy_error() const { return OutcomeCode::kOk; }

@@ -478,9 +478,8 @@ constexpr Directive kDirectives[] = {
      "CONFIG SET changes it for the whole cluster.", kNumber<&Config::log_groups, 1, 16384>},
     {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
      "Whether a connection's commands take effect in order within each log group, or over all keys. "
-     "With `strict` each command waits for the previous one, so a pipeline costs one quorum round "
-     "trip for each command, and one disk sync for each write. Connections still run in parallel.",
-     kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
+     "With `strict`, the commands that arrive together run as one transaction, which is slower across groups.",
+kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
     {"sloppy-quorum", "versioned|yes|no", "versioned", kRuntime, kOnce,
      "Which requests may use other nodes in place of unreachable replicas: DGET, DMGET, DPUT and DDEL "
      "(`versioned`), also Redis commands whose effects can be merged (`yes`), or none (`no`). A keyspace's SLOPPY "

@@ -30,7 +30,7 @@ bool may_pipeline(Session& session, const Footprint& footprint) {
       head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
   return footprint.keys != 0 && session.order().admits(footprint) && !follows_barrier &&
          !session.order().has_stale_routes() && !session.hub().gateway().router().is_migrating() &&
-         (footprint.is_one_group() || session.replies().has_only_procedures(std::nullopt));
+         (footprint.is_one_group() || session.replies().has_only_procedures());
 }
 
 /// Returns whether a script or EXEC can start while earlier commands are in flight. It never can

@@ -132,7 +132,7 @@ class Session final : private resp::LargeBulkSender {
   Watches& watches() { return watches_; }
   const Watches& watches() const { return watches_; }
   WriteHistory& write_history() { return write_history_; }
-  PipelineOrder& order() { return order_; }
+  colocation::ProcedureOrder& order() { return order_; }
   const RequestReader& reader() const { return reader_; }
   ReplyQueue& replies() { return replies_; }
   const ReplyQueue& replies() const { return replies_; }
@@ -259,7 +259,7 @@ class Session final : private resp::LargeBulkSender {
   WindowShare window_share_;
   FlowShare flow_share_;
   InternalMode internal_;
-  PipelineOrder order_;
+  colocation::ProcedureOrder order_;
   WriteHistory write_history_;
   ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   Waiter* waiter_ = nullptr;

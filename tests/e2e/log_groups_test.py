@@ -121,6 +121,34 @@ class OneGroupTest(unittest.TestCase):
                                         lambda: self.clients[2].mget(self.keys)):
                 self.assertEqual(len(set(values)), 1)
 
+    def test_a_blocking_pop_prefers_its_first_key_if_both_are_filled_at_once(self):
+        urgent, later = self.keys[:2]
+
+        def fill():
+            for _ in range(200):
+                self.clients[0].pipeline().delete(urgent, later).execute()
+                self.clients[0].pipeline().rpush(urgent, *range(100)).rpush(later, "never").execute()
+
+        for popped in repeat_during(fill, lambda: self.clients[1].blpop([urgent, *self.keys[2:], later], 0.001)):
+            self.assertNotEqual(popped, (later, "never"))
+
+    def test_a_large_write_reaches_every_replica_whole(self):
+        value = "".join(f"{number:08}" for number in range(500_000))
+        self.assertTrue(self.clients[1].msetnx({self.keys[0]: value, self.keys[1]: "small", self.keys[2]: value[::-1]}))
+        self.assertEqual(self.clients[1].wait(2, 30_000), 2)
+        for client in self.clients:
+            self.assertTrue([client.get(key) for key in self.keys[:3]] == [value, "small", value[::-1]])
+
+    def test_a_key_that_was_reported_as_expired_stays_expired(self):
+        for number in range(150):
+            key = f"expiring:{number}"
+            self.clients[0].set(key, "v" * 200_000)
+            self.clients[0].append(key, "!")
+            self.clients[0].pexpire(key, 10)
+            while self.clients[0].exists(key):
+                pass
+            self.assertEqual(self.clients[0].append(key, "x"), 1)
+
     def test_a_queue_without_a_hash_tag_stays_in_the_group(self):
         JobQueue(self, self.cluster.nodes).run_during(lambda: None)
 
@@ -164,6 +192,24 @@ class SeveralGroupsTest(unittest.TestCase):
                 client.eval(script, 1, self.keys[0], "")
             pipeline = client.pipeline(transaction=False)
             self.assertEqual(pipeline.eval(script, 1, self.keys[0], key).get(key).execute()[1], str(number))
+
+    def test_a_strict_pipeline_gets_the_replies_of_separate_commands(self):
+        self.clients[0].config_set("pipeline-order", "strict")
+        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
+        first, second, third = self.keys[:3]
+        pipeline = self.clients[0].pipeline(transaction=False)
+        pipeline.set(first, "text").incr(first).rpush(second, "a", "b").execute_command("GET")
+        pipeline.rename(second, third).lpop(third).ping().blpop(third, 1).exists(first, second).get(first)
+        replies = [type(reply).__name__ if isinstance(reply, Exception) else reply
+                   for reply in pipeline.execute(raise_on_error=False)]
+        self.assertEqual(replies, [True, "ResponseError", 2, "ResponseError", True, "a", True, (third, "b"), 1, "text"])
+
+    def test_a_script_sees_the_versioned_writes_of_its_connection(self):
+        script = "return {redis.call('INCR', KEYS[1]), redis.call('GET', ARGV[1])}"
+        for number, client in enumerate(self.clients * 10):
+            key = f"versioned:{number}"
+            client.execute_command("DPUT", key, "", number)
+            self.assertEqual(client.eval(script, 1, self.keys[0], key), [number + 1, str(number)])
 
     def test_concurrent_msets_and_deletions_are_atomic(self):
         """The reader uses MULTI, because a bare MGET reads each group separately."""

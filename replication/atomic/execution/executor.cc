@@ -121,6 +121,9 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   if (operation.modification == Modification::kProcedure) {
     const RequestScope scope(operation.tag);
     request.procedure = message.is_exhausted() ? nullptr : core.ports.make_procedure(operation);
+    if (request.procedure != nullptr) {
+      core.completed_procedures.set(request.procedure->position(), /*is_completed=*/false);
+    }
   } else {
     request.site_writes = term_.site_writes_for(message);
   }

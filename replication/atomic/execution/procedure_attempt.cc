@@ -32,8 +32,16 @@ bool ProcedureAttempt::open(const KeyRef& key) {
     return true;
   }
   const KeyRef placed = term_.core.topology.with_partition(key);
-  if (term_.core.topology.log_group(placed.partition) == term_.group()) {
+  const uint16_t group = term_.core.topology.log_group(placed.partition);
+  if (group == term_.group()) {
     return staged_.open(placed);
+  }
+  if (phase_ == Phase::kNew) {
+    declared_groups_.insert(group);
+  } else if (!procedure_->position().is_ordered && !declared_groups_.contains(group)) {
+    // An earlier command of the same connection may still be on its way to that group.
+    is_given_back_ = true;
+    return false;
   }
   if (remote_ == nullptr) {
     remote_ = std::make_unique<RemoteKeys>(term_, request_, age_, staged_);
@@ -124,6 +132,9 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::await_keys(Now now) 
 std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& decisions, Now now) {
   switch (phase_) {
     case Phase::kNew:
+      if (!term_.core.completed_procedures.may_start(procedure_->position())) {
+        return give_back();
+      }
       for (const KeyRef& key : procedure_->declared_keys()) {
         open(key);
       }
@@ -152,6 +163,9 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
   const uint64_t wakes = term_.procedure_wakes;
   const Procedure::Status status =
       suspended_at_ == wakes ? Procedure::Status::kSuspended : procedure_->resume(*this, &outcome_);
+  if (is_given_back_) {
+    return give_back();
+  }
   locks_.set_error_for_waiters(procedure_->busy_error());
   switch (status) {
     case Procedure::Status::kWaitsForKeys:
@@ -161,6 +175,9 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
       return Progress::kWaiting;
     case Procedure::Status::kRetry:
       return Progress::kRetry;
+    case Procedure::Status::kGiveBack:
+      is_given_back_ = true;
+      break;
     case Procedure::Status::kCommit:
     case Procedure::Status::kRollback:
       break;
@@ -184,6 +201,11 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
   }
   phase_ = remote_ != nullptr ? Phase::kEncoding : Phase::kPreparing;
   return std::nullopt;
+}
+
+ProcedureAttempt::Progress ProcedureAttempt::give_back() {
+  procedure_->give_back(&outcome_);
+  return Progress::kEnded;
 }
 
 std::optional<ProcedureAttempt::Progress> ProcedureAttempt::send_prepares() {
@@ -210,6 +232,8 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
       commits_ = false;
     }
   }
+  term_.core.completed_procedures.set(procedure_->position(),
+                                      !is_given_back_ && outcome_.code == OutcomeCode::kOk);
   term_.batch.operations += staged_.operations();
   if (!commits_) {
     return Progress::kEnded;

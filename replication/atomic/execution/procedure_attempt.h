@@ -1,5 +1,7 @@
 #pragma once
 
+#include <boost/container/flat_set.hpp>
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -62,6 +64,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   std::optional<Progress> step(Decisions& decisions, Now now);
   std::optional<Progress> resume();
   std::optional<Progress> send_prepares();
+  Progress give_back();
   void raise_write_quorum(const KeyRef& key);
   Progress decide(Decisions& decisions);
 
@@ -79,6 +82,9 @@ class ProcedureAttempt final : private ProcedureKeys {
   /// The value of TermState::procedure_wakes when the procedure was suspended. It resumes once that
   /// counter changes.
   std::optional<uint64_t> suspended_at_;
+  /// The other groups in which the procedure has declared keys.
+  boost::container::small_flat_set<uint16_t, 4> declared_groups_;
+  bool is_given_back_ = false;
   bool commits_ = false;
   size_t written_bytes_ = 0;
   Outcome outcome_;

@@ -61,6 +61,13 @@ BatchExecutor::Progress BatchExecutor::run_procedure(const Operation& operation,
   using Status = Procedure::Status;
   if (procedure_ == nullptr) {
     procedure_ = core_.ports.make_procedure(operation);
+    if (procedure_ != nullptr) {
+      core_.completed_procedures.set(procedure_->position(), /*is_completed=*/false);
+      if (!core_.completed_procedures.may_start(procedure_->position())) {
+        std::exchange(procedure_, nullptr)->give_back(outcome);
+        return Progress::kDone;
+      }
+    }
     staged_->set_savepoint();
   }
   const Status status =
@@ -77,6 +84,9 @@ BatchExecutor::Progress BatchExecutor::run_procedure(const Operation& operation,
   }
   if (status != Status::kCommit) {
     staged_->roll_back();
+  }
+  if (status == Status::kCommit || status == Status::kRollback) {
+    core_.completed_procedures.set(procedure_->position(), /*is_completed=*/true);
   }
   procedure_.reset();
   background_ = Background::kIdle;  // The procedure may have ended without taking a result.

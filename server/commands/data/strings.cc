@@ -368,7 +368,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
-     .summary = "Sets several keys. Outside a transaction, it is not atomic across partitions.",
+     .summary = "Sets several keys atomically.",
      .syntax = "key value [key value ...]",
      .tips = "request_policy:multi_shard response_policy:all_succeeded"},
     {.name = "psetex",

@@ -152,10 +152,10 @@ bool ReplyQueue::is_behind_barrier() const {
          has_effect(*last().spec) && last().procedure.bytes == 0;
 }
 
-bool ReplyQueue::has_only_procedures(std::optional<uint16_t> home) const {
+bool ReplyQueue::has_only_procedures() const {
   for (uint32_t i = slots_.size(); i-- > 0;) {
     const ReplySlot& slot = slots_.at(slots_.head() + i);
-    if (!slot.ready && (slot.procedure.bytes == 0 || (home && slot.procedure.home != *home))) {
+    if (!slot.ready && slot.procedure.bytes == 0) {
       return false;
     }
   }

@@ -34,9 +34,8 @@ class ReplyQueue {
   size_t in_flight() const { return slots().size(); }
   bool is_first(uint32_t sequence) const { return sequence == slots().head(); }
   /// Returns whether every unanswered command was sent to a partition leader as a procedure (a
-  /// script, transaction or multi-key command). If `home` is given, they must all have been sent to
-  /// that partition.
-  bool has_only_procedures(std::optional<uint16_t> home) const;
+  /// script, transaction or multi-key command).
+  bool has_only_procedures() const;
   /// Returns the sequence number of the last command in flight that accesses keys.
   std::optional<uint32_t> last_reply_about_keys() const;
   /// Returns whether a task still reads its arguments from the receive buffer. Parsing must wait

@@ -9,10 +9,10 @@
 #include <functional>
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/writer.h"
+#include "replication/colocation/procedure_order.h"
 #include "replication/ports/operation.h"
 #include "server/load/hot_keys.h"
 #include "server/session/connection/large_replies.h"
-#include "server/session/connection/pipeline_order.h"
 
 namespace kindred::session {
 
@@ -48,7 +48,7 @@ struct ReplySlot {
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   std::function<void(Call&)> after_compute;  // The continuation of a pending Call::compute().
   size_t computed_bytes = 0;  // The work that the command has done since it last yielded.
-  PipelineOrder::Entry procedure;
+  colocation::ProcedureOrder::Entry procedure;
   uint64_t started_us = 0;
   size_t reply_bytes = 0;  // The size of the reply, once it is ready.
   /// The keys to which RING HOTKEYS attributes the reply, while it is pending.

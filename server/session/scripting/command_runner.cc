@@ -486,7 +486,7 @@ void CommandRunner::request_verdict() {
   asked_ms_ = now_ms;
   hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptRuns,
                            .words = {std::to_string(running_ms())},
-                           .number = request_.id});
+                           .number = request_.position.id});
 }
 
 }  // namespace kindred::session

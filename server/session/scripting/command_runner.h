@@ -46,7 +46,7 @@ class CommandRunner {
 
   // The following methods inspect or stop the running script, for example for SCRIPT KILL and
   // FUNCTION STATS.
-  uint64_t request_id() const { return request_.id; }
+  uint64_t request_id() const { return request_.position.id; }
   /// Returns how long ago the request's first script started, or 0 if no script is running.
   uint64_t running_ms() const;
   /// Returns whether the script has exceeded busy-reply-threshold.

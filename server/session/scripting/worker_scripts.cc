@@ -12,7 +12,6 @@ namespace kindred::session {
 
 namespace {
 
-constexpr size_t kCompletedRequestsMax = 16'384;
 constexpr size_t kFreeSessionsMax = 256;
 constexpr size_t kCachedUsersMax = 256;
 
@@ -76,15 +75,6 @@ std::shared_ptr<const access::User> WorkerScripts::user_with(const std::string& 
                          : access::with_committed({}, {{"caller", rules}}).find("caller");
   }
   return user;
-}
-
-void WorkerScripts::set_completed(uint64_t id, bool is_completed) {
-  completed_.resize(kCompletedRequestsMax);
-  completed_[id / 2 % kCompletedRequestsMax] = is_completed ? id : 0;
-}
-
-bool WorkerScripts::has_completed(uint64_t id) const {
-  return !completed_.empty() && completed_[id / 2 % kCompletedRequestsMax] == id;
 }
 
 void WorkerScripts::answer_leader(const notifications::PollQuery& query) {

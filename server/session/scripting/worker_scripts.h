@@ -65,11 +65,6 @@ class WorkerScripts {
   std::shared_ptr<const access::User> user_with(const std::string& rules);
 
   uint64_t next_request_id() { return last_request_id_ += 2; }
-  /// These record and look up which requests this worker has recently completed as a partition
-  /// leader, so that a pipelined request runs only after its predecessor. Entries may be
-  /// overwritten, which only causes the following request to be sent again.
-  void set_completed(uint64_t id, bool is_completed);
-  bool has_completed(uint64_t id) const;
 
   void add_caller(ScriptCaller& caller) { callers_.push_back(caller); }
   void note_running(CommandRunner* runner) { running_.push_back(runner); }
@@ -87,8 +82,8 @@ class WorkerScripts {
   std::map<std::shared_ptr<const access::User>, std::string> rules_;
   std::map<std::string, std::shared_ptr<const access::User>> users_;
 
-  uint64_t last_request_id_;         // Always odd, so that it is never 0.
-  std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
+  uint64_t last_request_id_;  // Always odd, so that it is never 0.
+
   boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;
   std::vector<CommandRunner*> running_;
   std::string last_body_;

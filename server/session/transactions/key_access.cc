@@ -83,13 +83,6 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
   if (keys_ == nullptr) {
     return stop(kNeedsLeader);
   }
-  if (result_.status == kDone && !request_.is_ordered &&
-      !declared_groups_.contains(hub_.gateway().layout().log_group(key.partition))) {
-    // The key is in a group that the request did not declare, where an earlier command of the
-    // same connection may still be in flight. To keep their order, have the request sent again
-    // later.
-    result_.status = kResend;
-  }
   KeyRef full = key;
   if (const colocation::KeyLayout& layout = hub_.gateway().layout();
       key.is_routed || !layout.is_plain()) {
@@ -108,7 +101,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
 
 bool KeyAccess::declare(const KeyRef& key) {
   hashes_.push_back(key.hash + key.database);
-  declared_groups_.insert(hub_.gateway().layout().log_group(key.partition));
+
   return open(key);
 }
 

@@ -91,7 +91,7 @@ class KeyAccess {
   uint64_t now_ms_;
   bool has_overlay_;
   StoreOverlay overlay_;
-  boost::container::small_flat_set<uint16_t, 4> declared_groups_;
+
   std::string full_key_;
   /// Hashes of the keys in use. The first `sorted_` entries are sorted and distinct.
   std::vector<uint64_t> hashes_;

@@ -35,9 +35,6 @@ class LeaderProcedure final : public Procedure {
     if (has_too_many_keys_ = lacks_memory_for_keys(); has_too_many_keys_) {
       full_keys_.clear();
     }
-    // This may be a restart of a request that has already run once. Record it as unfinished again,
-    // so that the connection's next request cannot run ahead of this attempt.
-    hub_.scripts().set_completed(request_.id, false);
     return true;
   }
 
@@ -46,7 +43,7 @@ class LeaderProcedure final : public Procedure {
   Status resume(ProcedureKeys& keys, Outcome* outcome) override {
     if (!runner_) {
       runner_.emplace(hub_, request_, nullptr, wake_);
-      if (!may_start()) {
+      if (!has_script_code()) {
         runner_->result().status = Result::kResend;
       } else if (has_too_many_keys_) {
         runner_->keys().refuse_as_too_large();
@@ -76,6 +73,15 @@ class LeaderProcedure final : public Procedure {
     runner_->request_verdict();
     return progress == CommandRunner::Progress::kSuspended ? Status::kSuspended
                                                            : Status::kWaitsForKeys;
+  }
+
+  ProcedurePosition position() const override { return request_.position; }
+
+  void give_back(Outcome* outcome) override {
+    ProcedureResult result;
+    result.status = Result::kResend;
+    *outcome = Outcome();
+    encode_procedure_result(result, outcome);
   }
 
   OutcomeCode busy_error() const override {
@@ -113,13 +119,10 @@ class LeaderProcedure final : public Procedure {
     return hashes.size() > keys_max;
   }
 
-  bool may_start() {
-    WorkerScripts& scripts = hub_.scripts();
-    const bool is_in_order =
-        request_.predecessor == 0 || scripts.has_completed(request_.predecessor);
-    return is_in_order && std::ranges::all_of(request_.commands, [&](ProcedureCommand& command) {
-             return !command.script || find_script_code(scripts, &*command.script);
-           });
+  bool has_script_code() {
+    return std::ranges::all_of(request_.commands, [&](ProcedureCommand& command) {
+      return !command.script || find_script_code(hub_.scripts(), &*command.script);
+    });
   }
 
   bool open_keys() {
@@ -153,10 +156,10 @@ class LeaderProcedure final : public Procedure {
       result.commands.erase(result.commands.begin(),
                             result.commands.end() - (result.status == Result::kAborted ? 1 : 0));
     }
-    hub_.scripts().set_completed(request_.id, commits || result.status == Result::kWatchFailed);
+    const bool is_final = result.status == Result::kWatchFailed;
     encode_procedure_result(result, outcome);
     runner_.reset();
-    return commits ? Status::kCommit : Status::kRollback;
+    return commits ? Status::kCommit : is_final ? Status::kRollback : Status::kGiveBack;
   }
 
   SessionHub& hub_;

@@ -103,7 +103,7 @@ void ProcedureCall::start(Call& call) {
   // may fall back to running key by key. The leader starts the next request before it knows whether
   // this one commits, so that request could run before the fallback does.
   call.slot().procedure = {
-      .id = request.id,
+      .id = request.position.id,
       .bytes = static_cast<uint32_t>(bytes),
       .home = footprint_.home_group,
       .spans_groups = footprint_.spans_groups(),
@@ -111,12 +111,13 @@ void ProcedureCall::start(Call& call) {
                     (is_bare_read() || works_without_majority()),
       // A queued command that is not sent to the leader may be a PUBLISH.
       .is_confined = !has_computed_keys && request.commands.size() == input_->queue.size()};
-  const PipelineOrder::Entry& entry = call.slot().procedure;
-  request.predecessor = session_.order().add(entry, footprint_);
+  const colocation::ProcedureOrder::Entry& entry = call.slot().procedure;
+  request.position =
+      session_.order().add(entry, footprint_, !session_.replies().has_only_procedures());
   if (has_computed_keys) {
     request.user_rules = hub_.scripts().rules_of(session_.auth().user());
     request.seed = static_cast<uint32_t>(hub_.random());
-    request.is_ordered = session_.replies().has_only_procedures(entry.home);
+
     hub_.scripts().add_caller(*this);
   }
   if (input_->runs_key_by_key) {
@@ -124,7 +125,7 @@ void ProcedureCall::start(Call& call) {
   } else if ((has_computed_keys || entry.spans_groups) &&
              session_.write_history().has_versioned_writes()) {
     continue_as_first(call, &ProcedureCall::resend);
-  } else if (has_computed_keys && entry.spans_groups && !request.is_ordered) {
+  } else if (has_computed_keys && entry.spans_groups && !request.position.is_ordered) {
     // The request is likely to access undeclared keys while earlier commands of the connection are
     // in flight, which would make the leader roll it back. Send it only after those commands have
     // been answered.
@@ -208,7 +209,7 @@ void ProcedureCall::resend(Call& call) {
         call, "TRYAGAIN the group's leader has another cluster configuration, nothing was applied");
   }
   stamp_request(call, &request);
-  request.predecessor = 0;
+
   key_ ? send(call) : run_locally(call, /*is_atomic=*/true);
 }
 
@@ -317,7 +318,7 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
       outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
   // The script that made the leader reply BUSY may be an earlier command in this client's own
   // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
-  const bool may_be_behind_own_script = is_busy && input_->request.predecessor != 0;
+  const bool may_be_behind_own_script = is_busy && input_->request.position.predecessor != 0;
   // A read-only command may have failed because the leader changed. Retry it once, unless it could
   // then see a later write of its own pipeline.
   const bool may_have_lost_leader =
@@ -448,7 +449,7 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
 
 void ProcedureCall::continue_as_first(Call& call, Continuation next) {
   next_ = next;
-  session_.order().make_barrier(call.slot().procedure);
+  session_.order().take_back(call.slot().procedure);
   if (session_.replies().is_first(call.sequence())) {
     call.yield_task();
   } else {

@@ -59,7 +59,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
  private:
   using Continuation = void (ProcedureCall::*)(Call&);
 
-  uint64_t request_id() const override { return input_->request.id; }
+  uint64_t request_id() const override { return input_->request.position.id; }
   std::string_view abort_reason(uint64_t running_ms) override;
 
   bool is_mergeable() const;

@@ -11,7 +11,7 @@ namespace kindred::session {
 
 void stamp_request(Call& call, ProcedureRequest* request) {
   SessionHub& hub = call.hub();
-  request->id = hub.scripts().next_request_id();
+  request->position = {.id = hub.scripts().next_request_id()};
   request->layout_digest = hub.gateway().layout().digest();
   request->wanted_changes = hub.gateway().wanted_changes();
   if (hub.gateway().has_several_sites()) {
@@ -19,7 +19,6 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   }
   request->databases = static_cast<uint16_t>(call.session().database_count());
   request->is_first = call.session().replies().is_first(call.sequence());
-  request->is_ordered = request->is_first;
   request->traces |= is_observed(call.session());
   request->no_touch = call.session().info().no_touch;
   if (!call.session().auth().may_do_everything()) {

@@ -197,13 +197,13 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   std::string bytes;
   bytes.reserve(estimate);
   record::ByteWriter writer(&bytes);
-  writer.u64(request.id);
-  writer.u64(request.predecessor);
+  writer.u64(request.position.id);
+  writer.u64(request.position.predecessor);
   writer.u64(request.layout_digest);
   writer.u32(request.wanted_changes);
   writer.u32(request.seed);
   writer.boolean(request.is_first);
-  writer.boolean(request.is_ordered);
+  writer.boolean(request.position.is_ordered);
   writer.boolean(request.needs_overlay);
   writer.boolean(request.is_transaction);
   writer.boolean(request.traces);
@@ -230,13 +230,13 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
 bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
                       std::vector<std::string_view>* args) {
   record::ByteReader reader(bytes);
-  request->id = reader.u64();
-  request->predecessor = reader.u64();
+  request->position.id = reader.u64();
+  request->position.predecessor = reader.u64();
   request->layout_digest = reader.u64();
   request->wanted_changes = reader.u32();
   request->seed = reader.u32();
   request->is_first = reader.boolean();
-  request->is_ordered = reader.boolean();
+  request->position.is_ordered = reader.boolean();
   request->needs_overlay = reader.boolean();
   request->is_transaction = reader.boolean();
   request->traces = reader.boolean();

@@ -10,7 +10,7 @@
 #include "protocol/command/command_renames.h"
 #include "protocol/resp/writer.h"
 #include "replication/notifications/changes.h"
-#include "replication/ports/operation.h"
+#include "replication/ports/procedure.h"
 #include "server/session/scripting/script_request.h"
 #include "server/session/transactions/watches.h"
 
@@ -37,20 +37,13 @@ struct ProcedureCommand {
 };
 
 struct ProcedureRequest {
-  uint64_t id = 0;
-  /// The id of the connection's previous request to the same partition, or 0 if none is in flight.
-  /// To keep a pipeline in order, the leader runs this request only if it has completed that one.
-  uint64_t predecessor = 0;
+  ProcedurePosition position;
   /// The sender's KeyLayout::digest(). The leader compares it with its own to check that both nodes
   /// map key names in the same way.
   uint64_t layout_digest = 0;
   uint32_t wanted_changes = 0;  // A bit mask of the changes to report; see kWantChangedKeys.
   uint32_t seed = 0;            // The seed for math.random.
   bool is_first = false;  // Whether all earlier commands of the connection have been answered.
-  /// Whether every earlier unanswered command of the connection is certain to run before this
-  /// request, because it is linked to it through `predecessor`. Only then can the request access
-  /// keys in undeclared partitions without overtaking one of those commands.
-  bool is_ordered = false;
   /// Whether the leader must record the request's uncommitted writes in a StoreOverlay, so that a
   /// SCAN or DBSIZE in the same request sees them.
   bool needs_overlay = false;

@@ -1,8 +1,12 @@
 // The `bank` workload: transactions over random keys of several partitions, beside single commands.
+#include <deque>
 #include <numeric>
 #include <string>
 #include <utility>
 
+#include "protocol/record/key_codec.h"
+#include "replication/colocation/footprint.h"
+#include "replication/colocation/procedure_order.h"
 #include "replication/types/execution/fingerprint.h"
 #include "tests/sim/workloads/workload_client.h"
 
@@ -35,6 +39,14 @@ class BankClient final : public WorkloadClient {
     AppendCall call;
   };
 
+  struct Pipelined {
+    enum class Stage : uint8_t { kUnsent, kSent, kGivenBack, kAnswered };
+    Program program;
+    uint32_t id = 0;  // The number of its call in the checker.
+    Stage stage = Stage::kUnsent;
+    colocation::ProcedureOrder::Entry entry = {};
+  };
+
   BankChecker& checker() { return checker_.bank(workload_); }
   uint64_t now_us() { return cluster_.queue().now_us(); }
 
@@ -55,7 +67,7 @@ class BankClient final : public WorkloadClient {
     } else if (choice < 12) {
       watch(keys[0], keys[1]);
     } else if (choice < 13) {
-      send_pipeline(keys);
+      prng_.one_in(2) ? send_pipeline(keys) : begin_ordered_pipeline();
     } else if (choice < 15) {
       send_single({kAppend, keys[0]}, then);
     } else if (choice < 17) {
@@ -228,6 +240,106 @@ class BankClient final : public WorkloadClient {
     send_script(second, then);
   }
 
+  /// Pipelines scripts on any groups by the rules of the server's sessions. Each must follow the
+  /// earlier ones that use one of its keys, even if a leader gives those back.
+  void begin_ordered_pipeline() {
+    // The simulated router has no connections.
+    if (cluster_.plan().key_locations != 1 || cluster_.plan().n_change_every_ms != 0 ||
+        !cluster_.node(node_).is_up() || cluster_.node(node_).cluster_config() == nullptr) {
+      return think();
+    }
+    std::vector<uint32_t> last_users(kBankKeys, AppendCall::kNoCall);
+    for (uint64_t count = prng_.between(2, 4); count != 0; --count) {
+      Script script = reads_and_appends(shuffled(kBankKeys));
+      script.program.is_given_back = prng_.one_in(3);
+      const uint32_t id = checker().next_id();
+      for (const KeyUse& use : script.call.uses) {
+        const uint32_t user = std::exchange(last_users[use.key], id);
+        script.call.predecessor =
+            user != AppendCall::kNoCall && user != id ? user : script.call.predecessor;
+      }
+      script.call.began_us = now_us();
+      checker().add(std::move(script.call));
+      pipeline_.push_back({std::move(script.program), id});
+    }
+    pipeline_node_ = node_;
+    pipeline_config_ = cluster_.node(node_).cluster_config();
+    continue_pipeline();
+  }
+
+  void continue_pipeline() {
+    using Stage = Pipelined::Stage;
+    for (; !pipeline_.empty() && pipeline_.front().stage == Stage::kAnswered;
+         pipeline_.pop_front()) {
+      order_.remove(pipeline_.front().entry);
+    }
+    if (pipeline_.empty()) {
+      return think();
+    }
+    if (pipeline_.front().stage == Stage::kGivenBack) {
+      send_pipelined(pipeline_.front());
+    }
+    const colocation::KeyLayout layout(record::kKeyCodec, *pipeline_config_);
+    for (Pipelined& next : pipeline_) {
+      if (next.stage != Stage::kUnsent) {
+        continue;
+      }
+      colocation::Footprint footprint;
+      bool is_confined = true;
+      for (const Program::Step& step : next.program.steps) {
+        is_confined = is_confined && !step.compute;
+        if (!step.compute || footprint.keys == 0) {
+          footprint.add(layout, 0, step.operation.key.key);
+        }
+      }
+      footprint.home_group = layout.log_group(
+          layout.client_key(0, next.program.steps.front().operation.key.key).partition);
+      const bool has_stale_routes =
+          cluster_.node(pipeline_node_).cluster_config() != pipeline_config_;
+      if (!order_.empty() && (has_stale_routes || !order_.admits(footprint))) {
+        return;
+      }
+      next.entry = {.id = next.id + 1U,
+                    .bytes = 1,
+                    .home = footprint.home_group,
+                    .spans_groups = footprint.spans_groups(),
+                    .is_confined = is_confined};
+      next.program.position = order_.add(next.entry, footprint, /*follows_commands=*/false);
+      send_pipelined(next);
+    }
+  }
+
+  void send_pipelined(Pipelined& one) {
+    one.stage = Pipelined::Stage::kSent;
+    Request request = procedure(one.program);
+    request.connection = number_;
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(now_us(), "bank pipelines to node " + std::to_string(pipeline_node_) +
+                                         " " + describe(one.id, checker().call(one.id)));
+    }
+    cluster_.ask(pipeline_node_, std::move(request), [this, &one](Reply&& reply) {
+      if (write_result_of(reply) == WriteResult::kAcked && was_given_back(reply.outcome)) {
+        cluster_.probes().add("procedure_given_back");
+        one.stage = Pipelined::Stage::kGivenBack;
+        one.program.is_given_back = false;
+        one.program.position = {};
+        order_.take_back(one.entry);
+        answered_us_ = now_us();
+      } else {
+        one.stage = Pipelined::Stage::kAnswered;
+        record(checker().call(one.id), /*is_procedure=*/true, reply);
+        check_reply(one.id, reply, /*has_time_limit=*/false);
+      }
+      // A refused connection answers at once, while continue_pipeline() is still running.
+      if (!std::exchange(is_pipeline_due_, true)) {
+        cluster_.queue().after(0, [this] {
+          is_pipeline_due_ = false;
+          continue_pipeline();
+        });
+      }
+    });
+  }
+
   void commit_after_healing() {
     // Simulated scripts fail while their keys move between partitions, so the time that is allowed
     // for recovery starts when the move ends.
@@ -335,7 +447,7 @@ class BankClient final : public WorkloadClient {
                                  : Guarantee::kUnordered;
   }
 
-  void check_reply(uint32_t id, const Reply& reply) {
+  void check_reply(uint32_t id, const Reply& reply, bool has_time_limit = true) {
     const Plan& plan = cluster_.plan();
     const AppendCall& call = checker().call(id);
     const OutcomeCode code = reply.outcome.code;
@@ -364,12 +476,19 @@ class BankClient final : public WorkloadClient {
     // Waiting for locks extends the deadline. Once no older request is left, a request waits only
     // for younger holders to finish, and for its own round trips.
     const auto trips_ms = static_cast<uint32_t>(transaction_us / 1000);
-    cluster_.check_answer_time(reply, checker().note_answer(id, now_us()),
-                               2 * plan.request_timeout_ms + trips_ms);
+    const uint64_t oldest_since_us = checker().note_answer(id, now_us());
+    if (has_time_limit) {
+      cluster_.check_answer_time(reply, oldest_since_us, 2 * plan.request_timeout_ms + trips_ms);
+    }
   }
 
   const size_t workload_;  // The index of the bank, which is always the plan's last workload.
   Number node_ = 0;
+  std::deque<Pipelined> pipeline_;
+  colocation::ProcedureOrder order_;
+  Number pipeline_node_ = 0;
+  std::shared_ptr<const membership::ClusterConfig> pipeline_config_;
+  bool is_pipeline_due_ = false;
   uint64_t answered_us_ = 0;
   uint64_t recovering_since_us_ = 0;
 };

@@ -64,6 +64,10 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
   if (now_us < suspended_until_us_) {
     return Status::kSuspended;
   }
+  if (program_.is_given_back) {
+    give_back(outcome);
+    return Status::kGiveBack;
+  }
   while (outcomes_.size() < program_.steps.size()) {
     const Program::Step& step = program_.steps[outcomes_.size()];
     Operation operation = step.operation;

@@ -27,10 +27,16 @@ struct Program {
   };
   std::vector<Step> steps;
   bool rolls_back = false;
+  ProcedurePosition position = {};
+  bool is_given_back = false;  // As a script is whose text the leader lacks.
 };
 
 /// The outcomes of the steps that ran. The program's outcome is `applied` if it committed.
 [[nodiscard]] std::vector<Outcome> step_outcomes(const Outcome& outcome);
+/// Returns true if the program must be sent again.
+[[nodiscard]] inline bool was_given_back(const Outcome& outcome) {
+  return outcome.code == OutcomeCode::kOk && !outcome.has_value;
+}
 /// The number that a read returned.
 [[nodiscard]] std::optional<int64_t> number_read(const Outcome& read);
 
@@ -41,6 +47,8 @@ class ProgramRun final : public Procedure {
 
   std::span<const KeyRef> declared_keys() const override { return declared_; }
   Status resume(ProcedureKeys& keys, Outcome* outcome) override;
+  ProcedurePosition position() const override { return program_.position; }
+  void give_back(Outcome* outcome) override { *outcome = Outcome(); }
 
  private:
   KeyRef full_key(const KeyRef& name) const;

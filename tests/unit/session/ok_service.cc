@@ -118,7 +118,14 @@ void OkService::run_queue() {
     }
     Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : execute(next.operation);
     if (next.procedure != nullptr) {
-      const Procedure::Status status = next.procedure->resume(*next.keys, &outcome);
+      Procedure::Status status = Procedure::Status::kGiveBack;
+      if (completed_.may_start(next.procedure->position())) {
+        status = next.procedure->resume(*next.keys, &outcome);
+      } else {
+        next.procedure->give_back(&outcome);
+      }
+      completed_.set(next.procedure->position(), status == Procedure::Status::kCommit ||
+                                                     status == Procedure::Status::kRollback);
       if (status == Procedure::Status::kSuspended) {
         return;
       }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <list>
+#include "replication/core/completed_procedures.h"
 #include "replication/ports/procedure.h"
 #include "replication/types/execution/staged_key.h"
 #include "server/session/service/node_service.h"
@@ -136,6 +137,7 @@ class OkService final : public session::NodeService {
   bool stopped_ = false;
   std::shared_ptr<const membership::ClusterConfig> cluster_;
   std::vector<std::pair<std::string, std::string>> directives_;
+  core::CompletedProcedures completed_;
 };
 
 }  // namespace kindred

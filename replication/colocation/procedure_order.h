@@ -6,19 +6,21 @@
 #include <optional>
 #include <utility>
 
-namespace kindred::session {
+#include "replication/ports/procedure.h"
+
+namespace kindred::colocation {
 
 struct Footprint;
 
 /// Keeps a connection's pipelined commands in order while procedures (scripts, transactions and
-/// multi-key commands) are in flight. The replication layer orders only requests that are sent to
+/// multi-key commands) are in flight. A shard orders only requests that are sent to
 /// the same group. A later command could therefore overtake a procedure that uses several
 /// groups, or one that is rolled back and sent again. This class decides when later commands
 /// must wait (docs/design/transactions.md).
-class PipelineOrder {
+class ProcedureOrder {
  public:
-  /// The ordering state of one script, transaction or multi-key command in flight. It is stored in
-  /// the command's ReplySlot.
+  /// The ordering state of one script, transaction or multi-key command in flight. The caller keeps
+  /// it with the command.
   struct Entry {
     uint64_t id = 0;
     uint32_t bytes = 0;  // The memory that the request occupies, or 0 if this entry is unused.
@@ -32,7 +34,7 @@ class PipelineOrder {
     bool is_confined = false;
     /// Whether all later commands of the connection must wait for this request to finish.
     bool is_barrier = false;
-    /// Whether to wake the task once all earlier commands have been answered.
+    /// Whether the request is to continue once all earlier commands have been answered.
     bool awaits_head = false;
   };
 
@@ -46,10 +48,13 @@ class PipelineOrder {
   /// script, transaction or multi-key command in flight.
   bool admits(const Footprint& footprint) const;
 
-  /// Registers a request that admits() has allowed to start. Returns the id of the request in
-  /// flight that must run directly before it at the same leader, or 0 if there is none.
-  uint64_t add(const Entry& entry, const Footprint& footprint);
-  void make_barrier(Entry& entry) { barriers_ += std::exchange(entry.is_barrier, true) ? 0 : 1; }
+  /// Registers a request that admits() has allowed to start, and returns the position to send with
+  /// it. `follows_commands` says whether earlier commands other than procedures are unanswered.
+  ProcedurePosition add(const Entry& entry, const Footprint& footprint, bool follows_commands);
+  /// Prepares to continue a request that its leader has given back, or that has failed. Nothing new
+  /// starts until it ends. It may be sent again once all earlier commands have been answered, with
+  /// a new id and no predecessor.
+  void take_back(Entry& entry) { barriers_ += std::exchange(entry.is_barrier, true) ? 0 : 1; }
   /// Unregisters a finished request. Requests must be removed in the order in which they were
   /// added.
   void remove(Entry& entry);
@@ -77,4 +82,4 @@ class PipelineOrder {
   bool has_stale_routes_ = false;
 };
 
-}  // namespace kindred::session
+}  // namespace kindred::colocation

@@ -1,11 +1,11 @@
-#include "server/session/connection/pipeline_order.h"
+#include "replication/colocation/procedure_order.h"
 
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "server/session/transactions/footprint.h"
+#include "replication/colocation/footprint.h"
 
-namespace kindred::session {
+namespace kindred::colocation {
 
 namespace {
 
@@ -15,7 +15,7 @@ std::optional<uint16_t> local_partition_of(const Footprint& footprint) {
 
 }  // namespace
 
-bool PipelineOrder::admits(const Footprint& footprint) const {
+bool ProcedureOrder::admits(const Footprint& footprint) const {
   const uint16_t home = footprint.home_group;
   if (barriers_ != 0 || (unconfined_ != 0 && unconfined_home_ != home)) {
     return false;
@@ -28,7 +28,11 @@ bool PipelineOrder::admits(const Footprint& footprint) const {
   });
 }
 
-uint64_t PipelineOrder::add(const Entry& entry, const Footprint& footprint) {
+ProcedurePosition ProcedureOrder::add(const Entry& entry, const Footprint& footprint,
+                                      bool follows_commands) {
+  KINDRED_ASSERT(entry.id != 0 && entry.bytes != 0, "A request has an id and takes memory.");
+  const auto has_other_home = [&](const auto& chain) { return chain.second.home != entry.home; };
+  const bool is_ordered = !follows_commands && std::ranges::none_of(chains_, has_other_home);
   bytes_ += entry.bytes;
   if (!entry.is_confined) {
     ++unconfined_;
@@ -39,10 +43,10 @@ uint64_t PipelineOrder::add(const Entry& entry, const Footprint& footprint) {
   for (const auto& used : footprint.groups) {
     chains_[used.first] = chain;
   }
-  return predecessor;
+  return {entry.id, predecessor, is_ordered};
 }
 
-void PipelineOrder::remove(Entry& entry) {
+void ProcedureOrder::remove(Entry& entry) {
   KINDRED_ASSERT(entry.bytes != 0 && entry.bytes <= bytes_,
                  "Only a request that was added can be removed.");
   bytes_ -= entry.bytes;
@@ -57,4 +61,4 @@ void PipelineOrder::remove(Entry& entry) {
   entry = {};
 }
 
-}  // namespace kindred::session
+}  // namespace kindred::colocation
