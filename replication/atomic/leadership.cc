@@ -564,6 +564,11 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
   }
   for_each_log(key.partition,
                [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
+  if (ack->term == 0 && !groups_.log(groups_.group_of(key.partition)).sources.empty()) {
+    // Term 0 would mean that no leader needs the write, but a source's leader may still log the
+    // key.
+    ack->term = ~Term{0};
+  }
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {

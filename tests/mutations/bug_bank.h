@@ -188,6 +188,7 @@
   X(pop_ignores_earlier_keys, "a pop from several keys skips one that has just been filled")       \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
   X(put_not_confirmed, "an atomic command misses its own connection's DPUT")                       \
+  X(set_precedes_first_election, "a SET on a transferred key needs no leader if none was elected") \
   X(set_without_leader, "a SET is acknowledged without the leader")                                \
   X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
   X(set_acked_by_new_leader, "a leader confirms a SET before its first commit")                    \

@@ -246,7 +246,7 @@ TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
   // Only the first read's request is slow. Meanwhile, another client writes data and then a flag.
   delay([this](const Message& message) {
     const auto* fetch = std::get_if<Fetch>(&message);
-    return fetch != nullptr && fetch->key.hash == keys_[0].hash;
+    return fetch != nullptr && fetch->key.hash == get().key.hash;
   });
   const ClientToken flag = submit(2, get(), /*connection=*/1);
   const ClientToken data = submit(2, get(kOther), /*connection=*/1);
@@ -279,7 +279,7 @@ TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
   };
   const types::ElementRequest pop{.what = What::kPop, .type = kTypeList, .integer = 1};
   types::ElementRequest pop_second = pop;
-  pop_second.priority_keys = {keys_[0]};
+  pop_second.priority_keys = {get().key};
   for (const size_t key : {size_t{0}, kOther}) {
     change(key, {.what = What::kPush, .type = kTypeList, .arguments = {"job"}});
   }

@@ -261,7 +261,7 @@ TEST_F(LargeWrites, DelayOnlyTheirOwnKey) {
   const ClientToken same_key = submit(3, modify(Modification::kAppend, "c"));
   EXPECT_EQ(run(3, increment(kOther)).integer, 1);
   EXPECT_FALSE(is_answered(large));
-  EXPECT_EQ(read(3), "");
+  EXPECT_EQ(read(3), "nil");
   EXPECT_EQ(await(same_key).integer, 1001);
   pass_ms(1000);
   for (NodeId node = 1; node <= 3; ++node) {
@@ -308,7 +308,7 @@ TEST_F(LargeWrites, SurviveARestartOfAllReplicasAtAnyPoint) {
     configure(config);
     const bool is_acknowledged = await(large).code == OutcomeCode::kOk;
     const std::string found = read(4);
-    EXPECT_TRUE(found == value_ || (found.empty() && !is_acknowledged)) << hops;
+    EXPECT_TRUE(found == value_ || (found == "nil" && !is_acknowledged)) << hops;
     pass_ms(5000);
   }
 }

@@ -127,7 +127,11 @@ bool Oracle::is_visible_at(const Write& write, uint32_t site) const {
 }
 
 /// Returns true if `earlier` had been acknowledged, and was visible to `later`, when `later` began.
+/// DPUT and DDEL do not wait for the leader, so another connection's atomic command may miss them.
 bool Oracle::precedes(const Write& earlier, const Write& later) const {
+  if (earlier.is_put() && later.kind == OpKind::kModify) {
+    return false;
+  }
   return earlier.acked_us < later.invoked_us && is_visible_at(earlier, later.site);
 }
 

@@ -163,6 +163,12 @@ std::string describe(const StepMail& mail) {
 
 std::string describe(const LogEntry& entry) {
   std::string line = field("entry", entry.position) + effects_text(entry.effects);
+  if (const Fragment& fragment = entry.fragment; fragment.is_in_run()) {
+    line += !fragment.has_more ? " {last fragment}"
+                               : " {fragment " + std::to_string(fragment.offset) + "+" +
+                                     std::to_string(fragment.bytes.size()) + " of " +
+                                     std::to_string(fragment.record_bytes) + "}";
+  }
   for (const PrepareRecord& record : entry.prepared) {
     line +=
         " {prepared" + transaction_text(record.transaction) + effects_text(record.effects) + "}";

@@ -506,8 +506,8 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   // A refused entry is noted too, because the replica may have another actor when it tries again.
   const SharedEntry entry = logged ? logged->entry : nullptr;
   SeenWritesByKey effects =
-      entry ? note_entry(shard_.partitions().in_layer(key.partition,
-                                                      static_cast<uint32_t>(key.hash >> 32)),
+      entry ? note_entry(shard_.cluster().partitions().in_layer(
+                             key.partition, static_cast<uint32_t>(key.hash >> 32)),
                          *entry)
             : SeenWritesByKey();
   if (!cluster_.is_healing() &&
@@ -801,7 +801,9 @@ SeenWrites ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is
   if (seen_writes == nullptr && cluster_.plan().keys[key] != KeyClass::kMigrated) {
     State state;
     if (!decode(effect.key.ref(), effect.record.bytes(), &state)) {
-      cluster_.oracle().fail("a log entry holds an effect that cannot be decoded");
+      cluster_.oracle().fail("a log entry holds an effect of " +
+                             std::to_string(effect.record.size()) +
+                             " bytes that cannot be decoded");
     }
     if (!effect.through.is_zero()) {
       state.context.raise(effect.through.actor, effect.through.stamp);
@@ -818,11 +820,12 @@ SeenWrites ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is
 }
 
 /// Returns the records of the run of fragments that ends at `last`. Only its leader has them all.
-std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogIndex last) {
+std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogPosition last) {
   std::deque<std::string> records;
   std::string record;
-  for (LogIndex index = last; fragments_[{group, index}].continues;) {
-    const Fragment& fragment = fragments_[{group, --index}];
+  while (fragments_[{group, last}].continues) {
+    --last.index;
+    const Fragment& fragment = fragments_[{group, last}];
     record.insert(0, fragment.bytes.bytes());
     if (fragment.offset == 0 && fragment.bytes.size() != 0) {
       records.push_front(std::exchange(record, {}));
@@ -834,9 +837,11 @@ std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogIndex last)
 ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry& entry) {
   std::deque<std::string> records;
   if (entry.fragment.is_in_run()) {
-    fragments_[{group, entry.position.index}] = entry.fragment;
+    if (fragments_.insert_or_assign({group, entry.position}, entry.fragment).second) {
+      cluster_.note_pause(cluster_.plan().atomic_latency_us_max());  // Each fragment is a commit.
+    }
     if (!entry.fragment.has_more) {
-      records = join_fragments(group, entry.position.index);
+      records = join_fragments(group, entry.position);
     }
   }
   SeenWritesByKey all;

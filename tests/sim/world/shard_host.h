@@ -141,7 +141,7 @@ class ShardHost final : public ShardPorts {
   OracleMetadata metadata_of(NodeId to, const Message& message);
   SeenWrites note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared);
   SeenWritesByKey note_entry(uint16_t group, const LogEntry& entry);
-  std::deque<std::string> join_fragments(uint16_t group, LogIndex last);
+  std::deque<std::string> join_fragments(uint16_t group, LogPosition last);
   void note_entries(const Message& message);
   void trace(const std::string& text);
   uint32_t write_of(uint64_t id);
@@ -193,8 +193,8 @@ class ShardHost final : public ShardPorts {
   SeenWritesByKey range_metadata_;  // The writes that accompany the reply being received.
   /// The key of each incoming fetch, by requester and id.
   std::map<std::pair<NodeId, uint64_t>, uint32_t> fetched_;
-  /// The fragments that this node has stored or sent, by group and index.
-  std::map<std::pair<uint16_t, LogIndex>, Fragment> fragments_;
+  /// The fragments that this node has stored or sent, by group and position.
+  std::map<std::pair<uint16_t, LogPosition>, Fragment> fragments_;
 };
 
 }  // namespace kindred::sim
