@@ -525,7 +525,7 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_databases(writer, cluster);
   visit_site_fields(cluster, SiteFieldWriter{writer});
   write_settings(writer, cluster);
-  writer.u64(cluster.last_swap);
+  writer.u64(cluster.barrier);
   write_log_groups(writer, cluster.log_groups);
   writer.u64(hash64(*out));
 }
@@ -549,7 +549,7 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   read_fields(reader, cluster);
   if (version != kClusterFormatWithoutSettings) {
     read_settings(reader, cluster);
-    cluster->last_swap = reader.remaining() != 0 ? reader.u64() : 0;
+    cluster->barrier = reader.remaining() != 0 ? reader.u64() : 0;
   }
   if (version == kNodeFileVersion) {
     read_log_groups(reader, &cluster->log_groups);

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "replication/atomic/log/log_replica.h"
+#include "replication/atomic/log/majority.h"
 
 namespace kindred::atomic {
 
@@ -491,6 +492,28 @@ void Leadership::expire_histories(Now now) {
       replica->log().history().expire(now);
     }
   }
+}
+
+std::optional<Stamp> Leadership::highest_stamp(std::span<const NodeId> absent, Now now) {
+  const auto is_absent = [&](NodeId node) { return std::ranges::count(absent, node) != 0; };
+  const auto support = [&](NodeId node) { return support_of(!is_absent(node)); };
+  Stamp highest = core_.clock.highest();
+  bool is_settled = true;
+  for (uint32_t number = 0; number < core_.replicas.size(); ++number) {
+    const auto group = static_cast<uint16_t>(number);
+    const LogReplica* replica = find(group);
+    if (replica != nullptr) {
+      highest = std::max(highest, replica->log().entries().highest_stamp());
+    }
+    // A group without a majority holds none of the affected databases (DatabaseChange).
+    if (holds(group) && std::ranges::any_of(core_.topology.holders(group), is_absent) &&
+        Majority(core_, group).is_met(support) &&
+        (replica == nullptr || replica->log().promise().term == 0 || !replica->is_settled())) {
+      locator_.verify(group, now);
+      is_settled = false;
+    }
+  }
+  return is_settled ? std::optional(highest) : std::nullopt;
 }
 
 bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {

@@ -69,7 +69,8 @@ class Leadership final : public core::GroupLogs {
   /// Returns true if a pending request or log entry may still write a key that `matches` accepts.
   bool may_write(const std::function<bool(const KeyRef&)>& matches) const;
 
-  /// The next three methods implement the methods of the same names in Shard.
+  /// The next four methods implement the methods of the same names in Shard.
+  std::optional<Stamp> highest_stamp(std::span<const NodeId> absent, Now now);
   bool pause_procedures(const std::vector<NodeId>& nodes);
   bool settle_logs();
   bool resume_procedures();

@@ -205,8 +205,9 @@ struct ClusterConfig {
   /// The peer protocol version that all members support.
   ProtocolVersion protocol_version = kSupportedProtocols.newest;
   std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
-  /// The random id of the last SWAPDB, or 0. It makes the proposals of two equal commands differ.
-  uint64_t last_swap = 0;
+  /// The member that has stopped all log groups for a flush or SWAPDB, or 0. See
+  /// docs/design/databases.md.
+  NodeId barrier = 0;
   LogGroups log_groups = {};
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 

@@ -169,17 +169,11 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
   } else if constexpr (kIsOneOf<Message, ProgressReport>) {
     moves_.receive(message, now);
   } else if constexpr (kIsOneOf<Message, StampQuery>) {
-    flusher_.receive(from, message);
-  } else if constexpr (kIsOneOf<Message, StampAnswer>) {
-    flusher_.receive(message, now);
-  } else if constexpr (kIsOneOf<Message, Flush>) {
-    if (self_.config().flush_stamp < message.flush_stamp) {
-      sync_.request_config(from, now);
-    }
+    sync_.request_if_newer(from, message.config, now);
     flusher_.receive(from, message);
   } else {
-    static_assert(kIsOneOf<Message, FlushAck>);
-    flusher_.receive(message);
+    static_assert(kIsOneOf<Message, StampAnswer>);
+    flusher_.receive(message, now);
   }
 }
 
@@ -449,7 +443,7 @@ void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime 
   proposer_.schedule(moves_.needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever);
   const bool is_own = proposer_.config_installed(now);
   changes_.queue().config_installed(self_.config().epoch, is_own);
-  flusher_.config_installed();
+  flusher_.config_installed(now);
   SwimEffects effects;
   for (const MemberView& member : liveness_.views()) {
     if (before == nullptr) {
@@ -585,14 +579,13 @@ void Membership::refresh_self(ClusterConfig* next) const {
   }
 }
 
-void Membership::request_flush(FlushToken token, LocalTime now, DatabaseSet databases,
-                               bool has_local_quorums) {
+void Membership::request_flush(FlushToken token, LocalTime now, const DatabaseChange& change) {
   if (!is_running_member()) {
     ports_.flush_done(
         token, "LOADING this node is not a member of a cluster yet; run the command on a member");
     return;
   }
-  flusher_.begin(token, databases, has_local_quorums, now);
+  flusher_.begin(token, change, now);
 }
 
 void Membership::stamp_collected(StampToken token, Stamp highest, LocalTime now) {

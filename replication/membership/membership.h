@@ -92,10 +92,9 @@ class Membership {
   void clear_gossip() { liveness_.clear_gossip(); }
   /// Requests the cluster configuration from a member that has a newer one.
   void fetch_config_from(NodeId from, LocalTime now);
-  /// Starts a FLUSHALL or FLUSHDB. MembershipPorts::flush_done() reports the outcome, possibly
-  /// during this call. `has_local_quorums` is true if this node's default quorum scope is local.
-  void request_flush(FlushToken token, LocalTime now, DatabaseSet databases = kAllDatabases,
-                     bool has_local_quorums = false);
+  /// Starts a FLUSHALL, FLUSHDB or SWAPDB. MembershipPorts::flush_done() reports the outcome,
+  /// possibly during this call.
+  void request_flush(FlushToken token, LocalTime now, const DatabaseChange& change = {});
   /// Runs the timers that are due. Call it at next_deadline_us() or later. Extra calls are
   /// harmless.
   void tick(LocalTime now);

@@ -90,32 +90,20 @@ struct Gossip {
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 
-/// The first phase of FLUSHALL or FLUSHDB, which asks a member for its highest write timestamp.
+/// Asks a member for its highest write timestamp, in the course of a flush or SWAPDB. The member
+/// answers once all its shards use at least the version `config` of the cluster configuration.
 struct StampQuery {
   Sender sender;
-  uint64_t flush_id = 0;
+  uint64_t id = 0;
+  ConfigNumber config = {};
+  std::vector<NodeId> absent = {};  // See MembershipPorts::collect_stamp().
 };
 
 struct StampAnswer {
   Sender sender;
-  uint64_t flush_id = 0;
+  uint64_t query_id = 0;
   Stamp highest = 0;
   uint64_t cluster_ms = 0;
-};
-
-/// The second phase of FLUSHALL or FLUSHDB, which asks a member to reply once it has applied the
-/// committed flush.
-struct Flush {
-  Sender sender;
-  uint64_t flush_id = 0;
-  Stamp flush_stamp = 0;
-};
-
-/// Confirms that the sender has applied a FLUSHALL or FLUSHDB. Its shards now give new writes
-/// timestamps above that of the flush, so those writes are not deleted.
-struct FlushAck {
-  Sender sender;
-  uint64_t flush_id = 0;
 };
 
 /// Paxos, first phase: asks a voter to accept nothing below the ballot.
@@ -212,9 +200,9 @@ struct RestoreHello {
 };
 
 using MembershipMessage =
-    std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery, StampAnswer, Flush,
-                 FlushAck, Prepare, Prepared, Accept, Accepted, Refused, ProgressReport,
-                 JoinRequest, JoinReply, Goodbye, AddressUpdate, RestoreHello>;
+    std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery, StampAnswer, Prepare,
+                 Prepared, Accept, Accepted, Refused, ProgressReport, JoinRequest, JoinReply,
+                 Goodbye, AddressUpdate, RestoreHello>;
 
 struct MembershipMetrics {
   uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.

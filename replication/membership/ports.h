@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <vector>
 
 #include "replication/membership/cluster.h"
 #include "replication/membership/messages.h"
@@ -16,7 +17,9 @@ enum class LogLevel : uint8_t { kDebug, kNotice, kWarning };
 using PersistToken = uint64_t;
 /// Identifies a query that asks all local shards for their highest write timestamp.
 using StampToken = uint64_t;
-/// The caller's id for a flush request.
+/// The result of that query while a shard cannot tell yet. It exceeds every timestamp.
+inline constexpr Stamp kUnsettledStamp = ~Stamp{0};
+/// The caller's id for a flush or swap.
 using FlushToken = uint64_t;
 /// The caller's id for a ring change request.
 using ChangeToken = uint64_t;
@@ -45,10 +48,10 @@ class MembershipPorts {
   virtual void alive_changed(NodeId member, bool is_up) = 0;
   /// Reports the network's round-trip time to a member. It is 0 initially and on a LAN.
   virtual void distance_changed(NodeId member, uint64_t distance_us) = 0;
-  /// Queries all local shards for the highest timestamp that they have issued or seen, after they
-  /// have applied all installed configurations. The result goes to Membership::stamp_collected().
-  virtual void collect_stamp(StampToken token) = 0;
-  /// Completes a flush. `error` is empty on success, or the error reply without the '-'.
+  /// Calls Shard::highest_stamp() with `absent` on all local shards, after they have applied all
+  /// installed configurations. The highest result goes to Membership::stamp_collected().
+  virtual void collect_stamp(StampToken token, const std::vector<NodeId>& absent) = 0;
+  /// Completes a flush or swap. `error` is empty on success, or the error reply without the '-'.
   virtual void flush_done(FlushToken token, std::string_view error) = 0;
 
   /// Completes a ring change. On success, `error` is empty and `epoch` is the epoch that includes

@@ -67,7 +67,6 @@ struct PollQuery {
 
 namespace kill_result {
 inline constexpr const char* kKilled = "killed";
-inline constexpr const char* kUnkillable = "unkillable";
 inline constexpr const char* kOtherKind =
     "other";  // A script is running but the command was FUNCTION KILL, or the reverse.
 }  // namespace kill_result

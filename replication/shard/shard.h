@@ -317,9 +317,12 @@ class Shard {
   /// the shard handles its next event.
   const coordinator::Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
   size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
-  /// Returns the current value of the shard's hybrid logical clock. All later writes get higher
-  /// timestamps.
-  Stamp highest_stamp() const { return core_.clock.highest(); }
+  /// Returns the highest timestamp in the shard's hybrid logical clock and logs. The `absent` nodes
+  /// may hold uncommitted entries with higher ones, which only a new leader rules out. While one is
+  /// needed, this asks for its election and returns nullopt.
+  std::optional<Stamp> highest_stamp(std::span<const NodeId> absent, Now now) {
+    return leadership_.highest_stamp(absent, now);
+  }
 
  private:
   void receive_one(NodeId from, const ReplicateAck& message, Now now);

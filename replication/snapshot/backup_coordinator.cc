@@ -12,6 +12,17 @@ constexpr uint64_t kCaptureLeases = 5;
 
 }  // namespace
 
+bool is_partial(const membership::ClusterConfig& cluster, std::span<const NodeId> participants) {
+  const auto takes_part = [&](NodeId node) { return std::ranges::count(participants, node) != 0; };
+  for (PartitionIndex partition = 0; partition < cluster.ring.partition_count(); ++partition) {
+    const auto owners = cluster.ring.owners(partition);
+    if (2 * std::ranges::count_if(owners, takes_part) <= std::ssize(owners)) {
+      return true;
+    }
+  }
+  return false;
+}
+
 BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan,
                                      const core::QuorumDefaults& quorum, uint64_t now_ms)
     : ports_(ports), cluster_(ports.cluster_config()), quorum_(quorum), plan_(std::move(plan)) {

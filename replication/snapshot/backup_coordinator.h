@@ -9,6 +9,10 @@
 
 namespace kindred::snapshot {
 
+/// Returns true if `participants` are not a majority of some partition's replicas. The other
+/// replicas may then have acknowledged writes that the backup lacks.
+bool is_partial(const membership::ClusterConfig& cluster, std::span<const NodeId> participants);
+
 /// Leads the members that are up through the steps of one backup (docs/design/backups.md). Times
 /// are monotonic. This class is not thread-safe.
 class BackupCoordinator {

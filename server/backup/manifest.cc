@@ -40,6 +40,7 @@ bool stays_inside(const StoredFile& file) {
 std::string encode_manifest(const Manifest& manifest) {
   nlohmann::json json = manifest;
   json["format"] = kManifestFormat;
+  json["is_partial"] = manifest.is_partial;
   const std::string text =
       json.dump(1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
   return text + checksum_line(text);
@@ -54,6 +55,7 @@ bool decode_manifest(std::string_view text, Manifest* manifest) {
   try {
     const auto json = nlohmann::json::parse(body);
     json.get_to(*manifest);
+    manifest->is_partial = json.value("is_partial", false);  // Version 0.10 lacks it.
     return json.at("format") == kManifestFormat && is_hexadecimal(manifest->cluster) &&
            std::ranges::count(manifest->participants, manifest->node) == 1 &&
            std::ranges::all_of(manifest->files, stays_inside);

@@ -36,6 +36,7 @@ struct Manifest {
   Participant node = {};
   std::string engine = {};
   std::vector<StoredFile> files = {};
+  bool is_partial = false;  // The same in all parts. See snapshot::is_partial().
 
   friend bool operator==(const Manifest&, const Manifest&) = default;
 };

@@ -31,7 +31,9 @@ Verdict verify_and_describe(const std::string& path) {
     }
   }
   return {true,
-          std::to_string(bytes) + " bytes from " + nodes + " of cluster " + parts.front().cluster};
+          std::to_string(bytes) + " bytes from " + nodes + " of cluster " + parts.front().cluster +
+              (parts.front().is_partial ? "; it is partial, because a data centre was unreachable"
+                                        : "")};
 }
 
 bool verify_and_report(const std::string& path, std::ostream& out) {

@@ -55,11 +55,15 @@ ExitCode run_backup(NodeClient& node, Output& out, const std::string& name) {
     return out.fail(node.failure());
   }
   std::map<std::string, std::vector<std::string>> nodes_by_place;
+  bool is_partial = false;
   for (const Json& part : *parts) {
+    is_partial = is_partial || text_at(part, "result") == "partial";
     nodes_by_place[text_at(part, text_at(part, "directory").empty() ? "result" : "directory")]
         .push_back(text_at(part, "node"));
   }
-  out.paragraph("The backup is complete.");
+  out.paragraph(is_partial ? "The backup is partial. It lacks the writes that only the unreachable "
+                             "data centre holds."
+                           : "The backup is complete.");
   for (const auto& [place, nodes] : nodes_by_place) {
     out.paragraph(fmt::format("{}: {}", report::list_text(nodes), place), "  ");
   }

@@ -68,10 +68,12 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { node_.reporter.answer({requester(token), version, with_partitions}); });
   }
   void flush(ClientToken token, DatabaseSet databases) override {
-    on_main([=, this] { node_.membership.flush(requester(token), databases); });
+    on_main([=, this] { node_.membership.flush(requester(token), {.flushed = databases}); });
   }
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override {
-    on_main([=, this] { node_.keyspaces.swap_databases(requester(token), one, other); });
+    on_main([=, this] {
+      node_.membership.flush(requester(token), {.swapped = std::pair(one, other)});
+    });
   }
   void info(ClientToken token, std::vector<std::string> sections) override {
     on_main([=, this] { node_.status.report_info(requester(token), sections); });

@@ -51,9 +51,12 @@ bool reads_whole_store(const commands::CommandSpec& spec) {
          spec.id == commands::CommandId::kDbsize || spec.id == commands::CommandId::kRandomkey;
 }
 
+bool is_flush(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kFlushall || spec.id == commands::CommandId::kFlushdb;
+}
+
 bool changes_whole_store(const commands::CommandSpec& spec) {
-  return spec.id == commands::CommandId::kFlushall || spec.id == commands::CommandId::kFlushdb ||
-         spec.id == commands::CommandId::kSwapdb;
+  return is_flush(spec) || spec.id == commands::CommandId::kSwapdb;
 }
 
 bool computes_keys(const commands::CommandSpec& spec) {

@@ -11,7 +11,9 @@ namespace kindred::session {
 
 /// Returns true for SCAN, KEYS, DBSIZE and RANDOMKEY.
 bool reads_whole_store(const commands::CommandSpec& spec);
-/// Returns true for FLUSHALL, FLUSHDB and SWAPDB.
+/// Returns true for FLUSHALL and FLUSHDB.
+bool is_flush(const commands::CommandSpec& spec);
+/// Returns true for the flushes and SWAPDB.
 bool changes_whole_store(const commands::CommandSpec& spec);
 /// Returns whether the command may access keys other than those its arguments name in the selected
 /// database. Examples are SORT with a BY pattern and MOVE.

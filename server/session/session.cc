@@ -530,7 +530,7 @@ bool Session::run_transaction() {
   return true;
 }
 
-/// Starts the next atomic part of a transaction that a command such as FLUSHDB has split. The task
+/// Starts the next atomic part of a transaction that a command such as AUTH has split. The task
 /// needs a reply slot to receive the leader's response, but it only stores the results in the MULTI
 /// queue, so its own reply is suppressed.
 void Session::start_segment() {

@@ -75,7 +75,7 @@ class Watched:
         """Runs a transaction. Returns None if a command affects the whole store or is rejected when
         queued.
         """
-        if any(words[0] in (b"FLUSHALL", b"KEYS", b"DBSIZE", b"SCAN", b"RANDOMKEY") for words in queue):
+        if any(words[0] in (b"FLUSHALL", b"SWAPDB", b"KEYS", b"DBSIZE", b"SCAN", b"RANDOMKEY") for words in queue):
             return None
         *queued, (kind, replies) = self._server.ask([[b"WATCH", b"watched"], [b"MULTI"], *queue, [b"EXEC"]])
         if any(one[0] == b"-" for one in queued):

@@ -19,6 +19,7 @@ DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeo
 GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "backup.md"
 TRANSFER = "redis.call('DECRBY', KEYS[1], ARGV[1]) redis.call('INCRBY', KEYS[2], ARGV[1])"
 BANKS = ([f"spread:{number}" for number in range(40)], [f"{{together}}:{number}" for number in range(40)])
+EQUAL = [f"equal:{number}" for number in range(8)]
 
 
 def client_of(node):
@@ -59,6 +60,7 @@ def transfer_until(stop, node, number, counts):
         amount = generator.randrange(1, 10**9)
         client.eval(TRANSFER, 2, source, target, amount)
         client.pipeline().decrby(source, amount).incrby(target, amount).incr(f"{{together}}:done:{number}").execute()
+        client.mset(dict.fromkeys(EQUAL, amount))
         counts[number] += 1
 
 
@@ -91,6 +93,7 @@ class BackupTakingTest(unittest.TestCase):
         client = client_of(node)
         for accounts in BANKS:
             self.assertEqual(sum(int(balance or 0) for balance in client.mget(accounts)), 0)
+        self.assertEqual(len(set(client.mget(EQUAL))), 1, "part of an MSET")
         for number, count in enumerate(acknowledged):
             self.assertGreaterEqual(int(client.get(f"{{together}}:done:{number}")), count)
 

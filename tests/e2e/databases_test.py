@@ -4,8 +4,86 @@ import concurrent.futures
 import unittest
 
 import redis
+from harness.clients import connect, race, repeat_during
 from harness.cluster import Cluster
 from harness.wait import wait_until
+
+
+class BarrierTests:
+    """No flush or swap divides a transaction."""
+
+    KEYS = [f"counter:{number}" for number in range(4)]
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(3, {**cls.DIRECTIVES, "request-timeout-ms": 10000}))
+
+    def setUp(self):
+        self.clients = [connect(node) for node in self.cluster.nodes]
+        self.client = self.clients[0]
+        self.client.flushall()
+
+    def assert_scripts_stay_whole(self, change):
+        """Each script increments all keys, so they remain equal."""
+        script = "local n = {} for i, key in ipairs(KEYS) do n[i] = redis.call('INCRBY', key, ARGV[1] or 1) end return n"
+        ended = []
+
+        def count(client):
+            while not ended:
+                counts = client.eval(script, len(self.KEYS), *self.KEYS)
+                self.assertEqual(len(set(counts)), 1, counts)
+
+        def change_repeatedly():
+            try:
+                for number in range(9):
+                    client = self.clients[number % 3]
+                    client.eval(script, len(self.KEYS), *self.KEYS, 10**6)
+                    change(client)
+                    self.assertLess(int(client.get(self.KEYS[0]) or 0), 10**6, "an old count has survived")
+            finally:
+                ended.append(True)
+
+        race(change_repeatedly, *(lambda client=client: count(client) for client in self.clients * 2))
+
+    def test_flushall_beside_scripts(self):
+        self.assert_scripts_stay_whole(lambda client: client.flushall())
+
+    def test_swapdb_beside_scripts(self):
+        other = connect(self.cluster.nodes[0], db=1)
+        self.assert_scripts_stay_whole(lambda client: (other.flushdb(), client.swapdb(0, 1)))
+
+    def test_a_transaction_that_flushes_beside_scripts(self):
+        self.assert_scripts_stay_whole(lambda client: client.pipeline().flushdb().set("fixture", 1).execute())
+
+    def test_nobody_sees_the_flush_of_a_transaction_without_its_writes(self):
+        other = connect(self.cluster.nodes[1], db=3)
+
+        def reload():
+            for number in range(5):
+                other.hset("stale", "field", 1)
+                self.assertEqual(self.client.pipeline().set("early", 1).flushall().mset(dict.fromkeys(self.KEYS, number))
+                                 .dbsize().execute(), [True, True, True, len(self.KEYS)])
+                self.assertFalse(other.exists("stale"))
+
+        self.client.mset(dict.fromkeys(self.KEYS, 0))
+        for values in repeat_during(reload, lambda: self.clients[2].pipeline().mget(self.KEYS).execute()[0]):
+            self.assertIn(values, [[str(number)] * len(self.KEYS) for number in range(5)])
+
+    def test_what_cannot_be_atomic_is_refused(self):
+        for command in ("'FLUSHDB'", "'FLUSHALL'", "'SWAPDB', 0, 1"):
+            with self.assertRaisesRegex(redis.ResponseError, "a script cannot run .* nothing was applied"):
+                self.client.eval(f"redis.call('SET', 'k', 1) redis.pcall({command})", 0)
+        with self.assertRaisesRegex(redis.ResponseError, "SWAPDB cannot run atomically"):
+            self.client.pipeline().set("k", 1).swapdb(0, 1).execute()
+        self.assertEqual(self.client.pipeline().swapdb(2, 3).dbsize().execute(), [True, 0])
+
+
+class BarrierInOneGroup(BarrierTests, unittest.TestCase):
+    DIRECTIVES = {}
+
+
+class BarrierAcrossGroups(BarrierTests, unittest.TestCase):
+    DIRECTIVES = {"workers": 2, "log-groups": 4}
 
 
 class DatabasesTest(unittest.TestCase):

@@ -166,7 +166,8 @@ class DatacenterRingTest(unittest.TestCase):
         wait_until(lambda: is_ready(admin_port), TIMEOUT_S, "the isolated node is ready")
         command(east, "SET local kept")
 
-        command(east, "RING BACKUP outage")
+        self.assertIn("partial", str(command(east, "RING BACKUP outage")))
+        self.assertIn("it is partial", str(self.ctl(east, "verify", f"{backups}/outage")))
         target = self.start(Cluster(1, SMALL)).nodes[0]
         self.ctl(target, "restore", f"{backups}/outage")
         self.assertEqual(increment_all(target), {2})

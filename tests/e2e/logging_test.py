@@ -65,14 +65,11 @@ class LoggingTest(unittest.TestCase):
             with contextlib.suppress(redis.ResponseError):  # A refused attempt is logged too.
                 client.execute_command(*command.split())
         client.pipeline().set("a", 1).flushdb().set("b", 1).script_flush().execute()
-        client.eval("redis.call('set', 'a', 1) redis.call('flushall') redis.call('swapdb', 2, 3)", 0)
-        client.pipeline().set("a", 1).eval("redis.call('flushdb')", 0).execute()
         client.config_set("requirepass", "hunter2")
         client.execute_command("ACL", "SETUSER", "bob", ">hunter2")
         client.shutdown()
         node.wait_for_exit()
-        expected += ["FLUSHDB", "SCRIPT FLUSH", "FLUSHALL", "SWAPDB 2 3", "FLUSHDB",
-                     "CONFIG SET requirepass (redacted)", "ACL SETUSER bob (redacted)", "SHUTDOWN"]
+        expected += ["FLUSHDB", "SCRIPT FLUSH", "CONFIG SET requirepass (redacted)", "ACL SETUSER bob (redacted)", "SHUTDOWN"]
         audited = [entry for entry in entries(node) if "command" in entry]
         self.assertEqual([entry["command"] for entry in audited], expected)
         self.assertEqual({(entry["user"], entry["address"]) for entry in audited}, {("alice", address)})

@@ -72,10 +72,6 @@ class NewerCommandsTest(unittest.TestCase):
         self.assertEqual(self.ask("DIGEST split", f"SET split 1 IFDEQ {digest}", "GET split"), [digest, "OK", "1"])
         self.assertEqual(self.client.execute_command("DELIFEQ", "other", value + "y"), 1)
 
-    def test_a_script_that_is_not_atomic_can_compare(self):
-        script = "redis.call('FLUSHDB') return redis.call('SET', 'k', 1, 'IFNE', 0)"
-        self.assertEqual(self.client.eval(script, 0), "OK")
-
     def test_comparisons_need_a_majority(self):
         with Cluster(3, {"request-timeout-ms": 500, "storage-engine": "memory"}) as cluster:
             for node in cluster.nodes[1:]:

@@ -84,10 +84,10 @@ class WholeStoreTest(unittest.TestCase):
         for port in self.enterContext(Cluster(3, DIRECTIVES)).ports:
             client = self.enterContext(redis.Redis(port=port))
             for script, reply in (
-                    ("call('SET', KEYS[1], 5) call('FLUSHDB') return call('INCR', KEYS[1])", 1),
+                    ("call('SET', KEYS[1], 1) return call('DBSIZE')", 1),
                     ("call('RENAME', KEYS[1], KEYS[2]) return call('KEYS', '*')", [b"{t}b"]),
                     ("call('RENAME', KEYS[2], KEYS[1]) return call('SCAN', 0)", [b"0", [b"{t}a"]]),
                     ("return {call('INCR', KEYS[1]), call('RANDOMKEY')}", [2, b"{t}a"]),
-                    ("call('FLUSHALL') return call('EXISTS', KEYS[1])", 0)):
+                    ("call('DEL', KEYS[1]) return call('DBSIZE')", 0)):
                 self.assertEqual(client.eval("local call = redis.call " + script, 2, "{t}a", "{t}b"), reply, script)
             self.assertEqual(client.info("stats")["whole_store_not_isolated"], 5)

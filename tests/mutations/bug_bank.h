@@ -43,7 +43,10 @@
   X(newest_hyperloglog_counts, "concurrent HyperLogLog versions are not merged")                   \
   X(flush_wraps_at_sixteen, "FLUSHDB also empties every sixteenth database")                       \
   X(flush_misses_a_quorum, "a flush succeeds although the nodes that are down are a quorum")       \
-  X(swaps_look_alike, "two simultaneous SWAPDBs are taken for one")                                \
+  X(flush_outlives_its_barrier, "a flush is committed although its barrier was lifted")            \
+  X(executed_behind_barrier, "a leader executes requests behind a flush's barrier")                \
+  X(flush_ignores_logs, "a flush's timestamp does not cover unapplied log entries")                \
+  X(flush_without_election, "a leader that missed a flush can still commit its entries")           \
   X(watch_misses_undone_change, "WATCH misses an element that was added and removed")              \
   X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                          \
   X(old_location_visible, "a migrated key stays visible at its old location")                      \

@@ -108,7 +108,7 @@ TEST_F(Databases, TheConfigurationListsDatabasesOnlyIfTheyDiffer) {
   EXPECT_EQ(listed(), kDatabases);
   flush(kAllDatabases);
   EXPECT_EQ(listed(), 0U);
-  EXPECT_EQ(membership::DatabaseSwap(0, 3, 1)(&cluster_config), "");
+  membership::swap_databases(0, 3, &cluster_config);
   EXPECT_EQ(cluster_config.database_numbered(0), 3);
   ASSERT_EQ(membership::begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config),
             "");

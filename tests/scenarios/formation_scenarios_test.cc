@@ -176,7 +176,7 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   world_.inject(0, World::address(2), Prepare{world_.sender(2), next, ballot});
   world_.inject(0, World::address(2), Accept{world_.sender(2), next, ballot, later});
   world_.inject(0, World::address(2), ProgressReport{world_.sender(2), {99, {}, false}});
-  world_.inject(0, World::address(2), Flush{world_.sender(2), 1, ~Stamp{0} >> 1});
+  world_.inject(0, World::address(2), StampQuery{world_.sender(2), 1, next});
   world_.run_ms(2'000);
   EXPECT_GE(world_.machine(0).metrics().foreign_messages, refused + 6);
   EXPECT_TRUE(world_.has_logged(

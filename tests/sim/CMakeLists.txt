@@ -35,6 +35,8 @@ set_tests_properties(sim_busy_disks_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_transactions_test
   COMMAND kindred-sim --seeds 40 --seconds 10 --clients bank,serial,transactions,scripts,moves)
 set_tests_properties(sim_transactions_test PROPERTIES TIMEOUT 300)
+add_test(NAME sim_flushes_test COMMAND kindred-sim --seeds 40 --seconds 10 --clients flushes)
+set_tests_properties(sim_flushes_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_caches_test COMMAND kindred-sim --seeds 40 --seconds 10 --clients caches)
 set_tests_properties(sim_caches_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_sites_test COMMAND kindred-sim --seeds 40 --seconds 10 --sites)

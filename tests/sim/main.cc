@@ -118,6 +118,7 @@ constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
     {"tokens", Workload::Kind::kTokens},
     {"caches", Workload::Kind::kCaches},
     {"merges", Workload::Kind::kMerges},
+    {"flushes", Workload::Kind::kFlushes},
 };
 
 /// Selects the workloads in a comma-separated list. Returns false if a name is unknown.

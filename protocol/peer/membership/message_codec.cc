@@ -82,19 +82,12 @@ void visit_fields(auto& io, MaybeConst<membership::AddressUpdate> auto& update) 
 }
 
 void visit_fields(auto& io, MaybeConst<membership::StampQuery> auto& query) {
-  io(query.flush_id);
+  io(query.id, query.config);
+  io.list(query.absent, sizeof(NodeId), membership::kMembersMax);
 }
 
 void visit_fields(auto& io, MaybeConst<membership::StampAnswer> auto& answer) {
-  io(answer.flush_id, answer.highest, answer.cluster_ms);
-}
-
-void visit_fields(auto& io, MaybeConst<membership::Flush> auto& flush) {
-  io(flush.flush_id, flush.flush_stamp);
-}
-
-void visit_fields(auto& io, MaybeConst<membership::FlushAck> auto& ack) {
-  io(ack.flush_id);
+  io(answer.query_id, answer.highest, answer.cluster_ms);
 }
 
 void visit_fields(auto& io, MaybeConst<membership::Prepare> auto& prepare) {

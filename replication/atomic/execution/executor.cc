@@ -105,7 +105,8 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
     return reply(arrived, ExecuteReply::Status::kMissing);
   }
   if (message.step != nullptr) {
-    if (message.grouping == core.topology.log_groups().epoch) {
+    if (message.grouping == core.topology.log_groups().epoch &&
+        core.topology.cluster().barrier == 0) {
       participants_.admit(*message.step, now);
     }
     return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
@@ -219,9 +220,9 @@ bool Executor::try_execute(Request& request, Now now) {
       operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
   }
-  if (!term_.log.are_sources_released()) {
-    // A source may be waiting for a transaction in doubt. Refuse the request before it times out,
-    // so that its client knows that nothing was applied.
+  if (!term_.log.are_sources_released() || term_.core.topology.cluster().barrier != 0) {
+    // A source may be waiting for a transaction in doubt, and a barrier's owner may have failed.
+    // Refuse the request before it times out, so that its client knows that nothing was applied.
     return request.is_new &&
            now.mono_us > request.arrived_us + term_.context.request_timeout_us() / 2 &&
            complete(request, failure(OutcomeCode::kKeyInDoubt));

@@ -30,6 +30,20 @@ std::vector<SharedEntry> ReplicatedLog::entries_after(LogIndex index) const {
   return entries;
 }
 
+Stamp ReplicatedLog::highest_stamp() const {
+  Stamp highest = 0;
+  const auto raise = [&highest](const auto& logged) {
+    for (const KeyEffect& effect : logged.effects) {
+      highest = std::max({highest, effect.highest.stamp, effect.through.stamp});
+    }
+  };
+  for (const SharedEntry& entry : entries_) {
+    raise(*entry);
+    std::ranges::for_each(entry->prepared, raise);
+  }
+  return highest;
+}
+
 void ReplicatedLog::append(SharedEntry entry) {
   KINDRED_ASSERT(follows(*entry, last()), "A log has no gaps and its terms do not decrease.");
   bytes_ += entry->bytes();

@@ -32,6 +32,8 @@ class ReplicatedLog {
   /// Returns true if the term and index match an entry in the log or the last truncated entry.
   bool contains(const LogPosition& position) const;
   std::vector<SharedEntry> entries_after(LogIndex index) const;
+  /// Returns the highest timestamp that an entry writes or prepares, or 0.
+  Stamp highest_stamp() const;
 
   /// Appends an entry, which must directly follow last().
   void append(SharedEntry entry);

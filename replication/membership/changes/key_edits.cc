@@ -62,23 +62,16 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
   drop_needless_list(next);
 }
 
-std::string DatabaseSwap::operator()(ClusterConfig* next) {
-  if (next->last_swap == id_) {
-    return {};
-  }
-  // Unless this node has seen the outcome of its last proposal, a later swap may hide that it won.
-  if (tried_epoch_ != 0 && next->epoch - tried_epoch_ > 1 && next->last_swap != swap_before_) {
-    return "NOQUORUM SWAPDB ran at the same time as another one, and may have been applied; check "
-           "the databases before you retry";
-  }
-  tried_epoch_ = next->epoch;
-  swap_before_ = std::exchange(next->last_swap, id_);
+void swap_databases(uint8_t one, uint8_t other, ClusterConfig* next) {
   list_databases(next);
-  std::swap(next->databases[next->database_numbered(one_)].number,
-            next->databases[next->database_numbered(other_)].number);
+  std::swap(next->databases[next->database_numbered(one)].number,
+            next->databases[next->database_numbered(other)].number);
   drop_needless_list(next);
+}
+
+void set_barrier(NodeId owner, ClusterConfig* next) {
+  next->barrier = owner;
   renew_all_epochs(next);
-  return {};
 }
 
 std::string DatabaseChange::check_reach(const ClusterConfig& config,
@@ -87,7 +80,11 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
   const auto is_majority_missed = [&](std::span<const NodeId> nodes) {
     return std::ranges::count_if(nodes, is_missed) > std::ssize(nodes) / 2;
   };
-  const auto is_affected = [this](std::string_view pattern) {
+  const DatabaseSet databases = swapped
+                                    ? only_database(config.database_numbered(swapped->first)) |
+                                          only_database(config.database_numbered(swapped->second))
+                                    : flushed;
+  const auto is_affected = [&](std::string_view pattern) {
     return has_database(databases, database_of(pattern));
   };
   const bool may_be_local =
@@ -95,8 +92,11 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
         return keyspace.scope == QuorumScope::kLocal && is_affected(keyspace.pattern);
       });
   const auto sites = may_be_local ? datacenters_of(config.members) : std::vector<std::string>();
-  const auto can_serve_alone = [&](std::span<const NodeId> replicas) {
-    return is_majority_missed(replicas) || std::ranges::any_of(sites, [&](const std::string& site) {
+  const auto is_out_of_reach = [&](std::span<const NodeId> replicas) {
+    const bool is_half_missed =
+        !replicas.empty() && 2 * std::ranges::count_if(replicas, is_missed) >= std::ssize(replicas);
+    return (is_applied ? is_majority_missed(replicas) : is_half_missed) ||
+           std::ranges::any_of(sites, [&](const std::string& site) {
              return is_majority_missed(nodes_in(config, site, replicas));
            });
   };
@@ -106,8 +106,8 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
     const uint32_t layer = index / config.ring.slot_partitions();
     const Move* move = config.find_move(partition);
     is_cut_off = (layer == 0 || is_affected(config.layer_at(layer).pattern)) &&
-                 (can_serve_alone(config.ring.owners(partition)) ||
-                  (move != nullptr && can_serve_alone(move->new_replicas)));
+                 (is_out_of_reach(config.ring.owners(partition)) ||
+                  (move != nullptr && is_out_of_reach(move->new_replicas)));
   }
   if (!is_cut_off) {
     return {};
@@ -118,12 +118,13 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
       names.append(names.empty() ? "" : " ").append(member.name);
     }
   }
-  const std::string cause = "the members that are down (" + names + ") form a quorum for some keys";
+  const std::string down = "the members that are down (" + names + ") ";
   return is_applied
-             ? "NOQUORUM " + command + " was applied, but " + cause +
-                   " and may serve their old values until they reconnect"
-             : "NOREPLICAS " + command + " was refused and nothing was applied, because " + cause +
-                   " and could go on serving them; start or reconnect these members, or "
+             ? "NOQUORUM " + command() + " was applied, but " + down +
+                   "form a quorum for some keys and may serve their old values until they "
+                   "reconnect"
+             : "NOREPLICAS " + command() + " was refused and nothing was applied, because " + down +
+                   "leave some keys without a quorum; start or reconnect these members, or "
                    "remove them with RING REMOVE";
 }
 

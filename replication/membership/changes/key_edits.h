@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "replication/membership/cluster.h"
 
@@ -15,30 +17,23 @@ namespace kindred::membership {
 /// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 
-/// The edit of one SWAPDB, which exchanges the SELECT indexes of two databases. It is called again
-/// whenever another proposal seems to have won, and takes effect at most once.
-class DatabaseSwap {
- public:
-  /// `id` must be random.
-  DatabaseSwap(uint8_t one, uint8_t other, uint64_t id) : one_(one), other_(other), id_(id | 1) {}
-  [[nodiscard]] std::string operator()(ClusterConfig* next);
-
- private:
-  uint8_t one_;
-  uint8_t other_;
-  uint64_t id_;
-  uint64_t tried_epoch_ = 0;  // The epoch of the last proposal with this swap, or 0.
-  uint64_t swap_before_ = 0;  // The value of ClusterConfig::last_swap that it replaced.
-};
+/// Implements SWAPDB by exchanging the SELECT indexes of two databases. It needs a barrier.
+void swap_databases(uint8_t one, uint8_t other, ClusterConfig* next);
+/// Raises the barrier for `owner`, or lifts it if that is 0. Either ends the terms of all leaders.
+void set_barrier(NodeId owner, ClusterConfig* next);
 
 /// A flush or SWAPDB. It must reach so many members that the others cannot serve any of the keys.
 struct DatabaseChange {
-  std::string command;
-  DatabaseSet databases = kAllDatabases;
+  DatabaseSet flushed = kAllDatabases;                      // It is ignored in a swap.
+  std::optional<std::pair<uint8_t, uint8_t>> swapped = {};  // The SELECT indexes to exchange.
   bool has_local_quorums = false;  // Whether this node's default quorum scope is local.
 
-  /// Returns an error if the members outside `reached` are a majority of the replicas of a
-  /// partition or, with local quorums, of its replicas in one site. `is_applied` selects the text.
+  std::string command() const {
+    return swapped ? "SWAPDB" : flushed == kAllDatabases ? "FLUSHALL" : "FLUSHDB";
+  }
+  /// Returns an error unless `reached` includes a majority of the replicas of each partition and,
+  /// with local quorums, half of its replicas in each site. Once the change `is_applied`, half of
+  /// the replicas are enough.
   [[nodiscard]] std::string check_reach(const ClusterConfig& config,
                                         const std::set<NodeId>& reached, bool is_applied) const;
 };

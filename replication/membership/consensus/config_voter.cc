@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/membership/flush/flushes.h"
+#include "replication/membership/flush/flush_coordinator.h"
 
 namespace kindred::membership {
 
@@ -56,9 +56,10 @@ void ConfigVoter::receive(const Address& from, const Accept& accept, LocalTime n
   const ClusterConfig& config = *accept.cluster_config;
   // Reject a new FLUSHALL timestamp that lies far in the future. A correct proposer never sends
   // one, because it refuses to flush if the members' clocks differ that much.
-  const bool is_stamp_sound = config.flush_stamp == self_.config().flush_stamp ||
-                              stamp_unix_ms(config.flush_stamp) <=
-                                  clock_.setting().cluster_ms(now) + 2 * Flushes::kClockSkewMsMax;
+  const bool is_stamp_sound =
+      config.flush_stamp == self_.config().flush_stamp ||
+      stamp_unix_ms(config.flush_stamp) <=
+          clock_.setting().cluster_ms(now) + 2 * FlushCoordinator::kClockSkewMsMax;
   if (!may_follow(self_.config(), config) || !is_stamp_sound) {
     ++metrics_.rejected_messages;
     return;

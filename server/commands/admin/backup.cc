@@ -33,7 +33,9 @@ void render_backups(Call& call, session::RingMetrics& metrics) {
     reply.map(3);
     session::write_text_field(reply, "node", backup.node);
     session::write_text_field(reply, "result",
-                              backup.directory.empty() ? "skipped: the node is down" : "complete");
+                              backup.directory.empty() ? "skipped: the node is down"
+                              : backup.is_partial      ? "partial"
+                                                       : "complete");
     session::write_text_field(reply, "directory", backup.directory);
   }
 }

@@ -79,7 +79,7 @@ class ExecCall final : public session::ProcedureCall {
   bool returns_queue_;
 };
 
-/// Commands such as FLUSHDB split a MULTI queue into segments, each of which runs atomically. This
+/// Commands such as AUTH split a MULTI queue into segments, each of which runs atomically. This
 /// task runs a segment other than the first, and stores its replies in the queue. Part of EXEC's
 /// reply has already been written by then, so if the segment fails, each of its commands gets the
 /// error as its reply.
@@ -276,6 +276,12 @@ void run_exec(Call& call) {
     plan.obstacle = later.obstacle;
     plan.uses_whole_store |= later.uses_whole_store;
     start = later.end;
+  }
+  if (plan.obstacle != nullptr && plan.obstacle->id == CommandId::kSwapdb) {
+    return refuse_transaction(
+        call,
+        "EXECABORT Transaction discarded: SWAPDB cannot run atomically with "
+        "other commands on the data; send it separately, nothing was applied");
   }
   if (plan.obstacle != nullptr) {
     return refuse_transaction(call,

@@ -62,6 +62,9 @@ void run_flush(Call& call) {
     return call.error(error_text::kSyntax);
   }
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
+  if (call.session().internal().is_in_procedure) {
+    return list_flushed_keys(call, flushes_all);
+  }
   if (flushes_all) {
     call.session().write_history().clear();
   }

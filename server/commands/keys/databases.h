@@ -18,4 +18,8 @@ namespace kindred::commands {
 /// returns true. Commands such as SCAN and DBSIZE could otherwise see a key twice.
 [[nodiscard]] bool reject_during_migration(Call& call);
 
+/// Implements a flush inside a transaction. It lists the keys of the selected database, or of all
+/// databases, in the transaction's KeyAccess.
+void list_flushed_keys(Call& call, bool of_all_databases);
+
 }  // namespace kindred::commands

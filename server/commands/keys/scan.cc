@@ -14,7 +14,9 @@
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/keys/databases.h"
+#include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
+#include "server/session/transactions/key_access.h"
 #include "server/session/transactions/store_overlay.h"
 
 namespace kindred::commands {
@@ -33,8 +35,8 @@ enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 /// the keys and when to stop.
 class KeyScan : public session::Task {
  public:
-  KeyScan(uint64_t cursor, uint32_t count, TimeoutScope timeout)
-      : cursor_(cursor), count_(count), timeout_(timeout) {}
+  KeyScan(uint64_t cursor, uint32_t count, TimeoutScope timeout, bool of_all_databases = false)
+      : cursor_(cursor), count_(count), timeout_(timeout), of_all_databases_(of_all_databases) {}
 
   void start(Call& call) final {
     timeout_ms_ = call.hub().request_timeout_ms();
@@ -63,12 +65,13 @@ class KeyScan : public session::Task {
       overlay->correct_page(cursor_, &page);
     }
     cursor_ = page.cursor;
-    const DatabaseId database = call.database_id();
+    const DatabaseId selected = call.database_id();
     for (ScannedKey& key : page.keys) {
-      if (database_of(key.key) == database) {
+      if (const DatabaseId database = database_of(key.key);
+          of_all_databases_ || database == selected) {
         key.key.erase(0, key.key.size() - key_name(key.key).size());
         if ((!call.session().info().is_console || call.session().user().may_read_key(key.key)) &&
-            !take(key)) {
+            !take(database, key)) {
           ended_ = true;
           return call.error(resp::kGlobTooCostlyError);
         }
@@ -94,7 +97,7 @@ class KeyScan : public session::Task {
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
   /// Returns false if the key takes too long to match.
-  virtual bool take(ScannedKey& key) = 0;
+  virtual bool take(DatabaseId database, ScannedKey& key) = 0;
   /// Returns a prefix that all wanted keys have.
   virtual std::string key_prefix() const { return {}; }
   /// Returns the size of the keys that have been collected for the reply.
@@ -117,7 +120,7 @@ class KeyScan : public session::Task {
           .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
                                         skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
           .timeout_ms = page_timeout_ms(),
-          .within = full_pattern(call.database_id(), key_prefix() + "*")};
+          .within = of_all_databases_ ? "" : full_pattern(call.database_id(), key_prefix() + "*")};
       call.call_service([&](session::NodeService& service, ClientToken token) {
         service.submit_scan(token, request);
       });
@@ -141,6 +144,7 @@ class KeyScan : public session::Task {
   uint64_t cursor_;
   uint32_t count_;
   TimeoutScope timeout_;
+  bool of_all_databases_;
   uint32_t timeout_ms_ = 0;
   uint64_t sent_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
@@ -173,7 +177,7 @@ class FilteredScan : public KeyScan {
   }
 
  private:
-  bool take(ScannedKey& key) final {
+  bool take(DatabaseId, ScannedKey& key) final {
     if (filter_.matches_nothing || (filter_.type && key.type != *filter_.type)) {
       return true;
     }
@@ -229,6 +233,25 @@ class Keys final : public FilteredScan {
   }
 };
 
+class FlushScan final : public KeyScan {
+ public:
+  FlushScan(const session::InternalMode& mode, bool of_all_databases)
+      : KeyScan(0, kPageKeys, TimeoutScope::kForWaiting, of_all_databases),
+        keys_(*mode.owner->keys()) {}
+
+ private:
+  static constexpr uint32_t kPageKeys = 1000;
+
+  bool take(DatabaseId database, ScannedKey& key) override {
+    keys_.list_for_deletion(database, key.key);
+    return true;
+  }
+  bool wants_more() const override { return cursor() != 0; }
+  void finish(Call& call) override { call.reply().ok(); }
+
+  session::KeyAccess& keys_;
+};
+
 /// Scans from a random cursor, wrapping around if necessary, until it finds a key.
 class RandomKey final : public KeyScan {
  public:
@@ -238,7 +261,7 @@ class RandomKey final : public KeyScan {
  private:
   static constexpr uint32_t kPageKeys = 16;
 
-  bool take(ScannedKey& key) override {
+  bool take(DatabaseId, ScannedKey& key) override {
     keys_.push_back(std::move(key.key));
     return true;
   }
@@ -356,6 +379,10 @@ constexpr CommandSpec kScanCommands[] = {
 };
 
 }  // namespace
+
+void list_flushed_keys(Call& call, bool of_all_databases) {
+  call.start(std::make_unique<FlushScan>(call.session().internal(), of_all_databases));
+}
 
 std::span<const CommandSpec> scan_commands() {
   return kScanCommands;

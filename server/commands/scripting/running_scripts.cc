@@ -25,11 +25,6 @@ void kill_busy_scripts(Call& call, bool of_functions) {
     const notifications::Tally tally = notifications::unpack_tally(packed);
     if (tally.contains(notifications::kill_result::kKilled)) {
       later.reply().ok();
-    } else if (tally.contains(notifications::kill_result::kUnkillable)) {
-      later.error(
-          "UNKILLABLE Sorry the script already executed write commands against the dataset. You "
-          "can either wait the script termination or kill the server in a hard way using the "
-          "SHUTDOWN NOSAVE command.");
     } else if (tally.contains(notifications::kill_result::kOtherKind)) {
       later.error(session::busy_error(!of_functions));
     } else {

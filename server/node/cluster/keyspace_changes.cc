@@ -4,7 +4,6 @@
 #include <string>
 
 #include "replication/membership/changes/key_edits.h"
-#include "server/io/random_number.h"
 
 namespace kindred::node {
 namespace {
@@ -70,39 +69,6 @@ void KeyspaceChanges::change_keyspaces(worker::Requester requester,
       });
 }
 
-void KeyspaceChanges::swap_databases(worker::Requester requester, uint8_t one, uint8_t other) {
-  const auto committed = [=, this](std::string_view error, uint64_t epoch) {
-    if (!error.empty()) {
-      return context_.workers.reply_status(requester, error);
-    }
-    confirm_swap(requester, one, other, epoch,
-                 [this, requester] { context_.workers.reply_status(requester, ""); });
-  };
-  confirm_swap(requester, one, other, 0, [=, this] {
-    edit_cluster_config(membership::DatabaseSwap(one, other, io::random_number()), committed);
-  });
-}
-
-void KeyspaceChanges::confirm_swap(worker::Requester requester, uint8_t one, uint8_t other,
-                                   uint64_t epoch, const std::function<void()>& then) {
-  await_epoch(epoch, request_deadline_us(), [=, this](bool is_known) {
-    const auto cluster = cluster_config();
-    const membership::DatabaseChange change{"SWAPDB",
-                                            only_database(cluster->database_numbered(one)) |
-                                                only_database(cluster->database_numbered(other)),
-                                            context_.config->quorum_scope == QuorumScope::kLocal};
-    const std::vector<NodeId> live = views_.live_members().live;
-    std::string error = change.check_reach(*cluster, {live.begin(), live.end()}, epoch != 0);
-    if (!is_known) {
-      error = epoch != 0 ? "NOQUORUM SWAPDB was applied, but a live member did not confirm it in "
-                           "time; check RING MEMBERS, and do not repeat the command"
-                         : "NOREPLICAS SWAPDB needs an answer from all live members, nothing was "
-                           "applied; check RING MEMBERS and retry";
-    }
-    error.empty() ? then() : context_.workers.reply_status(requester, error);
-  });
-}
-
 void KeyspaceChanges::cluster_changed(const membership::ClusterConfig* before) {
   const bool is_first = before == nullptr;
   if (is_first) {
@@ -135,23 +101,20 @@ void KeyspaceChanges::tick_key_migration() {
 }
 
 void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& done) {
-  await_epoch(epoch, request_deadline_us(), [done](bool /*is_known*/) { done(); });
-}
-
-uint64_t KeyspaceChanges::request_deadline_us() const {
-  return io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000 +
-         membership::kRoundTripsPerRequest * membership_.state().farthest_us();
+  const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000 +
+                              membership::kRoundTripsPerRequest * membership_.state().farthest_us();
+  await_epoch(epoch, io::Loop::mono_us() + timeout_us, done);
 }
 
 void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
-                                  const std::function<void(bool is_known)>& done) {
+                                  const std::function<void()>& done) {
   const auto check = [this, epoch, deadline_us, done](notifications::Tally tally, bool) {
     // A query gives up on a slow member before the request timeout, so count the answers.
     const bool is_known =
         tally[notifications::worker_state::kBehind] == 0 &&
         tally[notifications::worker_state::kNodes] >= views_.live_members().live.size();
     if (is_known || io::Loop::mono_us() >= deadline_us) {
-      return done(is_known);
+      return done();
     }
     epoch_checks_.emplace_back(
         [this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });

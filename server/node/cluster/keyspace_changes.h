@@ -16,7 +16,7 @@
 
 namespace kindred::node {
 
-/// Implements KEYSPACE SET, KEYSPACE DEL and SWAPDB, which change the cluster configuration. It
+/// Implements KEYSPACE SET and KEYSPACE DEL, which change the cluster configuration. It
 /// also runs the key migration that is needed if a change assigns keys to different hash slots.
 class KeyspaceChanges final : private colocation::MigrationDriverPorts {
  public:
@@ -33,7 +33,6 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
   /// configuration.
   void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request);
-  void swap_databases(worker::Requester requester, uint8_t one, uint8_t other);
   /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
   /// the request timeout.
   void once_known(uint64_t epoch, const std::function<void()>& done);
@@ -43,13 +42,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
  private:
   void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
-  /// Calls `then` once all live members use version `epoch`, if they are enough for a SWAPDB of
-  /// these databases, and otherwise sends an error to the client. `epoch` is 0 before the swap.
-  void confirm_swap(worker::Requester requester, uint8_t one, uint8_t other, uint64_t epoch,
-                    const std::function<void()>& then);
-  uint64_t request_deadline_us() const;
-  void await_epoch(uint64_t epoch, uint64_t deadline_us,
-                   const std::function<void(bool is_known)>& done);
+  void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
   void repeat_epoch_checks();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it

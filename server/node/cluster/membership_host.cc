@@ -132,13 +132,13 @@ void MembershipHost::edit_cluster_config(membership::ChangeRequests::ConfigEdit 
   after_step();
 }
 
-void MembershipHost::flush(worker::Requester requester, DatabaseSet databases) {
+void MembershipHost::flush(worker::Requester requester, membership::DatabaseChange change) {
   const membership::FlushToken token =
       register_change([this, requester](std::string_view error, uint64_t) {
         context_.workers.reply_status(requester, error);
       });
-  membership_.request_flush(token, local_time(), databases,
-                            context_.config->quorum_scope == QuorumScope::kLocal);
+  change.has_local_quorums = context_.config->quorum_scope == QuorumScope::kLocal;
+  membership_.request_flush(token, local_time(), change);
   after_step();
 }
 
@@ -304,10 +304,15 @@ void MembershipHost::installed(std::shared_ptr<const membership::ClusterConfig> 
 // Finds the highest write timestamp on any worker and passes it to Membership. The query goes
 // through the workers' mailboxes, so each worker first installs any cluster configuration that was
 // sent to it earlier.
-void MembershipHost::collect_stamp(membership::StampToken token) {
+void MembershipHost::collect_stamp(membership::StampToken token,
+                                   const std::vector<NodeId>& absent) {
   context_.workers.gather<Stamp>(
-      [](worker::Worker& worker, const auto& answer) {
-        answer(worker.driver() != nullptr ? worker.driver()->shard().highest_stamp() : 0);
+      [absent](worker::Worker& worker, const auto& answer) {
+        const std::optional<Stamp> highest =
+            worker.driver() != nullptr
+                ? worker.driver()->shard().highest_stamp(absent, worker.state().refresh_now())
+                : std::optional<Stamp>(0);
+        answer(highest.value_or(membership::kUnsettledStamp));
       },
       [this, token](const std::vector<Stamp>& stamps) {
         membership_.stamp_collected(token, std::ranges::max(stamps), local_time());

@@ -67,8 +67,8 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void change_ring(const session::RingRequest& request, ChangeDone done);
   /// Proposes a change to the cluster configuration.
   void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
-  /// Implements FLUSHALL and FLUSHDB.
-  void flush(worker::Requester requester, DatabaseSet databases);
+  /// Implements FLUSHALL, FLUSHDB and SWAPDB.
+  void flush(worker::Requester requester, membership::DatabaseChange change);
   void clear_gossip(worker::Requester requester);
 
   void replicas_changed() override;
@@ -93,7 +93,7 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster) override {
     channel_.set_cluster(std::move(cluster), channel_.self_id());
   }
-  void collect_stamp(membership::StampToken token) override;
+  void collect_stamp(membership::StampToken token, const std::vector<NodeId>& absent) override;
   void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
   void flush_done(membership::FlushToken token, std::string_view error) override {
     change_done(token, error, 0);

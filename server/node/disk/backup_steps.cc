@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "replication/snapshot/backup_coordinator.h"
 #include "server/backup/part_writer.h"
 #include "server/backup/retention.h"
 #include "server/node/disk/backup_files.h"
@@ -64,7 +65,8 @@ std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& pl
                             .time_ms = plan.time_ms,
                             .is_automatic = plan.is_automatic,
                             .node = named(channel_.self_id()),
-                            .engine = storage_.engine_name()};
+                            .engine = storage_.engine_name(),
+                            .is_partial = snapshot::is_partial(*cluster, plan.participants)};
   std::ranges::transform(plan.participants, std::back_inserter(manifest.participants), named);
 
   using Layout = backup::PartWriter::Layout;
@@ -163,7 +165,8 @@ void BackupSteps::confirm(const snapshot::Plan& plan, const Done& done) {
       return backup::apply_retention(job->writer.root(), job->writer.manifest(), keep, members);
     });
     last_added_bytes_ = job->writer.added_bytes();
-    context_.log.notice("Backup '" + job->writer.path().string() + "' is complete: added " +
+    context_.log.notice("Backup '" + job->writer.path().string() + "' is " +
+                        (job->writer.manifest().is_partial ? "partial" : "complete") + ": added " +
                         std::to_string(last_added_bytes_) +
                         " bytes, and delayed transactions for " + std::to_string(last_pause_ms_) +
                         " ms");

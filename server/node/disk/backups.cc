@@ -121,8 +121,9 @@ void Backups::finish() {
                          "' failed: " + result.backup_error);
   }
   const auto cluster = cluster_config();
+  const bool is_partial = snapshot::is_partial(*cluster, coordinator_->plan().participants);
   for (const membership::Member& member : cluster->members) {
-    result.backups.push_back({member.name, coordinator_->directory_of(member.id)});
+    result.backups.push_back({member.name, coordinator_->directory_of(member.id), is_partial});
   }
   coordinator_.reset();
   std::exchange(done_, nullptr)(std::move(result));

@@ -28,6 +28,7 @@ constexpr uint64_t kVerdictIntervalMs = 100;
 /// The node that runs a script regularly asks the client's node whether to continue. It aborts the
 /// script if it gets no answer for this long.
 constexpr uint64_t kVerdictTimeoutMs = 5000;
+constexpr unsigned kFlushPassesMax = 8;
 constexpr size_t kTraceBytesMax = size_t{16} << 20;
 /// All replies of a transaction travel in one message, whatever request-memory-limit allows.
 constexpr size_t kTransactionReplyBytesMax = kRecordBytesMax - (size_t{64} << 20);
@@ -104,7 +105,11 @@ CommandRunner::Progress CommandRunner::resume() {
     if (is_cluster_call_due_) {
       return schedule_cluster_call() ? Progress::kSuspended : Progress::kWaitsForKeys;
     }
-    if (pending_ != nullptr) {
+    if (is_deleting_) {
+      if (!continue_flush() && result_.status == ProcedureResult::Status::kDone) {
+        return Progress::kWaitsForKeys;
+      }
+    } else if (pending_ != nullptr) {
       if (session_->poll()) {
         take_reply();
       } else if (result_.status == ProcedureResult::Status::kDone) {
@@ -176,7 +181,6 @@ bool CommandRunner::start_command() {
   if (!std::exchange(has_run_script_, true)) {
     began_ms_ = asked_ms_ = verdict_ms_;
   }
-  has_visible_writes_ = false;
   is_out_of_memory_ =
       !next.script->declares_flags() &&
       hub_.counters().cluster_pressure(hub_.settings().cache) == health::MemoryPressure::kFull;
@@ -205,7 +209,34 @@ void CommandRunner::count_call(commands::CommandId id, std::string_view reply) {
   result_.calls.push_back({id, 1, std::string(prefix)});
 }
 
+/// A flush inside a transaction locks and deletes the keys that a scan has listed. Other clients
+/// may have created keys before those locks were held, so it ends only after a scan that finds
+/// none. Returns false if it must wait for a key or stop.
+bool CommandRunner::continue_flush() {
+  if (!keys_.delete_listed(*pending_)) {
+    return false;
+  }
+  is_deleting_ = false;
+  is_cluster_call_due_ = true;
+  if (++flush_passes_ == kFlushPassesMax) {
+    result_.refuse(
+        "TRYAGAIN other clients kept creating keys during the transaction's flush, nothing was "
+        "applied; send the flush outside MULTI");
+  }
+  return true;
+}
+
 void CommandRunner::take_reply() {
+  if (is_flush(*pending_)) {
+    const std::string_view reply = session_->reply();
+    if (reply.starts_with('-') && reply != encode_error(commands::error_text::kSyntax).bytes()) {
+      return result_.refuse(reply.substr(1, reply.size() - 3));  // The scan has failed.
+    }
+    if (is_deleting_ = keys_.has_listed(); is_deleting_) {
+      return;
+    }
+    flush_passes_ = 0;
+  }
   const commands::CommandSpec& spec = *std::exchange(pending_, nullptr);
   if (lua_ != nullptr || request_.is_transaction) {
     count_inner_command(session_->session(), spec,
@@ -254,11 +285,10 @@ void CommandRunner::end_command(std::string_view reply) {
   result_.commands.push_back({Value::copied(reply), std::exchange(trace_, {}), std::move(bulks)});
 }
 
-/// Fails the current command with `error`. If the commands run atomically, this aborts the whole
-/// request. Otherwise the remaining commands still run.
+/// Fails the current script with `error`, which aborts the whole request.
 void CommandRunner::abort(std::string_view error) {
   end_command(encode_error(error).bytes());
-  result_.status = is_atomic() ? ProcedureResult::Status::kAborted : result_.status;
+  result_.status = ProcedureResult::Status::kAborted;
 }
 
 // --- Lua ---
@@ -312,7 +342,7 @@ void CommandRunner::end_lua() {
     return error.empty() ? start_lua() : abort("ERR " + error);
   }
   const resp::ReplyBuffer reply = lua_->take_result();
-  if (lua_->is_aborted() && is_atomic()) {
+  if (lua_->is_aborted()) {
     result_.status = ProcedureResult::Status::kAborted;
   }
   end_command(reply.view());
@@ -330,7 +360,7 @@ void CommandRunner::release_lua() {
 const commands::CommandSpec* CommandRunner::check_call() {
   const std::span<const std::string_view> args = lua_->arguments();
   const commands::CommandSpec* const spec = request_.renames.find_requested(args);
-  const access::User& user = is_atomic() ? session_->session().user() : client_->user();
+  const access::User& user = session_->session().user();
   if (spec == nullptr || (spec->run == nullptr && args.size() > 1)) {
     lua_->refuse("Unknown Redis command called from script");
   } else if (!spec->accepts_arg_count(args.size())) {
@@ -370,11 +400,6 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
   result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
   commands::CommandHandler handler = spec.run;
   if (!is_atomic()) {
-    if (spec.audited) {
-      audit_command(*client_, spec, lua_ != nullptr ? lua_->arguments() : command().args,
-                    session_->session().database());
-    }
-    has_visible_writes_ |= spec.has(commands::CommandFlag::kWrite);
     if (is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite) && !is_per_key(spec)) {
       handler = run_as_procedure;
     }
@@ -386,14 +411,14 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
   run_pending(handler);
 }
 
-/// Handles a cluster-wide command without keys inside a script or transaction. FLUSHDB and similar
-/// commands cannot be rolled back, so they end the atomic attempt. KEYS and similar commands read
-/// only committed data, so they could miss the writes of the connection's unanswered commands. If
-/// there are any, the client's node is told to send the request again later.
+/// Handles a cluster-wide command without keys inside a script or transaction. KEYS and similar
+/// commands read only committed data, so they could miss the writes of the connection's unanswered
+/// commands. If there are any, the client's node is told to send the request again later.
 void CommandRunner::start_cluster_call(const commands::CommandSpec& spec) {
-  if (changes_whole_store(spec)) {
-    result_.status = ProcedureResult::Status::kFlushes;
-  } else if (has_effect(spec) && spec.waits_for_all) {
+  if (changes_whole_store(spec) && lua_ != nullptr) {
+    result_.refuse("ERR a script cannot run '" + std::string(spec.name) +
+                   "' atomically, nothing was applied; send that command separately");
+  } else if (has_effect(spec) && spec.waits_for_all && !is_flush(spec)) {
     result_.refuse("ERR a script cannot change the cluster configuration, nothing was applied");
   } else if (!request_.is_first || (reads_whole_store(spec) && !keys_.start_overlay())) {
     result_.status = ProcedureResult::Status::kResend;
@@ -420,9 +445,6 @@ bool CommandRunner::schedule_cluster_call() {
 void CommandRunner::trace(const commands::CommandSpec& spec, bool is_denied) {
   const std::span<const std::string_view> args = lua_->arguments();
   const uint8_t database = session_->session().database();
-  if (!is_atomic()) {
-    return note_script_call(*client_, spec, args, database, is_denied);
-  }
   const bool is_message = publishes(spec) && !is_denied;
   if (!is_message && !is_denied && !request_.traces) {
     return;
@@ -461,11 +483,8 @@ std::string CommandRunner::describe() const {
   return std::string(reply.view());
 }
 
-bool CommandRunner::kill() {
-  if (!has_visible_writes_) {
-    lua_->abort("Script killed by user with SCRIPT KILL...");
-  }
-  return !has_visible_writes_;
+void CommandRunner::kill() {
+  lua_->abort("Script killed by user with SCRIPT KILL...");
 }
 
 void CommandRunner::take_verdict(std::string_view abort_reason) {

@@ -30,8 +30,8 @@ class CommandRunner {
   };
 
   /// If `client` is null, the commands run atomically through keys(). Otherwise each is sent as an
-  /// ordinary request on behalf of that client, and takes effect on its own. `request` and `client`
-  /// must outlive the runner.
+  /// ordinary request on behalf of that client, and takes effect on its own; none may be a script.
+  /// `request` and `client` must outlive the runner.
   CommandRunner(SessionHub& hub, const ProcedureRequest& request, Session* client,
                 std::function<void()> wake);
   ~CommandRunner();
@@ -54,17 +54,16 @@ class CommandRunner {
   bool is_function() const { return !command().script->function.empty(); }
   /// Returns the function's name and command, encoded for FUNCTION STATS.
   std::string describe() const;
-  /// Aborts the script. Returns false instead if other clients may already have seen its writes.
-  [[nodiscard]] bool kill();
+  void kill();
   /// Handles the answer to request_verdict(). A non-empty `abort_reason` aborts the script with
   /// that message, and an empty one lets it continue.
   void take_verdict(std::string_view abort_reason);
   /// Asks the node that the client is connected to whether the script should be aborted, for
   /// example because the client has disconnected. It asks at most ten times a second.
   void request_verdict();
-  bool is_atomic() const { return client_ == nullptr; }
 
  private:
+  bool is_atomic() const { return client_ == nullptr; }
   const ProcedureCommand& command() const { return request_.commands[result_.commands.size()]; }
   void run_next_iteration(std::function<void()> job);
   Progress yield();
@@ -72,6 +71,7 @@ class CommandRunner {
   void run_pending(commands::CommandHandler handler);
   void count_call(commands::CommandId id, std::string_view reply);
   void take_reply();
+  [[nodiscard]] bool continue_flush();
   [[nodiscard]] bool keep_reply(size_t bytes);
   void end_command(std::string_view reply);
   void abort(std::string_view error);
@@ -98,6 +98,9 @@ class CommandRunner {
   std::shared_ptr<bool> alive_;
   /// Whether `pending_` is a cluster-wide command, such as KEYS, that has not been started yet.
   bool is_cluster_call_due_ = false;
+  /// Whether `pending_` is a flush whose scan has ended, and how many of its scans found keys.
+  bool is_deleting_ = false;
+  unsigned flush_passes_ = 0;
   bool is_yielding_ = false;
   size_t reply_bytes_ = 0;
   size_t trace_bytes_ = 0;
@@ -111,7 +114,6 @@ class CommandRunner {
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
   bool has_run_script_ = false;
-  bool has_visible_writes_ = false;
   /// Whether the script's commands may fail with OOM. As in Redis, its first write ends that.
   bool is_out_of_memory_ = false;
 };

@@ -102,9 +102,11 @@ notifications::Tally WorkerScripts::answer(const notifications::PollQuery& query
       tally[runner->describe()] = runner->running_ms();
     } else if (query.kind == notifications::PollQuery::Kind::kKillScripts && runner->is_busy()) {
       const bool is_meant = runner->is_function() == (query.number != 0);
-      ++tally[!is_meant        ? notifications::kill_result::kOtherKind
-              : runner->kill() ? notifications::kill_result::kKilled
-                               : notifications::kill_result::kUnkillable];
+      if (is_meant) {
+        runner->kill();
+      }
+      ++tally[is_meant ? notifications::kill_result::kKilled
+                       : notifications::kill_result::kOtherKind];
     }
   }
   return tally;

@@ -104,8 +104,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was "
              "applied";
     case OutcomeCode::kKeyInDoubt:
-      return "TRYAGAIN a key is locked by a transaction whose coordinator is unreachable, nothing "
-             "was applied";
+      return "TRYAGAIN a key is locked by a transaction or flush whose coordinator is "
+             "unreachable, nothing was applied";
     case OutcomeCode::kLocksLost:
       return "TRYAGAIN the transaction lost its locks during leader changes, nothing was applied";
     case OutcomeCode::kInterrupted:

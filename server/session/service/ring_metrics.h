@@ -43,7 +43,8 @@ struct RepairSummary {
 /// One member's result of RING BACKUP.
 struct BackupSummary {
   std::string node;
-  std::string directory;  // The backup's path on that member's machine, or empty if it was down.
+  std::string directory;    // The backup's path on that member's machine, or empty if it was down.
+  bool is_partial = false;  // True if some partition had no majority.
 };
 
 /// A node's ring metrics, summed over its workers.

@@ -7,8 +7,10 @@
 #include "replication/types/execution/large_strings.h"
 #include "replication/types/stream/stream_requests.h"
 #include "replication/types/string/bitfield.h"
+#include "replication/types/string/string_change.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
+#include "server/session/service/outcome_text.h"
 
 namespace kindred::session {
 
@@ -194,13 +196,45 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
   return outcome;
 }
 
+void KeyAccess::list_for_deletion(DatabaseId database, std::string_view name) {
+  const uint8_t number = hub_.gateway().cluster()->database(database).number;
+  if (result_.status == ProcedureResult::Status::kDone) {
+    count_key(hub_.gateway().layout().client_key(number, name));
+    listed_.push_back({number, std::string(name)});
+    are_listed_requested_ = false;
+  }
+}
+
+bool KeyAccess::delete_listed(const commands::CommandSpec& spec) {
+  const colocation::KeyLayout& layout = hub_.gateway().layout();
+  if (!std::exchange(are_listed_requested_, true)) {
+    for (const KeyName& key : listed_) {
+      static_cast<void>(open(layout.client_key(key.database, key.name)));  // The loads overlap.
+    }
+  }
+  Operation deletion;
+  deletion.kind = OpKind::kModify;
+  types::pack_change(types::string_change::Delete{}, &deletion);
+  for (; !listed_.empty(); listed_.pop_back()) {
+    deletion.key = layout.client_key(listed_.back().database, listed_.back().name);
+    const std::optional<Outcome> outcome = run(spec, deletion);
+    if (!outcome) {
+      return false;
+    }
+    if (outcome->code != OutcomeCode::kOk) {
+      result_.refuse(outcome_error(*outcome, /*is_write=*/true, hub_.request_timeout_ms()));
+    }
+  }
+  return true;
+}
+
 void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation& operation,
                              const Outcome& outcome) {
   const KeyRef& key = operation.key;
   if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec)) {
     ++(is_hit(outcome, now_ms_) ? result_.hits : result_.misses);
   }
-  if ((request_.wanted_changes & ~notifications::kWantChangedKeys) != 0) {
+  if ((request_.wanted_changes & ~notifications::kWantChangedKeys) != 0 && !is_flush(spec)) {
     const size_t before = notifications_.gathered().events.size();
     notifications_.note_action(request_.wanted_changes, spec, operation, outcome, now_ms_);
     memory_.add((notifications_.gathered().events.size() - before) *

@@ -59,6 +59,13 @@ class KeyAccess {
   /// yet, in which case the caller must try again later.
   [[nodiscard]] bool refresh_overlay() { return keys_ == nullptr || overlay_.refresh(*keys_); }
   const StoreOverlay& overlay() const { return overlay_; }
+  /// Lists a key for delete_listed(). This does not use the leader's keys, so it may be called at
+  /// any time. It stops execution if the request has too many keys.
+  void list_for_deletion(DatabaseId database, std::string_view name);
+  bool has_listed() const { return !listed_.empty(); }
+  /// Deletes the listed keys for the flush `spec`. Returns false in the same cases as run(), and
+  /// must then be called again.
+  [[nodiscard]] bool delete_listed(const commands::CommandSpec& spec);
   /// Adds the events and the changed keys to the result.
   void finish();
 
@@ -98,6 +105,8 @@ class KeyAccess {
   size_t sorted_ = 0;
   CommonPrefix computed_prefix_;
   Notifications notifications_;
+  std::vector<KeyName> listed_;
+  bool are_listed_requested_ = false;
   std::set<KeyName> changed_;
   std::set<uint16_t> changed_partitions_;
   KeyName last_written_;

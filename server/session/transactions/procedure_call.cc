@@ -439,8 +439,6 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
       return input_->is_pipeline || (is_bare_per_key() && footprint_.keys == 1)
                  ? continue_as_first(call, &ProcedureCall::fall_back)
                  : fail(call, result.error);
-    case kFlushes:
-      return continue_as_first(call, &ProcedureCall::fall_back);
     case kNeedsLeader:
       key_ = std::move(result.keys.front());
       return send(call);
@@ -463,9 +461,6 @@ void ProcedureCall::finish(Call& call, std::vector<CommandResult> results) {
 
 void ProcedureCall::fall_back(Call& call) {
   const ProcedureCommand& command = input_->request.commands.front();
-  if (command.script) {
-    return run_locally(call, /*is_atomic=*/false);
-  }
   call.slot().replaced_task = std::move(call.slot().task);
   Call direct(session_, call.sequence(), command.args, nullptr);
   command.spec->run(direct);
@@ -502,9 +497,7 @@ void ProcedureCall::resume_locally(Call& call) {
 /// script is aborted shortly after its client disconnects or the node begins to stop. Inside EXEC,
 /// that happens only once the script has also exceeded busy-reply-threshold.
 std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
-  // An atomic script has a copy of the user's rules, whereas any other follows the current ones.
-  if ((local_ == nullptr || local_->is_atomic()) &&
-      hub_.scripts().rules_of(session_.auth().user()) != input_->request.user_rules) {
+  if (hub_.scripts().rules_of(session_.auth().user()) != input_->request.user_rules) {
     return "the permissions of the script's user have changed";
   }
   const bool is_in_exec = input_->request.is_transaction || session_.transaction().running();

@@ -70,7 +70,8 @@ ProcedureCommand read_procedure_command(record::ByteReader& reader,
   ProcedureCommand command{
       find_runnable(args), args, reader.u8(),
       reader.boolean() ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2};
-  if (command.spec == nullptr || !(is_on_keys(*command.spec) || reads_whole_store(*command.spec)) ||
+  if (command.spec == nullptr ||
+      !(is_on_keys(*command.spec) || reads_whole_store(*command.spec) || is_flush(*command.spec)) ||
       command.spec->id == commands::CommandId::kWatch) {
     reader.fail();
   } else if (is_script_call(*command.spec)) {
@@ -315,7 +316,7 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
       reader.fail();
     }
   }
-  return reader.complete() && result->status <= ProcedureResult::Status::kFlushes &&
+  return reader.complete() && result->status <= ProcedureResult::Status::kRefused &&
          (result->status != ProcedureResult::Status::kAborted || !result->commands.empty());
 }
 

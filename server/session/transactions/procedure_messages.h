@@ -107,7 +107,6 @@ struct ProcedureResult {
     kResend,
     kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
     kRefused,      // The request cannot run atomically; see `error`.
-    kFlushes,      // A script calls FLUSHDB or a similar command, which cannot be rolled back.
     /// A script that declared no keys was running on the client's node and tried to access the key
     /// in `keys`. It must start again at that key's partition leader. This status is never sent
     /// over the network.

@@ -65,7 +65,7 @@ class SegmentPlanner {
     plan_.has_other_effects |= has_effect(spec);
     plan_.changes_tracking |= spec.id == commands::CommandId::kClientTracking;
     if (changes_whole_store(spec)) {
-      plan_.uses_whole_store = is_ended_ = true;
+      add_store_change(position, command);
     } else if (reads_whole_store(spec)) {
       plan_.uses_whole_store = true;
       plan_.commands.emplace_back(position, command);
@@ -83,6 +83,22 @@ class SegmentPlanner {
                spec.id == commands::CommandId::kScriptFlush ||
                spec.has(commands::CommandFlag::kWrite)) {
       add_prerequisite(spec);  // The only writes that reach this point are FUNCTION subcommands.
+    }
+  }
+
+  /// A flush or swap is atomic by itself, so it runs as usual if the transaction uses no other
+  /// data. Otherwise the leader runs a flush as a deletion of every key.
+  void add_store_change(size_t position, const ProcedureCommand& command) {
+    plan_.uses_whole_store = true;
+    bool is_alone = plan_.footprint.keys == 0 && writes_end_ == 0;
+    for (size_t later = position + 1; later < queue_.size() && is_alone; ++later) {
+      is_alone = !is_on_keys(queue_.spec_of(later)) && !changes_whole_store(queue_.spec_of(later));
+    }
+    if (!is_alone) {
+      plan_.commands.emplace_back(position, command);
+      writes_end_ = position + 1;
+      plan_.needs_overlay = true;
+      plan_.obstacle = is_flush(*command.spec) ? plan_.obstacle : command.spec;
     }
   }
 

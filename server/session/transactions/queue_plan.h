@@ -11,8 +11,8 @@ namespace kindred::session {
 class Session;
 
 /// Describes a segment of a MULTI queue: a run of commands that a partition leader executes
-/// atomically. Most transactions are a single segment. Commands that cannot be rolled back, such as
-/// FLUSHDB and SWAPDB, end a segment.
+/// atomically. Most transactions are a single segment. A command that later scripts depend on,
+/// such as FUNCTION LOAD, ends a segment that has used no key.
 struct QueuePlan {
   Footprint footprint;  // The partitions of the commands' keys and of the watched keys.
   /// The commands that the partition leader runs, each with its index in the MULTI queue. The
@@ -20,7 +20,8 @@ struct QueuePlan {
   std::vector<std::pair<size_t, ProcedureCommand>> commands;
   size_t end = 0;  // The queue position at which the next segment starts.
   /// A command that makes atomic execution impossible, or null. An example is an AUTH between a
-  /// write and a script: it could run only after the commit, but the script depends on it.
+  /// write and a script: it could run only after the commit, but the script depends on it. Another
+  /// is a SWAPDB beside any other use of the data.
   const commands::CommandSpec* obstacle = nullptr;
   bool uses_whole_store = false;
   bool needs_overlay = false;

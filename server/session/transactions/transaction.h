@@ -84,7 +84,7 @@ class Transaction {
     return commands_[command].refusal.denial != access::Denial::kNone;
   }
 
-  /// Sets where the next segment starts. Commands such as FLUSHDB split the queue into segments,
+  /// Sets where the next segment starts. Commands such as AUTH split the queue into segments,
   /// each of which runs atomically. When EXEC reaches index `position`, the session calls
   /// `handler`, which runs that segment and stores its results in the queue.
   void set_next_segment(size_t position, commands::CommandHandler handler) {

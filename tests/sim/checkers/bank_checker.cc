@@ -1,6 +1,7 @@
 #include "tests/sim/checkers/bank_checker.h"
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 
 #include "replication/types/string/chunks.h"
@@ -38,6 +39,18 @@ int64_t balance_of(std::string_view entries) {
   return std::ranges::count(entries, '+') - std::ranges::count(entries, '-');
 }
 
+bool are_transfers_whole(std::string_view entries) {
+  const std::vector<uint32_t> writers = writers_of(entries);
+  std::map<uint32_t, int64_t> balances;
+  auto writer = writers.begin();
+  for (const char letter : entries) {
+    if (letter < '0' || letter > '9') {
+      balances[*writer++] += balance_of({&letter, 1});
+    }
+  }
+  return std::ranges::all_of(balances, [](const auto& one) { return one.second == 0; });
+}
+
 uint64_t BankChecker::note_answer(uint32_t id, uint64_t now_us) {
   answers_.emplace_back(id, now_us);
   const auto earlier = std::find_if(answers_.rbegin(), answers_.rend(),
@@ -47,6 +60,7 @@ uint64_t BankChecker::note_answer(uint32_t id, uint64_t now_us) {
 
 void BankChecker::found(uint32_t key, const State& state) {
   last_read_.uses.push_back({KeyUse::Kind::kRead, key, writers_of(bank_entries(state))});
+  last_entries_ += bank_entries(state);
 }
 
 void BankChecker::check(SimCluster& cluster, uint32_t first_key) {
@@ -59,7 +73,12 @@ void BankChecker::check(SimCluster& cluster, uint32_t first_key) {
   last_read_.began_us = last_read_.ended_us = cluster.queue().now_us();
   last_read_.result = AppendCall::Result::kCommitted;
   history_.push_back(last_read_);
-  if (const std::string violation = check_appends(std::move(history_)); !violation.empty()) {
+  if (cluster.plan().flush_every_ms != 0) {
+    // Flushes erase the entries from which check_appends() would derive the order.
+    if (!are_transfers_whole(last_entries_)) {
+      cluster.oracle().fail("half of a transfer has survived a flush: " + last_entries_);
+    }
+  } else if (const std::string violation = check_appends(std::move(history_)); !violation.empty()) {
     cluster.oracle().fail("k0 is key " + std::to_string(first_key) + ": " + violation);
   }
   if (!has_committed_after_healing_) {

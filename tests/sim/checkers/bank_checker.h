@@ -24,6 +24,8 @@ inline constexpr uint32_t kBankKeys = 9;
 [[nodiscard]] std::string bank_entries(const State& state);
 [[nodiscard]] std::vector<uint32_t> writers_of(std::string_view entries);
 [[nodiscard]] int64_t balance_of(std::string_view entries);
+/// Returns whether the entries of all accounts have one deposit for each withdrawal of a request.
+[[nodiscard]] bool are_transfers_whole(std::string_view entries);
 
 /// Collects the history of the `bank` workload and checks it at the end of the run.
 class BankChecker {
@@ -45,6 +47,7 @@ class BankChecker {
   /// The request id and time of each answer, in order of time.
   std::vector<std::pair<uint32_t, uint64_t>> answers_;
   AppendCall last_read_;
+  std::string last_entries_;
   bool has_committed_after_healing_ = false;
 };
 

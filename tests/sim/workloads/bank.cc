@@ -58,7 +58,9 @@ class BankClient final : public WorkloadClient {
     const OnReply then = [this](const AppendCall&, const Reply&) { think(); };
     const uint64_t choice = prng_.below(20);
     const std::vector<uint32_t> keys = shuffled(kBankKeys);
-    if (choice < 4) {
+    if (cluster_.plan().flush_every_ms != 0) {
+      choice < 15 ? send_script(transfer(), then) : audit();
+    } else if (choice < 4) {
       send_script(transfer(), then);
     } else if (choice < 10) {
       send_script(reads_and_appends(keys), then);
@@ -173,13 +175,13 @@ class BankClient final : public WorkloadClient {
     }
     send_script(script,
                 [this, id = checker().next_id()](const AppendCall& call, const Reply& reply) {
-                  int64_t total = 0;
+                  std::string entries;
                   for (const Outcome& read : step_outcomes(reply.outcome)) {
-                    total += balance_of(entries_read(read));
+                    entries += entries_read(read);
                   }
-                  if (call.result == Result::kCommitted && total != 0) {
-                    cluster_.oracle().fail("an audit finds a total of " + std::to_string(total) +
-                                           ": " + describe(id, call));
+                  if (call.result == Result::kCommitted && !are_transfers_whole(entries)) {
+                    cluster_.oracle().fail("an audit finds half of a transfer in '" + entries +
+                                           "': " + describe(id, call));
                   }
                   think();
                 });

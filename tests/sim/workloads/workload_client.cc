@@ -37,6 +37,7 @@ ClientMaker* maker_of(Workload::Kind kind) {
     case Workload::Kind::kTokens:
       return make_token_client;
     case Workload::Kind::kBank:
+    case Workload::Kind::kFlushes:
       return make_bank_client;
     case Workload::Kind::kCaches:
       return make_cache_client;

@@ -829,15 +829,19 @@ void SimNode::distance_changed(NodeId member, uint64_t distance_us) {
   }
 }
 
-void SimNode::collect_stamp(StampToken token) {
+void SimNode::collect_stamp(StampToken token, const std::vector<NodeId>& absent) {
   struct Collection {
     uint32_t missing;
     Stamp highest = 0;
   };
   const auto collection = std::make_shared<Collection>(Collection{shard_count_});
   for (uint8_t i = 0; i < shard_count_; ++i) {
-    post(i, [this, i, token, collection] {
-      const Stamp highest = shards_[i]->shard().highest_stamp();
+    post(i, [this, i, token, collection, absent] {
+      const Stamp highest =
+          shards_[i]->shard().highest_stamp(absent, now()).value_or(membership::kUnsettledStamp);
+      if (!absent.empty()) {
+        shards_[i]->keep_ticking();
+      }
       post(0, [this, token, collection, highest] {
         collection->highest = std::max(collection->highest, highest);
         if (--collection->missing == 0) {

@@ -195,7 +195,7 @@ class SimNode final : public membership::MembershipPorts {
   void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster_config) override;
   void alive_changed(NodeId member, bool is_up) override;
   void distance_changed(NodeId member, uint64_t distance_us) override;
-  void collect_stamp(membership::StampToken token) override;
+  void collect_stamp(membership::StampToken token, const std::vector<NodeId>& absent) override;
   void flush_done(membership::FlushToken token, std::string_view error) override;
   void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
   void left(std::string_view why, bool restarts_empty) override;

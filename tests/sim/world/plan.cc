@@ -408,6 +408,13 @@ std::string describe(const Plan& plan) {
 }
 
 void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
+  if (std::ranges::count(kinds, Workload::Kind::kFlushes) != 0) {
+    add_workloads(plan, {Workload::Kind::kBank});
+    plan.is_fault_free = false;  // Flushes interrupt requests.
+    plan.flush_every_ms = 1'000;
+    plan.page_damage_every_ms = 0;
+    return;
+  }
   Prng prng(plan.seed * 2 + 0xc047e57);
   plan.is_fault_free = prng.one_in(4) || plan.busy_disks;
   if (plan.is_fault_free) {

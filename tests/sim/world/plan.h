@@ -49,6 +49,7 @@ struct Workload {
     kTokens,    // a hash whose fields have short TTLs
     kCaches,    // strings and hashes that each have one writer, and exceed maxmemory
     kMerges,    // strings and collections that all sides of a network partition write
+    kFlushes,   // becomes kBank in a plan with frequent flushes
   };
   Kind kind = Kind::kCounter;
   uint32_t first_key = 0;

@@ -26,7 +26,7 @@ struct ComponentPorts final : MembershipPorts {
   void addresses_changed(std::shared_ptr<const ClusterConfig>) override {}
   void distance_changed(NodeId, uint64_t) override {}
   void alive_changed(NodeId, bool) override {}
-  void collect_stamp(StampToken) override {}
+  void collect_stamp(StampToken, const std::vector<NodeId>&) override {}
   void flush_done(FlushToken, std::string_view error) override { last_error = error; }
   void change_done(ChangeToken, std::string_view error, uint64_t) override { last_error = error; }
   void left(std::string_view, bool) override {}
@@ -147,7 +147,7 @@ TEST_F(MembershipComponents, FlushCoordinatorRefusesToFlushWithoutAMajority) {
   ClusterClock cluster_clock;
   const VoterCensus census(self_, liveness_);
   FlushCoordinator flusher(self_, liveness_, census, cluster_clock, ports_, 1000, nullptr);
-  flusher.begin(7, kAllDatabases, false, {});
+  flusher.begin(7, {}, {});
   EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
 }
 

@@ -20,17 +20,5 @@ TEST(DatabaseList, AFlushAffectsOnlyItsOwnDatabases) {
   EXPECT_EQ(config.database(200).flush_stamp, 300U);
 }
 
-TEST(DatabaseList, ASwapThatMayHaveWonIsNotRepeated) {
-  ClusterConfig config;
-  config.epoch = 5;
-  DatabaseSwap swap(0, 1, 10);
-  ASSERT_EQ(swap(&config), "");
-  config.epoch += 2;
-  EXPECT_EQ(swap(&config), "");
-  ASSERT_EQ(DatabaseSwap(2, 3, 20)(&config), "");
-  EXPECT_TRUE(swap(&config).starts_with("NOQUORUM "));
-  EXPECT_EQ(config.database_numbered(0), 1);
-}
-
 }  // namespace
 }  // namespace kindred::membership

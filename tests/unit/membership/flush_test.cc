@@ -22,10 +22,15 @@ class ThreeNodeFlushTest : public testing::Test {
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
     world_.run_ms(1'000);
   }
-  void request(std::size_t node, membership::FlushToken token) {
+  void request(std::size_t node, membership::FlushToken token,
+               const membership::DatabaseChange& change = {}) {
     world_.step(node, [&](membership::Membership& machine, membership::LocalTime now) {
-      machine.request_flush(token, now);
+      machine.request_flush(token, now, change);
     });
+  }
+  bool await_barrier(std::size_t node, bool is_raised, uint64_t ms_max) {
+    return world_.run_until(
+        [&] { return (world_.driver(node).installed->barrier != 0) == is_raised; }, ms_max);
   }
   /// Returns the flush's error (empty on success), or "pending" if it takes longer than `ms_max`.
   std::string outcome(std::size_t node, membership::FlushToken token, uint64_t ms_max = 1'250) {
@@ -98,19 +103,81 @@ TEST_F(ThreeNodeFlushTest, NeedsAMajority) {
   EXPECT_THAT(
       outcome(0, 1, 0),
       testing::StartsWith(
-          "NOMAJORITY FLUSHALL needs a majority of the 3 members, up=1, nothing was flushed; "));
+          "NOMAJORITY FLUSHALL needs a majority of the 3 members, up=1, nothing was applied; "));
   world_.run_ms(3'000);
   EXPECT_EQ(stamp_of(0), 0u);
 }
 
 TEST_F(ThreeNodeFlushTest, SimultaneousSwapsBothTakeEffect) {
   found();
-  const auto first = world_.request_edit(0, membership::DatabaseSwap(0, 1, 10));
-  const auto second = world_.request_edit(1, membership::DatabaseSwap(0, 1, 20));
-  EXPECT_EQ(world_.change_outcome(0, first), "ok");
-  EXPECT_EQ(world_.change_outcome(1, second), "ok");
-  world_.run_ms(1'000);
+  request(0, 1, {.swapped = std::pair(0, 1)});
+  request(1, 2, {.swapped = std::pair(0, 1)});
+  EXPECT_EQ(outcome(0, 1), "");
+  EXPECT_EQ(outcome(1, 2), "");
   EXPECT_EQ(world_.driver(2).installed->database_numbered(0), 0);
+}
+
+TEST_F(ThreeNodeFlushTest, ManyFlushesOnAllNodesSucceed) {
+  found();
+  for (DatabaseId database = 0; database < 90; ++database) {
+    request(database % 3, database, {.flushed = only_database(database)});
+  }
+  for (DatabaseId database = 0; database < 90; ++database) {
+    EXPECT_EQ(outcome(database % 3, database), "");
+    EXPECT_NE(world_.driver(0).installed->database(database).flush_stamp, 0U);
+  }
+  EXPECT_EQ(world_.driver(0).installed->database(90).flush_stamp, 0U);
+}
+
+TEST_F(ThreeNodeFlushTest, TheTimestampIsCollectedBehindTheBarrier) {
+  found();
+  request(0, 1);
+  ASSERT_TRUE(await_barrier(1, /*is_raised=*/true, 1'000));
+  world_.driver(1).shards_highest = stamp_at_ms(world_.local_time(0).unix_ms + 30'000);
+  EXPECT_EQ(outcome(0, 1), "");
+  EXPECT_GT(stamp_of(0), world_.driver(1).shards_highest);
+  EXPECT_TRUE(await_barrier(1, /*is_raised=*/false, 0));
+}
+
+TEST_F(ThreeNodeFlushTest, ALogWithoutALeaderAppliesNothingAndLiftsTheBarrier) {
+  found();
+  request(0, 1);
+  ASSERT_TRUE(await_barrier(1, /*is_raised=*/true, 1'000));
+  world_.driver(1).shards_highest = membership::kUnsettledStamp;
+  EXPECT_THAT(outcome(0, 1), testing::HasSubstr("nothing was applied"));
+  EXPECT_TRUE(await_barrier(2, /*is_raised=*/false, 200));
+  EXPECT_EQ(stamp_of(0), 0U);
+}
+
+TEST_F(ThreeNodeFlushTest, TheBarrierOfACrashedMemberIsLiftedAtOnce) {
+  found();
+  request(0, 1);
+  ASSERT_TRUE(await_barrier(1, /*is_raised=*/true, 1'000));
+  world_.crash(0);
+  EXPECT_TRUE(await_barrier(1, /*is_raised=*/false, 300));
+}
+
+TEST_F(ThreeNodeFlushTest, AMemberWhoseBarrierWasLiftedAppliesNothing) {
+  found();
+  request(0, 1);
+  ASSERT_TRUE(await_barrier(1, /*is_raised=*/true, 1'000));
+  world_.driver(1).shards_highest = membership::kUnsettledStamp;
+  const auto lifted = world_.request_edit(2, [](membership::ClusterConfig* next) {
+    membership::set_barrier(0, next);
+    return std::string();
+  });
+  ASSERT_EQ(world_.change_outcome(2, lifted), "ok");
+  world_.driver(1).shards_highest = 1;
+  EXPECT_THAT(outcome(0, 1), testing::StartsWith("TRYAGAIN another member cancelled FLUSHALL"));
+  EXPECT_EQ(stamp_of(0), 0U);
+}
+
+TEST_F(ThreeNodeFlushTest, TheBarrierOfAHungMemberIsLiftedAfterTheTimeout) {
+  found();
+  request(0, 1);
+  ASSERT_TRUE(await_barrier(1, /*is_raised=*/true, 1'000));
+  world_.hang(0, true);
+  EXPECT_TRUE(await_barrier(1, /*is_raised=*/false, 1'300));
 }
 
 TEST_F(ThreeNodeFlushTest, HangInTheFirstPhaseAppliesNothing) {
@@ -120,7 +187,7 @@ TEST_F(ThreeNodeFlushTest, HangInTheFirstPhaseAppliesNothing) {
   EXPECT_THAT(
       outcome(0, 1),
       testing::StartsWith(
-          "NOREPLICAS FLUSHALL needs all 3 live members, answered=2, nothing was flushed; "));
+          "NOREPLICAS FLUSHALL needs all 3 live members, answered=2, nothing was applied; "));
   world_.run_ms(3'000);
   EXPECT_EQ(stamp_of(0), 0u);
   EXPECT_EQ(stamp_of(2), 0u);
@@ -185,7 +252,8 @@ struct FiveNodeFlush {
     world.run_ms(1'000);
     const auto stamp = [&] { return world.driver(0).installed->flush_stamp; };
     world.step(0, [&](membership::Membership& machine, membership::LocalTime now) {
-      machine.request_flush(1, now, only_database(database), has_local_quorums);
+      machine.request_flush(
+          1, now, {.flushed = only_database(database), .has_local_quorums = has_local_quorums});
     });
     world.run_until([&] { return !crashes_late || stamp() != 0; }, 1'000);
     for (std::size_t node = all.size() - down; node < all.size(); ++node) {
@@ -202,7 +270,7 @@ TEST(Flush, FailsIfTheMembersThatAreDownCouldServeAKey) {
   EXPECT_EQ(FiveNodeFlush().run(), "");
   EXPECT_EQ(FiveNodeFlush{.down = 2}.run(), "NOREPLICAS");
   EXPECT_EQ((FiveNodeFlush{.down = 2, .crashes_late = true}.run()), "NOQUORUM");
-  EXPECT_EQ(FiveNodeFlush{.replicas = 2}.run(), "");
+  EXPECT_EQ(FiveNodeFlush{.replicas = 2}.run(), "NOREPLICAS");
 
   const FiveNodeFlush single{.keyspaces = {{.pattern = full_pattern(1, "k*"), .replicas = 1}}};
   EXPECT_EQ(single.run(0), "");

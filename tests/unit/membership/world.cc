@@ -63,7 +63,7 @@ class World::Ports final : public MembershipPorts {
     EXPECT_NE(before != driver().alive.end() && before->second, is_up) << "said twice";
     driver().alive[member] = is_up;
   }
-  void collect_stamp(StampToken token) override {
+  void collect_stamp(StampToken token, const std::vector<NodeId>&) override {
     later(100, [this, token](Membership& machine, LocalTime now) {
       machine.stamp_collected(token, driver().shards_highest, now);
     });

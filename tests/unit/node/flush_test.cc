@@ -18,7 +18,7 @@ TEST(Flush, HidesOldWritesAndAdvancesTheClock) {
   node.install(core::ReplicaState::kBootstrapped, flush);
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
   EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
-  EXPECT_GE(node.shard().highest_stamp(), flush);
+  EXPECT_GE(node.shard().highest_stamp({}, {}), flush);
   const ClientToken token = node.submit(Node::set("new"));
   EXPECT_GT(node.outcome(token).dot.stamp, flush);
   EXPECT_EQ(text(node.outcome(node.submit(Node::read())).state.siblings[0].value), "new");

@@ -235,10 +235,10 @@ void OkService::flush(ClientToken token, DatabaseSet databases) {
 
 void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
   auto next = std::make_shared<membership::ClusterConfig>(*cluster_);
-  std::string error = membership::DatabaseSwap(one, other, next->last_swap + 2)(next.get());
+  membership::swap_databases(one, other, next.get());
   cluster_ = std::move(next);
   hub_.refresh();
-  client_.status_done(token, std::move(error));
+  client_.status_done(token, {});
 }
 
 void OkService::poll(ClientToken token, notifications::PollQuery query) {

@@ -8,15 +8,21 @@ namespace {
 
 class TransactionTest : public testing::Test {
  protected:
+  TransactionTest() { worker_.settings().sloppy_quorum = SloppyQuorum::kYes; }
+
   size_t asked() { return worker_.service().asked().size(); }
-  /// Rolls back the transaction's atomic attempt, so that its commands run one by one.
+  /// Fails the transaction's atomic attempt, so that its sloppy commands run one by one.
   void roll_back() {
     ASSERT_EQ(asked(), 1U);
-    session::ProcedureResult result;
-    result.status = session::ProcedureResult::Status::kFlushes;
-    Outcome outcome;
-    session::encode_procedure_result(result, &outcome);
-    worker_.service().answer(0, outcome);
+    Outcome in_doubt;
+    in_doubt.code = OutcomeCode::kKeyInDoubt;
+    worker_.service().answer(0, in_doubt);
+    worker_.hub().begin_iteration();
+    worker_.hub().resume();
+    const size_t probes_end = asked();
+    for (size_t probe = 1; probe < probes_end; ++probe) {
+      worker_.service().answer(probe);
+    }
     worker_.service().asked().clear();
     worker_.hub().begin_iteration();
     worker_.hub().resume();
@@ -52,7 +58,7 @@ TEST_F(TransactionTest, AQueueThatFallsBackIsSentLikeAPipeline) {
 }
 
 TEST_F(TransactionTest, CommandsThatShareAKeyKeepTheirOrder) {
-  receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("INCR a") +
+  receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("DEL a") +
                         line("GET b") + line("MSET c 3 a 4") + line("EXEC"));
   roll_back();
   std::string keys;

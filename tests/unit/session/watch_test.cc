@@ -299,8 +299,7 @@ DBSIZE
 SELECT 1
 RANDOMKEY
 SET b 1
-SWAPDB 0 1
-RENAME retyped c
+RENAME new c
 KEYS *
 FLUSHDB
 INCR a
@@ -311,11 +310,21 @@ EVAL redis.call('DEL','b');return{redis.call('KEYS','*'),redis.call('DBSIZE')} 0
 WATCH a
 MULTI
 INCR a
-EVAL redis.call('FLUSHALL');redis.call('INCR','a');redis.call('RENAME','a','b') 0
+FLUSHDB nonsense
+FLUSHALL
+EVAL redis.call('INCR','a');redis.call('RENAME','a','b') 0
 MGET a b
 EXEC
+MULTI
+FLUSHDB
+SELECT 1
+DBSIZE
+FLUSHDB
+EXEC
+SELECT 0
+DBSIZE
 )");
-  EXPECT_EQ(worker_.hub().stats().whole_store_not_isolated, 3U);
+  EXPECT_EQ(worker_.hub().stats().whole_store_not_isolated, 4U);
 }
 
 TEST_F(LikeRedisWatchTest, WatchedQueuesOfOnePartition) {
