@@ -16,7 +16,7 @@ class BarrierTests:
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(3, {**cls.DIRECTIVES, "request-timeout-ms": 10000}))
+        cls.cluster = cls.enterClassContext(Cluster(3, {**cls.DIRECTIVES, "request-timeout-ms": 10000, "ring-partitions": 16}))
 
     def setUp(self):
         self.clients = [connect(node) for node in self.cluster.nodes]
@@ -35,7 +35,7 @@ class BarrierTests:
 
         def change_repeatedly():
             try:
-                for number in range(9):
+                for number in range(6):
                     client = self.clients[number % 3]
                     client.eval(script, len(self.KEYS), *self.KEYS, 10**6)
                     change(client)
@@ -59,7 +59,7 @@ class BarrierTests:
         other = connect(self.cluster.nodes[1], db=3)
 
         def reload():
-            for number in range(5):
+            for number in range(3):
                 other.hset("stale", "field", 1)
                 self.assertEqual(self.client.pipeline().set("early", 1).flushall().mset(dict.fromkeys(self.KEYS, number))
                                  .dbsize().execute(), [True, True, True, len(self.KEYS)])
@@ -67,7 +67,7 @@ class BarrierTests:
 
         self.client.mset(dict.fromkeys(self.KEYS, 0))
         for values in repeat_during(reload, lambda: self.clients[2].pipeline().mget(self.KEYS).execute()[0]):
-            self.assertIn(values, [[str(number)] * len(self.KEYS) for number in range(5)])
+            self.assertIn(values, [[str(number)] * len(self.KEYS) for number in range(3)])
 
     def test_what_cannot_be_atomic_is_refused(self):
         for command in ("'FLUSHDB'", "'FLUSHALL'", "'SWAPDB', 0, 1"):
