@@ -164,10 +164,10 @@ TEST_F(ScriptsTest, TheHomeIsThePartitionThatIsNamedMostOften) {
 }
 
 TEST_F(ScriptsTest, ASegmentThatFailsReturnsItsErrorForEachCommand) {
-  receive(session_, multi_of({"SWAPDB 0 0", "INCR a", "INCR b"}));
+  receive(session_, multi_of({"HELLO 2 SETNAME n", "INCR a", "INCR b"}));
   fail_next(OutcomeCode::kLocksLost);
   turn();
-  EXPECT_THAT(serve_all(), testing::ContainsRegex("3\r\n.OK\r\n(-TRYAGAIN[^\r]*\r\n){2}$"));
+  EXPECT_THAT(serve_all(), testing::ContainsRegex("modules\r\n.0\r\n(-TRYAGAIN[^\r]*\r\n){2}$"));
 }
 
 TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
