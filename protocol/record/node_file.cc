@@ -196,6 +196,22 @@ void write_log_groups(ByteWriter& writer, const membership::LogGroups& groups) {
   }
 }
 
+/// Writes nothing for a cluster that has never migrated keys or proposed an automatic rule.
+void write_colocations(ByteWriter& writer, const membership::ClusterConfig& cluster) {
+  if (cluster.key_migrations == 0 && cluster.colocations.empty() &&
+      cluster.other_colocations.empty()) {
+    return;
+  }
+  writer.u32(cluster.key_migrations);
+  for (const Colocations* rules : {&cluster.colocations, &cluster.other_colocations}) {
+    writer.varint(rules->size());
+    for (const Colocation& rule : *rules) {
+      writer.sized(rule.pattern);
+      writer.u16(rule.slot);
+    }
+  }
+}
+
 struct SiteFieldWriter {
   void operator()(uint8_t number) const { writer.u8(number); }
   void operator()(uint16_t number) const { writer.u16(number); }
@@ -453,6 +469,20 @@ void read_log_groups(ByteReader& reader, membership::LogGroups* groups) {
   }
 }
 
+void read_colocations(ByteReader& reader, membership::ClusterConfig* cluster) {
+  if (reader.remaining() == 0) {
+    return;
+  }
+  cluster->key_migrations = reader.u32();
+  for (Colocations* rules : {&cluster->colocations, &cluster->other_colocations}) {
+    rules->resize(reader.count(1 + sizeof(SlotIndex), kColocationsMax));
+    for (Colocation& rule : *rules) {
+      rule.pattern = read_text(reader);
+      rule.slot = reader.u16();
+    }
+  }
+}
+
 void read_fields(ByteReader& reader, membership::ClusterConfig* cluster) {
   cluster->cluster_id = reader.u64();
   cluster->generation = reader.u32();
@@ -527,6 +557,7 @@ void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) 
   write_settings(writer, cluster);
   writer.u64(cluster.barrier);
   write_log_groups(writer, cluster.log_groups);
+  write_colocations(writer, cluster);
   writer.u64(hash64(*out));
 }
 
@@ -553,6 +584,7 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   }
   if (version == kNodeFileVersion) {
     read_log_groups(reader, &cluster->log_groups);
+    read_colocations(reader, cluster);
   }
   if (!reader.complete()) {
     return ClusterBytes::kDamaged;

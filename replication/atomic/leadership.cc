@@ -554,6 +554,21 @@ bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) co
   });
 }
 
+bool Leadership::retains(const std::function<bool(const KeyRef&)>& matches) const {
+  return std::ranges::any_of(replicas_, [&](const std::unique_ptr<LogReplica>& replica) {
+    if (replica == nullptr) {
+      return false;
+    }
+    const ReplicatedLog& log = replica->log().entries();
+    for (LogIndex index = log.base().position.index; index < log.last().index; ++index) {
+      if (mentions_any(*log.at(index + 1), matches)) {
+        return true;
+      }
+    }
+    return false;
+  });
+}
+
 core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
   if (find_idle(partition) != nullptr) {
     return {};

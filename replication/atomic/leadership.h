@@ -68,6 +68,8 @@ class Leadership final : public core::GroupLogs {
   void expire_histories(Now now);
   /// Returns true if a pending request or log entry may still write a key that `matches` accepts.
   bool may_write(const std::function<bool(const KeyRef&)>& matches) const;
+  /// Returns true if a log retains an entry for such a key, which a restart would apply again.
+  bool retains(const std::function<bool(const KeyRef&)>& matches) const;
 
   /// The next four methods implement the methods of the same names in Shard.
   std::optional<Stamp> highest_stamp(std::span<const NodeId> absent, Now now);

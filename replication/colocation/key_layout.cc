@@ -20,8 +20,11 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& clu
                      KeyPartitions partitions)
     : codec_(codec),
       partitions_(std::move(partitions)),
-      groups_(cluster.keyspaces),
-      other_groups_(cluster.key_migration.other) {
+      groups_(cluster.key_groups()),
+      other_groups_(cluster.other_key_groups()),
+      moving_(groups_.differences(other_groups_)),
+      migrated_(cluster.migrating_databases()),
+      placement_(cluster.placement()) {
   for (const membership::LogGroups::Entry& entry : cluster.log_groups.entries) {
     log_groups_.push_back(entry.group);
   }
@@ -30,10 +33,8 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& clu
     ids_[cluster.database(id).number] = id;
   }
   const membership::KeyMigration& key_migration = cluster.key_migration;
-  moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : DatabaseSet();
-  migrated_ =
-      key_migration.phase == membership::KeyMigration::Phase::kMigrating ? moving_ : DatabaseSet();
-  digest_ = digest_of_order(ids_) ^ (moving_.any() ? 1 : 0);
+  digest_ =
+      digest_of_order(ids_) ^ (moving_.any() ? key_migration.since_epoch * 2 + 1 : placement_);
   is_plain_ =
       ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);
 }

@@ -33,6 +33,8 @@ class KeyLayout {
   /// Returns a fingerprint of the layout. It changes when SWAPDB renumbers the databases, and when
   /// a key migration starts or ends.
   uint64_t digest() const { return digest_; }
+  /// See ClusterConfig::placement().
+  uint64_t placement() const { return placement_; }
   /// Returns true if keys in database 0 are stored under their own names in their usual hash slots,
   /// and no key migration is in progress.
   bool is_plain() const { return is_plain_; }
@@ -69,6 +71,7 @@ class KeyLayout {
   DatabaseSet moving_;
   DatabaseSet migrated_;
   uint64_t digest_ = 0;
+  uint64_t placement_ = 0;
   bool is_plain_ = true;
 };
 

@@ -133,10 +133,9 @@ void KeyMigrator::advance(const std::function<void(const std::string& key, bool 
     const std::string key = std::move(migration.key);
     migrations_.erase(token);
     end(key, ok);
-    // kOverloaded means that the replica already knows that the migration has ended. Do not fail
-    // the operations that wait for this key: they resume when this node receives the new cluster
-    // configuration too.
-    if (outcome.code != OutcomeCode::kOverloaded) {
+    // Other failures may pass, such as a timeout or a replica that already knows that the migration
+    // has ended. The operations that need this key keep waiting.
+    if (ok || outcome.code == OutcomeCode::kNoReplicas) {
       ended(key, ok);
     }
   }
@@ -147,6 +146,9 @@ void KeyMigrator::end(const std::string& key, bool ok) {
   if (store_scan_.awaited.erase(key) != 0) {
     store_scan_.has_failed = store_scan_.has_failed || !ok;
     store_scan_.keys += ok ? 1 : 0;
+    if (!ok) {
+      store_scan_.found.push_back(key);
+    }
   }
   if (!ok) {
     return;
@@ -167,39 +169,52 @@ void KeyMigrator::migrate_all(ScanDone done) {
   store_scan_.done = std::move(done);
 }
 
+void KeyMigrator::scan(const ScanRequest& request, PageDone done) {
+  const ClientToken token = next_token();
+  single_pages_[token] = std::move(done);
+  ports_.send_scan(token, request);
+}
+
 void KeyMigrator::scanned(ClientToken token, ScanPage&& page) {
-  if (token == store_scan_.scan) {
+  if (const auto single = single_pages_.extract(token); !single.empty()) {
+    single.mapped()(std::move(page));
+  } else if (token == store_scan_.scan) {
     store_scan_.scan = 0;
-    store_scan_.has_failed = !page.ok;
-    store_scan_.page = std::move(page);
+    if (!page.ok) {
+      store_scan_.has_failed = true;
+      return;
+    }
+    store_scan_.cursor = page.cursor;
+    store_scan_.is_at_end = page.cursor == 0;
+    for (const ScannedKey& found : page.keys) {
+      std::string key = layout_.full_key(database_of(found.key), key_name(found.key));
+      if (key != found.key) {
+        store_scan_.found.push_back(std::move(key));
+      }
+    }
   }
 }
 
+/// Reads the next page while the keys of earlier ones are being copied.
 void KeyMigrator::continue_scan() {
-  while (store_scan_.done && store_scan_.scan == 0 &&
-         store_scan_.awaited.size() < kConcurrentMigrationsMax) {
-    if (!store_scan_.page) {
-      store_scan_.scan = next_token();
-      ports_.send_scan(store_scan_.scan,
-                       {.cursor = store_scan_.cursor, .count = kMigrationPageKeys});
-    } else if (!store_scan_.page->keys.empty() && !store_scan_.has_failed) {
-      const std::string found = std::move(store_scan_.page->keys.back().key);
-      store_scan_.page->keys.pop_back();
-      const std::string key = layout_.full_key(database_of(found), key_name(found));
-      if (key != found && !is_key_migrated(key)) {
-        store_scan_.awaited.insert(key);
+  StoreScan& state = store_scan_;
+  while (state.done && !state.has_failed) {
+    if (!state.found.empty() && state.awaited.size() < kConcurrentMigrationsMax) {
+      const std::string key = std::move(state.found.back());
+      state.found.pop_back();
+      if (!is_key_migrated(key)) {
+        state.awaited.insert(key);
         migrate(key);
       }
-    } else if (store_scan_.awaited.empty()) {
-      const bool ok = !std::exchange(store_scan_.has_failed, false);
-      store_scan_.cursor = ok ? store_scan_.page->cursor : store_scan_.cursor;
-      store_scan_.page.reset();
-      if (!ok || store_scan_.cursor == 0) {
-        std::exchange(store_scan_.done, nullptr)(ok, store_scan_.keys);
-      }
+    } else if (state.found.empty() && state.scan == 0 && !state.is_at_end) {
+      state.scan = next_token();
+      ports_.send_scan(state.scan, {.cursor = state.cursor, .count = kMigrationPageKeys});
     } else {
-      return;
+      break;
     }
+  }
+  if (state.done && state.scan == 0 && state.awaited.empty()) {
+    std::exchange(state.done, nullptr)(!std::exchange(state.has_failed, false), state.keys);
   }
 }
 

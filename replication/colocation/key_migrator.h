@@ -4,11 +4,11 @@
 #include <deque>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
 #include <utility>
+#include <vector>
 
 #include "replication/colocation/key_layout.h"
 #include "replication/colocation/route_ports.h"
@@ -34,12 +34,16 @@ class KeyMigrator {
   /// After a failure, calling migrate_all() again resumes where the scan stopped.
   using ScanDone = std::function<void(bool ok, uint64_t keys)>;
   void migrate_all(ScanDone done);
+  /// Reads one page of the store at any time. `done` must not call the shard.
+  using PageDone = std::function<void(ScanPage page)>;
+  void scan(const ScanRequest& request, PageDone done);
 
   /// These two functions receive the results of the migrator's requests. They may be called from
   /// inside the shard, which must not be re-entered, so they only queue the results for advance().
   void answered(ClientToken token, Outcome&& outcome);
   void scanned(ClientToken token, ScanPage&& page);
-  /// Processes the queued results and calls `ended` for each key whose migration has finished.
+  /// Processes the queued results and calls `ended` for each key that has been migrated, or cannot
+  /// be because too few replicas are up.
   void advance(const std::function<void(const std::string& key, bool ok)>& ended);
 
  private:
@@ -51,9 +55,10 @@ class KeyMigrator {
   struct StoreScan {
     ScanDone done;  // Null if no scan of the store is in progress.
     uint64_t cursor = 0;
+    bool is_at_end = false;
     uint64_t keys = 0;
-    ClientToken scan = 0;          // The outstanding scan request, or 0 for none.
-    std::optional<ScanPage> page;  // The unprocessed keys of the current page.
+    ClientToken scan = 0;            // The outstanding scan request, or 0 for none.
+    std::vector<std::string> found;  // The keys that are still to be migrated, or have failed.
     std::unordered_set<std::string> awaited;
     bool has_failed = false;
   };
@@ -75,6 +80,7 @@ class KeyMigrator {
   std::unordered_set<std::string> migrated_;  // A bounded cache of recently migrated keys.
   size_t migrated_bytes_ = 0;
   StoreScan store_scan_;
+  std::unordered_map<ClientToken, PageDone> single_pages_;
 };
 
 }  // namespace kindred::colocation

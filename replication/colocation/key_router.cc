@@ -4,6 +4,10 @@
 
 namespace kindred::colocation {
 
+namespace {
+constexpr uint64_t kAwaitedKeyRetryMs = 100;
+}  // namespace
+
 void KeyRouter::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster) {
   layout_ = KeyLayout(layout_.codec(), *cluster);
   const membership::KeyMigration& key_migration = cluster->key_migration;
@@ -58,6 +62,12 @@ void KeyRouter::advance(uint64_t now_ms) {
     const ClientToken token = delayed_.front().token;
     delayed_.pop_front();
     ports_.refuse(token, failure(OutcomeCode::kKeyMigrating));
+  }
+  if (phase_ == membership::KeyMigration::Phase::kMigrating && now_ms >= retry_at_ms_) {
+    retry_at_ms_ = now_ms + kAwaitedKeyRetryMs;
+    for (const Delayed& delayed : delayed_) {
+      migrator_.migrate(delayed.awaited);
+    }
   }
   migrator_.advance([this](const std::string& key, bool ok) { migration_ended(key, ok); });
 }

@@ -78,6 +78,7 @@ class KeyRouter {
   KeyMigrator migrator_;
   membership::KeyMigration::Phase phase_ = membership::KeyMigration::Phase::kNone;
   uint64_t since_epoch_ = 0;
+  uint64_t retry_at_ms_ = 0;  // When the migrations of awaited keys are repeated if they failed.
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;
   std::list<Delayed> delayed_;  // The delayed operations, oldest first.

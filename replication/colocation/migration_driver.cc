@@ -40,6 +40,16 @@ void MigrationDriver::begin(Keyspaces wanted, std::function<void(std::string_vie
               now_ms + kQuietWaitMs};
 }
 
+void MigrationDriver::colocate(Colocations wanted, std::function<void(std::string_view error)> done,
+                               uint64_t now_ms) {
+  if (!is_idle()) {
+    return done(membership::kKeyMigrationUnderWay);
+  }
+  begin(ports_.cluster_config()->keyspaces, std::move(done), now_ms);
+  request_->colocations = std::move(wanted);
+  request_->placement = ports_.cluster_config()->placement();
+}
+
 void MigrationDriver::tick(uint64_t now_ms) {
   now_ms_ = now_ms;
   const auto cluster = ports_.cluster_config();
@@ -47,8 +57,14 @@ void MigrationDriver::tick(uint64_t now_ms) {
   if (request_ && key_migration.is_under_way()) {
     request_->deadline_ms = now_ms + kQuietWaitMs;
   }
+  if (std::exchange(seen_, key_migration.since_epoch) != key_migration.since_epoch) {
+    closes_until_ms_ = now_ms + kClosingMsMax;
+  }
   if (is_waiting_ || now_ms < retry_at_ms_) {
     return;
+  }
+  if (request_ && request_->colocations && key_migration.is_under_way()) {
+    answer(membership::kKeyMigrationUnderWay);
   }
   if (!key_migration.is_under_way()) {
     if (request_) {
@@ -60,10 +76,9 @@ void MigrationDriver::tick(uint64_t now_ms) {
     return;
   }
   if (std::exchange(driven_, key_migration.since_epoch) != key_migration.since_epoch) {
-    closes_until_ms_ = now_ms + kClosingMsMax;
     quiet_passes_ = 0;
     has_migrated_ = false;
-    ports_.log_notice("Starting key migration after a keyspace change");
+    ports_.log_notice("Starting key migration after a change of colocation");
   }
   key_migration.phase == membership::KeyMigration::Phase::kClosing ? close(key_migration)
                                                                    : migrate(key_migration);
@@ -80,17 +95,19 @@ void MigrationDriver::start_when_quiet() {
     }
     is_waiting_ = true;
     ports_.edit_cluster_config(
-        [self = self_, swept, before = request_->before,
-         wanted = request_->wanted](membership::ClusterConfig* next) {
-          return next->keyspaces == before && next->flush_stamp == swept
-                     ? membership::begin_key_migration(wanted, self, next)
+        [self = self_, swept, request = *request_](membership::ClusterConfig* next) {
+          return next->keyspaces == request.before && next->flush_stamp == swept &&
+                         (!request.colocations || next->placement() == request.placement)
+                     ? membership::begin_key_migration(
+                           request.wanted, request.colocations.value_or(next->colocations), self,
+                           next)
                      : "TRYAGAIN a flush or another keyspace change ran concurrently; retry the "
                        "command";
         },
         [this](std::string_view error, uint64_t /*epoch*/) {
           is_waiting_ = false;
           request_->has_begun = true;
-          return error.empty() ? void() : answer(error);
+          return error.empty() && !request_->colocations ? void() : answer(error);
         });
   });
 }
@@ -100,6 +117,7 @@ void MigrationDriver::close(const membership::KeyMigration& key_migration) {
     return enter_phase(membership::begin_migrating_keys, key_migration.since_epoch);
   }
   if (now_ms_ >= closes_until_ms_) {
+    warn("Abandoning the key migration, because a member is down or still writing");
     return enter_phase(membership::abort_key_migration, key_migration.since_epoch);
   }
   ask_members([this](const MembersState& members) {
@@ -120,12 +138,8 @@ void MigrationDriver::migrate(const membership::KeyMigration& key_migration) {
                         " keys were moved by the final scan");
     } else {
       retry_at_ms_ = now_ms_ + kMigrationRetryMs;
-      if (now_ms_ >= next_warning_ms_) {
-        next_warning_ms_ = now_ms_ + kWarningIntervalMs;
-        ports_.log_notice(
-            "Key migration stalled after " + std::to_string(keys) +
-            " keys: a quorum is unavailable or the new replicas are out of space; retrying");
-      }
+      warn("Key migration stalled after " + std::to_string(keys) +
+           " keys: a quorum is unavailable or the new replicas are out of space; retrying");
     }
   });
 }
@@ -164,6 +178,13 @@ void MigrationDriver::enter_phase(std::string (*edit)(uint64_t, membership::Clus
         is_waiting_ = false;
         retry_at_ms_ = error.empty() ? 0 : now_ms_ + kMigrationRetryMs;
       });
+}
+
+void MigrationDriver::warn(std::string_view text) {
+  if (now_ms_ >= next_warning_ms_) {
+    next_warning_ms_ = now_ms_ + kWarningIntervalMs;
+    ports_.log_notice(text);
+  }
 }
 
 void MigrationDriver::answer(std::string_view error) {

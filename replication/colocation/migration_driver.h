@@ -53,6 +53,10 @@ class MigrationDriver {
   /// Changes the keyspaces to `wanted`. `done` receives an empty string once all keys have been
   /// migrated, or an error reply without the leading '-'.
   void begin(Keyspaces wanted, std::function<void(std::string_view error)> done, uint64_t now_ms);
+  /// Changes the automatic rules to `wanted`. `done` is called as above, but as soon as the
+  /// migration has begun. It may still be abandoned then.
+  void colocate(Colocations wanted, std::function<void(std::string_view error)> done,
+                uint64_t now_ms);
   /// Advances the migration. Call this every kTickMs unless is_idle() is true. Check is_idle()
   /// again after each new cluster configuration, because another node may have started a migration.
   void tick(uint64_t now_ms);
@@ -65,6 +69,9 @@ class MigrationDriver {
     std::function<void(std::string_view)> done;
     uint64_t deadline_ms = 0;
     bool has_begun = false;
+    /// Set by colocate(). The rules are derived from those of this ClusterConfig::placement().
+    std::optional<Colocations> colocations = {};
+    uint64_t placement = 0;
   };
 
   void start_when_quiet();
@@ -73,6 +80,7 @@ class MigrationDriver {
   void answer_when_swept();
   void ask_members(std::function<void(const MembersState&)> done);
   void enter_phase(std::string (*edit)(uint64_t, membership::ClusterConfig*), uint64_t since_epoch);
+  void warn(std::string_view text);
   void answer(std::string_view error);
 
   const NodeId self_;
@@ -82,8 +90,8 @@ class MigrationDriver {
   bool is_waiting_ = false;  // True while a callback from `ports_` is outstanding.
   uint64_t retry_at_ms_ = 0;
   uint64_t next_warning_ms_ = 0;
-  // The state of the migration that this node is driving.
-  /// Identifies the migration by the configuration version in which it began (`since_epoch`).
+  /// The last migrations that this node has seen and driven, identified by their `since_epoch`.
+  uint64_t seen_ = 0;
   uint64_t driven_ = 0;
   uint64_t closes_until_ms_ = 0;
   unsigned quiet_passes_ = 0;

@@ -6,9 +6,8 @@ DeadRecords::DeadRecords(const membership::ClusterConfig& cluster)
     // If `databases` is empty, one flush timestamp applies to all keys. No key migration can have
     // left records behind, because a migration keeps that list non-empty until the next FLUSHALL.
     : are_all_alike_(cluster.databases.empty()),
-      groups_(cluster.keyspaces),
-      other_groups_(cluster.key_migration.is_under_way() ? cluster.key_migration.other
-                                                         : cluster.keyspaces) {
+      groups_(cluster.key_groups()),
+      other_groups_(cluster.other_key_groups()) {
   for (unsigned id = 0; id < kDatabases; ++id) {
     stamps_[id] = cluster.database(static_cast<DatabaseId>(id)).flush_stamp;
   }
@@ -20,7 +19,7 @@ Stamp DeadRecords::of_key(const KeyRef& key) const {
   const bool is_in_place = (groups_.empty() && !has_key_prefix(key.key)) ||
                            key.slot == groups_.slot_of(database, name) ||
                            key.slot == other_groups_.slot_of(database, name);
-  return is_in_place ? stamps_[database] : ~Stamp{0};
+  return is_in_place ? stamps_[database] : kEverything;
 }
 
 DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {

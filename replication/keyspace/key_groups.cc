@@ -24,7 +24,25 @@ std::string_view first_parts(std::string_view name, uint8_t parts) {
 
 }  // namespace
 
-KeyGroups::KeyGroups(const Keyspaces& keyspaces) {
+bool is_valid(const Colocations& colocations) {
+  return colocations.size() <= kColocationsMax &&
+         std::ranges::all_of(colocations, [](const Colocation& rule) {
+           return pattern_error(rule.pattern).empty() && rule.slot < kSlotCount;
+         });
+}
+
+bool is_colocated(const Colocations& colocations, std::string_view pattern) {
+  return std::ranges::any_of(
+      colocations, [pattern](const Colocation& rule) { return is_within(pattern, rule.pattern); });
+}
+
+bool has_hash_tag(std::string_view name) {
+  const size_t open = name.find('{');
+  const size_t close = name.find('}', open);
+  return close != std::string_view::npos && close > open + 1;
+}
+
+KeyGroups::KeyGroups(const Keyspaces& keyspaces, const Colocations& colocations) {
   for (const Keyspace& keyspace : keyspaces) {
     if (keyspace.together) {
       rules_.push_back({database_of(keyspace.pattern), std::string(key_name(keyspace.pattern)),
@@ -32,11 +50,18 @@ KeyGroups::KeyGroups(const Keyspaces& keyspaces) {
     }
   }
   std::ranges::stable_sort(rules_, is_more_specific, &Rule::pattern);
+  for (const Colocation& rule : colocations) {
+    rules_.push_back(
+        {database_of(rule.pattern), std::string(key_name(rule.pattern)), 0, rule.slot});
+  }
 }
 
 SlotIndex KeyGroups::slot_of(DatabaseId database, std::string_view name) const {
   for (const Rule& rule : rules_) {
     if (rule.database == database && matches_key_name(rule.pattern, name)) {
+      if (rule.slot) {
+        return has_hash_tag(name) ? key_slot(name) : *rule.slot;
+      }
       return rule.parts != 0 ? key_slot(first_parts(name, rule.parts))
                              : (key_slot(rule.pattern) + slot_offset_of(database)) % kSlotCount;
     }

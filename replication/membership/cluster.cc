@@ -265,7 +265,8 @@ bool is_valid(const ClusterConfig& config) {
          are_valid(config.layers, config.ring) && are_valid(config.users) &&
          are_valid(config.settings) && are_valid(config.log_groups, config.ring) &&
          are_valid(config.databases, config.flush_stamp) &&
-         kindred::is_valid(config.key_migration.other) &&
+         kindred::is_valid(config.key_migration.other) && kindred::is_valid(config.colocations) &&
+         kindred::is_valid(config.other_colocations) &&
          std::ranges::all_of(config.staged, is_valid_change) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());
 }

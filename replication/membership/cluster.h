@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "replication/causal/dot.h"
+#include "replication/keyspace/key_groups.h"
 #include "replication/keyspace/key_partitions.h"
 #include "replication/keyspace/keyspace.h"
 #include "replication/membership/log_groups.h"
@@ -209,6 +210,11 @@ struct ClusterConfig {
   /// docs/design/databases.md.
   NodeId barrier = 0;
   LogGroups log_groups = {};
+  /// The rules of automatic colocation. `other_colocations` corresponds to KeyMigration::other,
+  /// and keeps the previous rules after a migration has ended.
+  Colocations colocations = {};
+  Colocations other_colocations = {};
+  uint32_t key_migrations = 0;  // The number of key migrations that have moved their keys.
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
   /// Returns whether the members may use the messages and stored formats that `version` added.
@@ -230,6 +236,23 @@ struct ClusterConfig {
   /// Returns the id of the database with this SELECT number.
   DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
+  KeyGroups key_groups() const { return KeyGroups(keyspaces, colocations); }
+  /// Returns the rules that give keys their other location during a key migration, and otherwise
+  /// key_groups().
+  KeyGroups other_key_groups() const {
+    return key_migration.is_under_way() ? KeyGroups(key_migration.other, other_colocations)
+                                        : key_groups();
+  }
+  /// Returns a number that rises when a key migration begins to copy keys, and when it ends. It is
+  /// odd in between.
+  uint64_t placement() const {
+    return uint64_t{key_migrations} * 2 +
+           (key_migration.phase == KeyMigration::Phase::kMigrating ? 1 : 0);
+  }
+  /// Returns the databases whose keys are being copied, and may thus exist in two locations.
+  DatabaseSet migrating_databases() const {
+    return placement() % 2 != 0 ? key_groups().differences(other_key_groups()) : DatabaseSet();
+  }
   const Layer& layer_at(uint32_t index) const {
     return index == 0 ? default_layer : layers[index - 1];
   }

@@ -112,8 +112,24 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now
     }
     return true;
   }
-  return core_.store.commit(entry.key, {.file = entry.file}, core::KeyStats(), std::string_view(),
-                            Durability::kMemory, 0, now) != StoreStatus::kFailed;
+  // A flushed record stays dead if a crash restores it. One that a key migration has left behind
+  // would come alive when the key migrates back.
+  const bool is_durable = core_.topology.dead().is_left_behind(entry.key);
+  const StoreToken token =
+      is_durable ? core::counted_id(core_.config.shard_index, core::IdKind::kSweep, ++counter_) : 0;
+  const StoreStatus status =
+      core_.store.commit(entry.key, {.file = entry.file}, core::KeyStats(), std::string_view(),
+                         is_durable ? core_.config.durability : Durability::kMemory, token, now);
+  if (is_durable && status == StoreStatus::kPending) {
+    unsynced_.emplace(token, entry.key.partition);
+  }
+  return status != StoreStatus::kFailed;
+}
+
+void Sweep::on_stored(StoreToken token, bool ok) {
+  if (const auto erased = unsynced_.extract(token); !erased.empty() && !ok) {
+    recount_keys(erased.mapped());
+  }
 }
 
 void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <span>
 #include <vector>
 
@@ -24,7 +25,8 @@ class Sweep {
   void recount_keys(uint16_t partition);
   void tick(Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
-  bool active() const { return !partitions_.empty(); }
+  void on_stored(StoreToken token, bool ok);
+  bool active() const { return !partitions_.empty() || !unsynced_.empty(); }
 
  private:
   void read(Now now);
@@ -33,6 +35,8 @@ class Sweep {
 
   core::ShardCore& core_;
   std::vector<uint16_t> partitions_;  // The partitions to sweep. The last one is in progress.
+  /// The partitions of the erasures that must become durable, and are not yet.
+  std::map<StoreToken, uint16_t> unsynced_;
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
 };

@@ -229,6 +229,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return replica_.on_stored(token, ok);
     case core::IdKind::kBootstrap:
       return bootstrap_.on_stored(token, ok, now);
+    case core::IdKind::kSweep:
+      return sweep_.on_stored(token, ok);
     case core::IdKind::kExchangedKey:
       return anti_entropy_.step(
           now, [&](repair::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
@@ -457,6 +459,15 @@ bool Shard::has_late_writes() const {
   const auto moves =
       core_.topology.has_cluster() ? atomic::keys_closed_for_migration(cluster()) : nullptr;
   return moves && (leadership_.may_write(moves) || coordinator_.any_modified_key(moves));
+}
+
+bool Shard::is_sweeping() const {
+  const auto is_left_behind = [this](const KeyRef& key) {
+    return core_.topology.dead().is_left_behind(key);
+  };
+  return sweep_.active() ||
+         (core_.topology.has_cluster() && cluster().key_migrations != 0 &&
+          (core_.replicas.uncounted() != 0 || leadership_.retains(is_left_behind)));
 }
 
 bool Shard::is_ready_to_leave() const {

@@ -199,9 +199,9 @@ class Shard {
     expiry_.report_replaced();
     return core_.notifications;
   }
-  /// Returns true while a background scan is erasing the records that FLUSHALL or FLUSHDB deleted,
-  /// or recounting keys.
-  bool is_sweeping() const { return sweep_.active(); }
+  /// Returns true while records are being erased after a flush or a key migration, or a crash could
+  /// restore one that a key migration has left behind.
+  bool is_sweeping() const;
   /// Starts a cycle that removes old tombstones and expired keys on which all replicas agree,
   /// unless one is already running. Call it as often as start_anti_entropy(), or every few seconds
   /// if anti-entropy is disabled.

@@ -27,7 +27,7 @@ BackupCoordinator::BackupCoordinator(ClusterPorts& ports, Plan plan,
                                      const core::QuorumDefaults& quorum, uint64_t now_ms)
     : ports_(ports), cluster_(ports.cluster_config()), quorum_(quorum), plan_(std::move(plan)) {
   if (cluster_->key_migration.is_under_way()) {
-    fail("keys are being moved after a KEYSPACE TOGETHER change; retry when that has finished");
+    fail("keys are being moved to colocate or spread them; retry when that has finished");
     return;
   }
   plan_.generation = cluster_->generation;

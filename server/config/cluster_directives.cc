@@ -9,9 +9,9 @@
 namespace kindred::config {
 
 bool is_cluster_wide(std::string_view name) {
-  constexpr std::string_view kClusterWide[] = {"maxmemory",         "maxmemory-policy",
-                                               "maxmemory-samples", "lfu-log-factor",
-                                               "lfu-decay-time",    "log-groups"};
+  constexpr std::string_view kClusterWide[] = {
+      "maxmemory",      "maxmemory-policy", "maxmemory-samples", "lfu-log-factor",
+      "lfu-decay-time", "log-groups",       "auto-colocation",   "auto-colocation-limit"};
   return std::ranges::count(kClusterWide, resp::lower_case(name)) != 0;
 }
 

@@ -107,6 +107,8 @@ struct Config {
   std::map<std::string, Secret> engine_secrets;
   uint32_t ring_partitions = 256;
   uint32_t log_groups = 1;
+  bool auto_colocation = true;
+  uint64_t auto_colocation_bytes_max = uint64_t{1} << 30;
   uint32_t replicas = 3;
   uint32_t read_quorum = kMajorityQuorum;
   uint32_t write_quorum = kMajorityQuorum;

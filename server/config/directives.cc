@@ -476,6 +476,14 @@ constexpr Directive kDirectives[] = {
     {"log-groups", "NUMBER", "1", kRuntime, kOnce,
      "Number of log groups for each set of replicas. Each group has its own leader and worker thread, but transactions across groups are slower. "
      "CONFIG SET changes it for the whole cluster.", kNumber<&Config::log_groups, 1, 16384>},
+    {"auto-colocation", "yes|no", "yes", kRuntime, kOnce,
+     "Whether the cluster moves the keys of a small prefix into one partition when their scripts or transactions often "
+     "span log groups and wait for each other. With `no`, it spreads such keys again. CONFIG SET changes it for the "
+     "whole cluster.", kChoice<&Config::auto_colocation, kYesOrNo>},
+    {"auto-colocation-limit", "SIZE", "1gb", kRuntime, kOnce,
+     "Size at which automatically colocated keys are spread again, counting 1kb extra for each key. Keys are colocated "
+     "only up to a quarter of it. CONFIG SET changes it for the whole cluster.",
+     kSize<&Config::auto_colocation_bytes_max, 1>},
     {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
      "Whether a connection's commands take effect in order within each log group, or over all keys. "
      "With `strict`, the commands that arrive together run as one transaction, which is slower across groups.",

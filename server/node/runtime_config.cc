@@ -135,7 +135,9 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
                               is_cluster_setting);
   if (parts_.channel.cluster_config() == nullptr) {
     if (config::cache_settings(changed) == config::cache_settings(*config_) &&
-        changed.log_groups == config_->log_groups) {
+        changed.log_groups == config_->log_groups &&
+        changed.auto_colocation == config_->auto_colocation &&
+        changed.auto_colocation_bytes_max == config_->auto_colocation_bytes_max) {
       return set(requester, local);
     }
     return context_.workers.reply_status(

@@ -610,6 +610,17 @@ Finding check_backup_age(const ClusterReport& report) {
                                            : "Run `RING BACKUP`, which reports why it fails."};
 }
 
+Finding check_key_migration(const ClusterReport& report) {
+  if (!report.cluster().key_migration.is_under_way()) {
+    return std::nullopt;
+  }
+  return Problem{.code = "keys-migrating",
+                 .severity = Severity::kInfo,
+                 .title = "Keys are moving because their colocation has changed.",
+                 .effect = "Requests on these keys are slower, and backups cannot start.",
+                 .remedy = "Wait for it to finish. The nodes' logs say if it stalls."};
+}
+
 Finding check_staged(const ClusterReport& report) {
   const size_t staged = report.cluster().staged.size();
   if (staged == 0) {
@@ -656,9 +667,9 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
   for (const NodeRule& rule : kNodeRules) {
     add(check_nodes(report, rule));
   }
-  for (const auto check :
-       {check_links, check_failures, check_site_lag, check_stalls, check_backup_error,
-        check_backup_age, check_transfers, check_hints, check_staged, check_waiting}) {
+  for (const auto check : {check_links, check_failures, check_site_lag, check_stalls,
+                           check_backup_error, check_backup_age, check_transfers,
+                           check_key_migration, check_hints, check_staged, check_waiting}) {
     add(check(report));
   }
   std::ranges::stable_sort(problems, std::greater(), &Problem::severity);

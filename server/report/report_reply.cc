@@ -174,6 +174,29 @@ void write_backup(resp::ReplyWriter& reply, const ClusterReport& report) {
   map.text("error", report.backup().error);
 }
 
+/// Lists the automatic rules, and those that the last key migration has removed.
+void write_colocations(MapWriter& report, const membership::ClusterConfig& cluster) {
+  using Phase = membership::KeyMigration::Phase;
+  const Phase phase = cluster.key_migration.phase;
+  std::vector<std::pair<Colocation, std::string_view>> rules;
+  for (const Colocation& rule : cluster.colocations) {
+    const bool is_new =
+        phase == Phase::kMigrating && std::ranges::count(cluster.other_colocations, rule) == 0;
+    rules.emplace_back(rule, is_new ? "colocating" : "colocated");
+  }
+  for (const Colocation& rule : cluster.other_colocations) {
+    if (phase != Phase::kClosing && !is_colocated(cluster.colocations, rule.pattern)) {
+      rules.emplace_back(rule, phase == Phase::kMigrating ? "ending" : "ended");
+    }
+  }
+  report.maps("colocations", rules, [&](MapWriter& map, const auto& entry) {
+    map.number("db", cluster.database(database_of(entry.first.pattern)).number);
+    map.text("pattern", key_name(entry.first.pattern));
+    map.number("partition", cluster.ring.partition_of(entry.first.slot));
+    map.text("state", entry.second);
+  });
+}
+
 std::map<PartitionIndex, std::string_view> leader_names(const ClusterReport& report) {
   std::map<PartitionIndex, std::string_view> leaders;
   for (const NodeSummary& node : report.nodes()) {
@@ -224,6 +247,7 @@ void write_report(resp::ReplyWriter& reply, const ClusterReport& report, bool wi
   });
   map.maps("waiting", report.waiting(), write_waiting);
   write_backup(map.field("backup"), report);
+  write_colocations(map, report.cluster());
   with_partitions ? write_partitions(map.field("partitions"), report)
                   : map.field("partitions").array(0);
 }

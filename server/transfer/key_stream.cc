@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 #include "replication/keyspace/full_key.h"
+#include "replication/ports/scan.h"
 
 namespace kindred::transfer {
 
@@ -49,6 +50,11 @@ bool read_some(client::Connection& source, const resp::Reply& keys, size_t first
   return true;
 }
 
+/// See kScanGenerations. The result is 0 for the cursors of Redis.
+uint64_t scan_generation(const std::string& cursor) {
+  return std::strtoull(cursor.c_str(), nullptr, 10) >> ScanRequest::kCursorBits;
+}
+
 bool read_database(client::Connection& source, const std::string& pattern, Progress& progress,
                    const std::function<void(Command)>& take,
                    const std::function<bool()>& on_batch_done) {
@@ -73,7 +79,11 @@ bool read_database(client::Connection& source, const std::string& pattern, Progr
       progress.failed("SCAN", page->text);
       return false;
     }
-    cursor = page->elements[0].text;
+    const std::string before = std::exchange(cursor, page->elements[0].text);
+    if (before != "0" && cursor != "0" && scan_generation(before) != scan_generation(cursor)) {
+      progress.failed("SCAN", "the source has migrated keys, and would repeat some; start again");
+      return false;
+    }
     const resp::Reply& keys = page->elements[1];
     for (size_t first = 0; first < keys.elements.size(); first += kKeysAtOnce) {
       const size_t end = std::min(keys.elements.size(), first + kKeysAtOnce);

@@ -1,13 +1,18 @@
-"""Tests that KEYSPACE SET ... TOGETHER colocates new and existing keys without hash tags."""
+"""Tests that KEYSPACE SET ... TOGETHER and the cluster itself colocate keys without hash tags."""
 
 import concurrent.futures
 import itertools
+import json
 import threading
 import unittest
 
 import redis
-from harness.cluster import Cluster
+from harness.cluster import Cluster, redis_cli
 from harness.wait import wait_until
+
+
+def report(port):
+    return json.loads(redis_cli(port, "--json", "RING", "REPORT"))
 
 
 class ColocationTest(unittest.TestCase):
@@ -80,6 +85,31 @@ class ColocationTest(unittest.TestCase):
         for one in counting:
             one.result()
 
+    def test_whole_store_commands_are_exact_while_keys_migrate(self):
+        names = {f"k:{number}" for number in range(1000)} | {"other"}
+        self.client.mset(dict.fromkeys(names, 1))
+        client = self.clients[1]
+        cursor, early = client.scan(0, count=500)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            for words in (["SET", "k:*", "TOGETHER", 0], ["DEL", "k:*"]):
+                before = client.execute_command("KEYSPACE", "LIST")
+                change = pool.submit(self.client.execute_command, "KEYSPACE", *words)
+                wait_until(lambda: client.execute_command("KEYSPACE", "LIST") != before, 30, "keys are being moved")
+                while True:
+                    gone = max(name for name in names if name != "other")
+                    names.remove(gone)
+                    self.assertEqual(client.delete(gone), 1)
+                    self.assertEqual(client.dbsize(), len(names))
+                    self.assertCountEqual(client.keys(), names)
+                    self.assertEqual(set(client.scan_iter(count=100)), names)
+                    if change.done():
+                        break
+                change.result()
+                while cursor != 0:  # This scan began before the first migration.
+                    cursor, page = client.scan(cursor, count=500)
+                    early += page
+        self.assertLessEqual(names, set(early))
+
     def test_counters_work_while_another_node_finishes_an_interrupted_migration(self):
         names = [f"k:{number}" for number in range(5000)]
         self.client.mset({name: name for name in names})
@@ -93,16 +123,15 @@ class ColocationTest(unittest.TestCase):
                     unknown.extend([name] if "NOQUORUM" in str(error) else [])
 
         def is_moving():
-            try:
-                return self.clients[1].dbsize() is None
-            except redis.ResponseError as error:
-                return "being moved" in str(error)
+            problems = report(self.cluster.ports[1])["problems"]
+            return "keys-migrating" in [problem["code"] for problem in problems]
 
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             counting = [pool.submit(count, client) for client in self.clients[1:]]
             try:
                 pool.submit(self.client.execute_command, "KEYSPACE", "SET", "k:*", "TOGETHER", 0)
-                wait_until(is_moving, 30, "keys are being moved")
+                wait_until(lambda: self.clients[1].execute_command("KEYSPACE", "LIST"), 30, "keys are being moved")
+                wait_until(is_moving, 30, "the report shows the migration")
                 self.cluster.nodes[0].kill()
                 wait_until(lambda: not is_moving(), 120, "all are moved")
             finally:
@@ -117,3 +146,66 @@ class ColocationTest(unittest.TestCase):
         for name in ("k:a", "k:b", "k:c"):
             reported = sum(key == name for key, _ in answers)
             self.assertIn(int(self.client.get(name)) - reported, range(unknown.count(name) + 1))
+
+
+class AutomaticColocationTest(unittest.TestCase):
+    # Like BullMQ's scripts, this one computes the key of a new job.
+    ADD = """local id = redis.call('INCR', KEYS[1])
+             redis.call('HSET', 'bull:mail:' .. id, 'state', 'waiting')
+             redis.call('LPUSH', KEYS[2], id) redis.call('ZADD', KEYS[3], id, id) return id"""
+    QUEUE = ("bull:mail:id", "bull:mail:wait", "bull:mail:marker")
+
+    def test_queues_are_colocated_when_a_node_joins_and_spread_when_they_grow(self):
+        cluster = self.enterContext(Cluster(3, {"ring-partitions": 32, "log-groups": 1, "request-timeout-ms": 5000}))
+        clients = [redis.Redis(port=port, decode_responses=True) for port in cluster.ports]
+        client = clients[0]
+        client.execute_command("KEYSPACE", "SET", "bull:*", "EVICT", "off")
+        keyspaces = client.execute_command("KEYSPACE", "LIST")
+        jobs, sent, done = [], [], threading.Event()
+
+        def add_jobs(one):
+            while not done.is_set():
+                jobs.append(one.eval(self.ADD, 3, *self.QUEUE))
+
+        def send(one):  # These keys have no common prefix.
+            while not done.is_set():
+                transaction = one.pipeline().incr("sent").lpush("outbox", "v")
+                sent.append(transaction.mset({"queues": 1, "stat:day": 1, "stat:week": 1}).execute()[0])
+
+        def await_states(expected):
+            def states():
+                return {rule["pattern"]: rule["state"] for rule in report(cluster.ports[0])["colocations"]}
+            try:
+                wait_until(lambda: any(load.done() for load in loads) or expected.items() <= states().items(), 60,
+                           f"the report shows {expected}")
+            except TimeoutError as error:
+                logs = "".join(node.log()[-1500:] for node in cluster.nodes)
+                raise AssertionError(f"The report shows {states()} after {len(jobs)} jobs.\n{logs}") from error
+
+        with concurrent.futures.ThreadPoolExecutor(12) as pool:
+            loads = [pool.submit(load, one) for load in (add_jobs, send) for one in clients * 2]
+            try:
+                for _ in range(2):
+                    cluster.add_node().start()
+                cluster.settle()
+                await_states(dict.fromkeys(("bull:*", "sent", "outbox", "stat:*"), "colocated"))
+                for keys in ((*self.QUEUE, "bull:mail:1"), ("sent", "outbox", "queues")):
+                    self.assertEqual(len(ColocationTest.partitions(client, *keys)), 1)
+                self.assertEqual(client.execute_command("KEYSPACE", "LIST"), keyspaces)
+            finally:
+                done.set()
+        for load in loads:
+            load.result()
+        loads.clear()
+        client.config_set("auto-colocation-limit", len(jobs) * 1024)
+        await_states({"bull:*": "ended", "sent": "colocated"})
+        self.assertGreater(len(ColocationTest.partitions(client, *(f"bull:mail:{job}" for job in jobs[:9]))), 1)
+        client.config_set("auto-colocation", "no")
+        await_states({"sent": "ended"})
+
+        self.assertCountEqual(jobs, range(1, len(jobs) + 1))
+        self.assertCountEqual(map(int, client.lrange("bull:mail:wait", 0, -1)), jobs)
+        self.assertCountEqual(sent, range(1, client.llen("outbox") + 1))
+        self.assertEqual(client.dbsize(), len(jobs) + 8)
+        for line in ("Colocating the keys bull:* of database 0", "Ending the automatic colocation of the keys bull:*"):
+            self.assertIn(line, cluster.nodes[0].log())

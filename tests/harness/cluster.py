@@ -110,6 +110,9 @@ class Cluster:
         if int(self._directives.get("workers", 0)) > 1:
             # With one log group, a single worker would serve all partitions.
             self._directives.setdefault("log-groups", 16384)
+        if int(self._directives.get("log-groups", 1)) > 1:
+            # Colocation would take away the transactions across groups that such tests exercise.
+            self._directives.setdefault("auto-colocation", "no")
         self._prefix = prefix
         self._added_numbers = itertools.count(size + 1)
         ports = ports or [(free_port(), free_port()) for _ in range(size)]

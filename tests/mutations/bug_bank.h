@@ -57,6 +57,9 @@
   X(migrated_from_one_replica, "a key is migrated from one replica instead of a quorum")           \
   X(actor_kept_after_migration, "a write replaces a migrated version that it has not seen")        \
   X(migration_ignores_old_quorum, "a migration misses keys written with a smaller W")              \
+  X(old_location_erased_unsynced, "a key can migrate back before its erasure is durable")          \
+  X(old_location_kept_in_log, "a key can migrate back while a log could restore it")               \
+  X(scan_trusts_old_location, "a scan returns a key that was deleted during its migration")        \
   X(late_expiry_not_reported, "client caches keep keys that the expiry scan found late")           \
   X(delta_without_base, "a delta is assumed to include its writer's earlier changes")              \
   X(write_quorum_one_short, "a write answers one acknowledgement early")                           \

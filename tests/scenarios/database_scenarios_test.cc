@@ -1,6 +1,7 @@
 // Numbered databases, key migration and expiry notifications on three nodes.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "protocol/record/node_file.h"
 #include "protocol/record/saved_replica.h"
 #include "replication/colocation/key_layout.h"
+#include "replication/colocation/migrating_page.h"
 #include "replication/membership/changes/key_edits.h"
 #include "replication/notifications/expiry_votes.h"
 #include "tests/unit/node/exchange_world.h"
@@ -110,8 +112,9 @@ TEST_F(Databases, TheConfigurationListsDatabasesOnlyIfTheyDiffer) {
   EXPECT_EQ(listed(), 0U);
   membership::swap_databases(0, 3, &cluster_config);
   EXPECT_EQ(cluster_config.database_numbered(0), 3);
-  ASSERT_EQ(membership::begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config),
-            "");
+  ASSERT_EQ(
+      membership::begin_key_migration({{.pattern = "k*", .together = 2}}, {}, 1, &cluster_config),
+      "");
   EXPECT_EQ(listed(), kDatabases);
 }
 
@@ -153,12 +156,89 @@ class MigratedVersions : public Databases {
     membership::ClusterConfig& cluster_config = world_.cluster_config;
     ++cluster_config.epoch;
     ASSERT_EQ(
-        membership::begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &cluster_config),
+        membership::begin_key_migration({{.pattern = "k*", .together = 0}}, {}, 1, &cluster_config),
         "");
     ASSERT_EQ(membership::begin_migrating_keys(cluster_config.epoch++, &cluster_config), "");
     world_.install(cluster_config.flush_stamp);
   }
+  void end() {
+    membership::ClusterConfig& cluster_config = world_.cluster_config;
+    ++cluster_config.epoch;
+    ASSERT_EQ(
+        membership::end_key_migration(cluster_config.key_migration.since_epoch, &cluster_config),
+        "");
+    world_.install(cluster_config.flush_stamp);
+  }
+  ScanPage page_at(const ScanRequest& request) {
+    world_.peer(1).shard().submit_scan(++world_.tokens, request, world_.now);
+    world_.settle();
+    return world_.peer(1).pages.at(world_.tokens);
+  }
 };
+
+TEST_F(MigratedVersions, ScanReturnsEachLiveKeyOnce) {
+  for (const char* name : {"k-uncopied", "k-copied", "k-deleted", "other"}) {
+    write(name);
+  }
+  write("k-persisted", 1000);
+  write("k-expired", 1000);
+  begin();
+  const colocation::KeyLayout layout(record::kKeyCodec, world_.cluster_config);
+  for (const char* name : {"k-copied", "k-deleted", "k-persisted", "k-new"}) {
+    write(layout.full_key(0, name));
+  }
+  run(layout.full_key(0, "k-deleted"), OpKind::kModify, Modification::kDelete);
+  world_.now.cluster_ms += 2000;
+  Names found;
+  ScanRequest request{.includes_dead = true};
+  do {
+    colocation::MigratingPage migrating(layout, "*", page_at(request));
+    for (const ScanRequest& lookup : migrating.next_lookups(SIZE_MAX)) {
+      migrating.take(page_at(lookup));
+    }
+    const ScanPage page = migrating.finish();
+    for (const ScannedKey& key : page.keys) {
+      found.emplace_back(key_name(key.key));
+    }
+    request.cursor = page.cursor;
+  } while (request.cursor != 0);
+  std::ranges::sort(found);
+  EXPECT_EQ(found, (Names{"k-copied", "k-new", "k-persisted", "k-uncopied", "other"}));
+}
+
+// The next migration waits for is_sweeping(), because it may bring the key back.
+TEST_F(MigratedVersions, SweepLastsUntilItsErasuresAreDurable) {
+  write("k1");
+  begin();
+  world_.peer(3).stalls_data = true;
+  end();
+  world_.pass_ms(2000);
+  EXPECT_FALSE(world_.peer(2).shard().is_sweeping());
+  EXPECT_TRUE(world_.peer(3).shard().is_sweeping());
+}
+
+TEST_F(MigratedVersions, SweepLastsWhileALogCouldRestoreAnOldLocation) {
+  Operation increment;
+  increment.kind = OpKind::kModify;
+  increment.modification = Modification::kIncrement;
+  increment.key = ref("k1");
+  world_.peer(1).shard().submit(++world_.tokens, increment, world_.now);
+  bool is_cut = false;  // Node 3 stores the entry, and then hears nothing more.
+  world_.drops = [&](NodeId, NodeId to, const Message& message) {
+    const auto* append = exchange_test::leader_body<AppendRequest>(message);
+    const bool writes =
+        append != nullptr && !append->entries.empty() && !append->entries.back()->effects.empty();
+    return to == 3 && std::exchange(is_cut, is_cut || writes);
+  };
+  world_.settle();
+  begin();
+  end();
+  world_.pass_ms(2000);
+  EXPECT_TRUE(world_.peer(3).shard().is_sweeping());
+  world_.drops = nullptr;
+  world_.pass_ms(5000);
+  EXPECT_FALSE(world_.peer(3).shard().is_sweeping());
+}
 
 TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
   std::string name = "k";  // The key's old and new locations must be in one partition.

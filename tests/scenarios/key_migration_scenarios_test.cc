@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "protocol/record/key_codec.h"
+#include "replication/colocation/auto_colocation.h"
 #include "replication/colocation/key_router.h"
 #include "replication/colocation/migration_driver.h"
 #include "tests/unit/node/exchange_world.h"
@@ -61,6 +62,8 @@ class RoutedCluster {
         {{.pattern = "q:*", .together = together}},
         [answer](std::string_view error) { *answer = error; }, now_ms());
   }
+  /// Makes all nodes report contention on `patterns` from now on.
+  void contend(colocation::Patterns patterns) { contended_ = {std::move(patterns)}; }
   /// Isolates a node and marks it as down. An id of 0 reconnects all nodes.
   void set_away(NodeId id) {
     away_ = id;
@@ -75,9 +78,12 @@ class RoutedCluster {
   exchange_test::World world;
   std::map<uint64_t, CounterHistory> counters;
   uint64_t errors = 0;
+  uint64_t colocation_limit = 1 << 30;
 
  private:
-  struct Routed final : colocation::RoutePorts, colocation::MigrationDriverPorts {
+  struct Routed final : colocation::RoutePorts,
+                        colocation::MigrationDriverPorts,
+                        colocation::AutoColocationPorts {
     Routed(RoutedCluster& of, NodeId self) : cluster(of), id(self), peer(of.world.peer(self)) {}
 
     void install() {
@@ -103,6 +109,7 @@ class RoutedCluster {
       }
       router.advance(cluster.now_ms());
       regrouper.tick(cluster.now_ms());
+      automatic.tick(cluster.colocation_limit, cluster.now_ms());
     }
     void increment(uint64_t key) {
       const std::string name = "q:" + std::to_string(key % 3) + ":" + std::to_string(key);
@@ -158,6 +165,24 @@ class RoutedCluster {
       router.migrator().migrate_all(std::move(done));
     }
     void log_notice(std::string_view) override {}
+    bool may_migrate() override { return cluster.away_ == 0 && regrouper.is_idle(); }
+    std::set<colocation::Patterns> take_contended() override { return cluster.contended_; }
+    void measure(std::function<void(colocation::ReplicaSizes)> done) override {
+      colocation::ReplicaSizes sizes;
+      for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
+        if (const auto data =
+                peer.shard().replicas().live_data_of(partition, cluster.world.now.cluster_ms)) {
+          sizes[partition] = *data;
+        }
+      }
+      done(sizes);
+    }
+    void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override {
+      router.migrator().scan(request, std::move(done));
+    }
+    void colocate(Colocations wanted, std::function<void(std::string_view)> done) override {
+      regrouper.colocate(std::move(wanted), std::move(done), cluster.now_ms());
+    }
 
     RoutedCluster& cluster;
     NodeId id;
@@ -165,6 +190,7 @@ class RoutedCluster {
     std::shared_ptr<const membership::ClusterConfig> known;
     colocation::KeyRouter router{*this, record::kKeyCodec};
     colocation::MigrationDriver regrouper{id, *this};
+    colocation::AutoColocation automatic{id, *this};
   };
 
   uint64_t now_ms() const { return world.now.mono_us / 1000; }
@@ -180,6 +206,7 @@ class RoutedCluster {
   std::deque<Routed> nodes_;
   std::map<ClientToken, uint64_t> asked_;
   NodeId away_ = 0;
+  std::set<colocation::Patterns> contended_;
 };
 
 void increment_all(RoutedCluster& cluster) {
@@ -299,6 +326,82 @@ TEST(MigratingCounters, CountersStayExactWhileANodeIsIsolated) {
     done += live_through_regroupings(seed, true);
   }
   EXPECT_GE(done, 2 * key_migration_seeds());
+}
+
+/// Runs the cluster under load for up to `steps`, until it has finished `migrations` in total. With
+/// `has_faults`, a node is isolated for a while once keys are being copied.
+bool await_migrations(RoutedCluster& cluster, uint32_t migrations, bool has_faults = false,
+                      int steps = 4000) {
+  const membership::ClusterConfig& config = cluster.world.cluster_config;
+  int returns = -1;
+  for (int step = 0; step < steps && config.key_migrations < migrations; ++step) {
+    if (config.placement() % 2 != 0 && std::exchange(has_faults, false)) {
+      cluster.set_away(1 + cluster.world.random() % kRoutedNodes);
+      returns = step + 200;
+    } else if (step == returns) {
+      cluster.set_away(0);
+    }
+    if (step % 10 == 0) {
+      cluster.increment(cluster.world.random() % (kRoutedKeys / 2));
+    }
+    cluster.step();
+  }
+  cluster.set_away(0);
+  return config.key_migrations == migrations;
+}
+
+constexpr uint64_t kRoutedBytes = kRoutedKeys * colocation::AutoColocation::kBytesPerKey;
+
+TEST(AutomaticColocation, CountersStayExactWhileTheyAreColocatedAndSpread) {
+  for (uint64_t seed = 1; seed <= key_migration_seeds() / 4 && !HasFailure(); ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    const bool has_faults = seed % 2 == 0;
+    RoutedCluster cluster(seed);
+    increment_all(cluster);
+    cluster.contend({"q:*"});
+    ASSERT_TRUE(await_migrations(cluster, 1, has_faults));
+    EXPECT_EQ(cluster.world.cluster_config.colocations.size(), 1U);
+    cluster.colocation_limit = kRoutedBytes / 2;
+    ASSERT_TRUE(await_migrations(cluster, 2, has_faults));
+    EXPECT_FALSE(await_migrations(cluster, 3, false, 600)) << "The keys are too large now.";
+    EXPECT_TRUE(cluster.world.cluster_config.colocations.empty());
+    increment_all(cluster);
+    EXPECT_TRUE(has_faults || cluster.errors == 0) << cluster.errors << " requests failed";
+    for (const auto& [key, counter] : cluster.counters) {
+      EXPECT_LE(*counter.answers.rbegin(), std::ssize(counter.answers) + counter.unknown) << key;
+    }
+  }
+}
+
+TEST(AutomaticColocation, JoinsPatternsThatAreUsedTogether) {
+  RoutedCluster cluster(1);
+  uint32_t migrations = 0;
+  for (const auto& patterns : {colocation::Patterns{"a", "q:1:*"}, {"b"}, {"b", "q:*"}}) {
+    cluster.contend(patterns);
+    ASSERT_TRUE(await_migrations(cluster, ++migrations));
+  }
+  membership::ClusterConfig& config = cluster.world.cluster_config;
+  const SlotIndex slot = config.key_groups().slot_of(0, "a");
+  EXPECT_EQ(config.colocations, (Colocations{{"a", slot}, {"b", slot}, {"q:*", slot}}));
+  EXPECT_EQ(config.key_groups().slot_of(0, "q:{tag}"), key_slot("tag"));
+  config.keyspaces = {{.pattern = "q:1:*", .together = 1}};
+  EXPECT_EQ(config.key_groups().slot_of(0, "q:1:1"), key_slot("q"));
+}
+
+TEST(AutomaticColocation, LeavesAloneWhatTheOperatorHasPlacedOrMadeAvailable) {
+  for (const Keyspace& keyspace : Keyspaces{{.pattern = "*", .together = 2},
+                                            {.pattern = "q:1:*", .together = 0},
+                                            {.pattern = "q:1:*", .sloppy = true},
+                                            {.pattern = "q*", .write = 1}}) {
+    RoutedCluster cluster(1);
+    cluster.world.cluster_config.keyspaces = {keyspace};
+    ++cluster.world.cluster_config.epoch;
+    for (int step = 0; step < 100; ++step) {
+      cluster.step();
+    }
+    cluster.contend({"q:*"});
+    EXPECT_FALSE(await_migrations(cluster, 1, false, 600)) << keyspace.pattern;
+  }
 }
 
 }  // namespace

@@ -43,8 +43,7 @@ std::function<bool(const KeyRef&)> keys_closed_for_migration(
   }
   // Once copying has begun, only the old location stays closed.
   return [is_closing = cluster.key_migration.phase == membership::KeyMigration::Phase::kClosing,
-          current = KeyGroups(cluster.keyspaces),
-          other = KeyGroups(cluster.key_migration.other)](const KeyRef& key) {
+          current = cluster.key_groups(), other = cluster.other_key_groups()](const KeyRef& key) {
     const DatabaseId database = database_of(key.key);
     const SlotIndex slot = current.slot_of(database, key_name(key.key));
     return slot != other.slot_of(database, key_name(key.key)) && (is_closing || key.slot != slot);

@@ -1,5 +1,7 @@
 #include "replication/coordinator/read/scanner.h"
 
+#include <utility>
+
 #include "replication/base/assert.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/types/collections/elements.h"
@@ -13,8 +15,7 @@ constexpr uint32_t kScanPageBytesMax = 4U << 20;
 constexpr uint64_t kBelowPosition = (uint64_t{1} << (64 - ScanRequest::kHashBits)) - 1;
 
 uint64_t position_of(const KeyRef& key) {
-  return (uint64_t{key.slot} << ScanRequest::kHashBits) |
-         (key.hash >> (64 - ScanRequest::kHashBits));
+  return scan_position_of(key.slot, key.hash);
 }
 
 uint16_t cursor_slot_of(uint64_t cursor) {
@@ -35,6 +36,8 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   scan.client = token;
   scan.cursor = request.cursor;
   scan.within = request.within;
+  scan.includes_dead = request.includes_dead;
+  scan.placement = core_.topology.cluster().placement();
   scan.count = std::clamp<uint32_t>(request.count, 1, kCountMax);
   scan.page_bytes = kScanPageBytesMax;
   const uint32_t timeout_ms =
@@ -97,6 +100,12 @@ void Scanner::restart(Scan& scan, Now now) {
   table_.renew(scan);
   scan.sources.clear();
   scan.was_refused_by_epoch = false;
+  if (const uint64_t placement = core_.topology.cluster().placement();
+      std::exchange(scan.placement, placement) != placement) {
+    scan.found.clear();
+    scan.horizon = UINT64_MAX;
+    scan.partition = core_.topology.partitions().in_layer(scan.partition, scan.first_layer);
+  }
   begin(scan, now);
 }
 
@@ -201,10 +210,13 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
         continue;
       }
       core_.topology.drop_flushed(entry.key, state);
+      const uint64_t bytes = std::max<uint64_t>(entry.full_size.bytes, value_bytes(state));
       core::strip_for_scan(entry, &state);
       auto [found, fresh] =
-          scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, State{});
-      found->second = fresh ? std::move(state) : core::merge_scanned(found->second, state);
+          scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, Found{});
+      Found& known = found->second;
+      known.state = fresh ? std::move(state) : core::merge_scanned(known.state, state);
+      known.bytes = std::max(known.bytes, bytes);
     }
   }
   advance(scan, now);
@@ -270,11 +282,18 @@ void Scanner::send_page(Scan& scan, Now now) {
   page.needed = scan.quorum.needed;
   page.seen = scan.quorum.needed;
   page.cursor = horizon == UINT64_MAX ? end_of_partition(scan) : horizon;
-  for (auto& [found, state] : scan.found) {
-    if (found.first < horizon && state.has_live_sibling(now.cluster_ms)) {
-      const auto collection = types::collection_of(state, now.cluster_ms);
+  page.placement = scan.placement;
+  for (const auto& [place, found] : scan.found) {
+    using enum ScannedKey::Life;
+    if (place.first >= horizon) {
+      break;
+    }
+    if (found.state.has_live_sibling(now.cluster_ms)) {
+      const auto collection = types::collection_of(found.state, now.cluster_ms);
       page.keys.push_back(
-          {.key = found.second, .type = collection ? collection->type : kTypeString});
+          {place.second, collection ? collection->type : kTypeString, kLive, found.bytes});
+    } else if (scan.includes_dead && !found.state.never_written()) {
+      page.keys.push_back({place.second, 0, found.state.has_live_sibling(0) ? kExpired : kDeleted});
     }
   }
   const ClientToken client = scan.client;

@@ -40,6 +40,10 @@ class Scanner {
     bool done = false;           // True if the replica has no more keys after its last entry.
     uint64_t last_position = 0;  // The cursor position of the replica's last entry.
   };
+  struct Found {
+    State state;
+    uint64_t bytes = 0;
+  };
   struct Scan {
     uint64_t id = 0;
     ClientToken client = 0;
@@ -56,12 +60,14 @@ class Scanner {
     uint64_t started_us = 0;
     uint64_t deadline_us = 0;
     Epoch epoch = 0;
+    uint64_t placement = 0;
+    bool includes_dead = false;
     bool was_refused_by_epoch = false;
     std::string within;  // See ScanRequest::within.
     ScanQuorum quorum;
     boost::container::small_vector<Source, 3> sources;
     /// The merged states, indexed by cursor position and key.
-    std::map<std::pair<uint64_t, std::string>, State> found;
+    std::map<std::pair<uint64_t, std::string>, Found> found;
     auto sources_with(Source::Status status) const {
       return std::ranges::count(sources, status, &Source::status);
     }

@@ -130,7 +130,7 @@ void ExpiryWatch::report(std::vector<ExpiryIndex::Entry> dead) {
     return;
   }
   const membership::ClusterConfig& cluster = core_.topology.cluster();
-  const KeyGroups groups(cluster.keyspaces);
+  const KeyGroups groups = cluster.key_groups();
   for (ExpiryIndex::Entry& entry : dead) {
     const SlotIndex slot = key_slot(entry.key);
     const auto partition = static_cast<uint16_t>(core_.topology.partitions().of(entry.key, slot));

@@ -86,9 +86,26 @@ LiveData LocalReplicas::live_data(uint64_t now_ms) {
   return sum;
 }
 
+std::optional<LiveData> LocalReplicas::live_data_of(uint16_t partition, uint64_t now_ms) {
+  LocalReplica& replica = at(partition);
+  if (!serves(partition) || !replica.is_counted || replica.sweep) {
+    return std::nullopt;
+  }
+  LiveData sum;
+  replica.count.for_each([&](DatabaseId, LiveCount& count) {
+    sum.keys += count.live(now_ms);
+    sum.bytes += count.live_bytes(now_ms);
+  });
+  return sum;
+}
+
 std::optional<uint64_t> LocalReplicas::count_live_keys(DatabaseId database,
                                                        std::span<const uint16_t> partitions,
                                                        uint64_t now_ms) {
+  if (topology_.has_cluster() &&
+      has_database(topology_.cluster().migrating_databases(), database)) {
+    return std::nullopt;
+  }
   uint64_t keys = 0;
   for (const uint16_t partition : partitions) {
     if (partition >= size()) {

@@ -171,8 +171,11 @@ class LocalReplicas {
   uint32_t uncounted() const;
   /// Sums up the replicas that are assigned to this node.
   LiveData live_data(uint64_t now_ms);
+  /// Returns nullopt unless the partition's replica serves requests and its counts are complete.
+  std::optional<LiveData> live_data_of(uint16_t partition, uint64_t now_ms);
   /// Counts a database's live keys in those of `partitions` that belong to this shard. Returns
-  /// nullopt if one of these replicas is incomplete, does not serve requests or is being counted.
+  /// nullopt if one of these replicas is incomplete, does not serve requests or is being counted,
+  /// or if a key migration is copying the database's keys.
   std::optional<uint64_t> count_live_keys(DatabaseId database, std::span<const uint16_t> partitions,
                                           uint64_t now_ms);
   SizeRanking& size_ranking() { return size_ranking_; }

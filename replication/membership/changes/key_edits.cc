@@ -128,7 +128,8 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
                    "remove them with RING REMOVE";
 }
 
-std::string begin_key_migration(const Keyspaces& wanted, NodeId driver, ClusterConfig* next) {
+std::string begin_key_migration(const Keyspaces& wanted, Colocations colocations, NodeId driver,
+                                ClusterConfig* next) {
   if (next->key_migration.is_under_way()) {
     return std::string(kKeyMigrationUnderWay);
   }
@@ -137,6 +138,12 @@ std::string begin_key_migration(const Keyspaces& wanted, NodeId driver, ClusterC
   std::string error = add_layers(&trial);
   if (error.empty()) {
     next->key_migration = {KeyMigration::Phase::kClosing, next->epoch, driver, wanted};
+    std::erase_if(colocations, [&](const Colocation& rule) {
+      return std::ranges::any_of(wanted, [&](const Keyspace& keyspace) {
+        return keyspace.together && is_within(rule.pattern, keyspace.pattern);
+      });
+    });
+    next->other_colocations = std::move(colocations);
   }
   return error;
 }
@@ -146,6 +153,7 @@ std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next) {
     return std::string(kPhaseTaken);
   }
   next->key_migration = {};
+  next->other_colocations.clear();
   return {};
 }
 
@@ -155,6 +163,7 @@ std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next) {
   }
   next->key_migration.phase = KeyMigration::Phase::kMigrating;
   std::swap(next->keyspaces, next->key_migration.other);
+  std::swap(next->colocations, next->other_colocations);
   renew_all_epochs(next);
   return {};
 }
@@ -164,6 +173,7 @@ std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next) {
     return std::string(kPhaseTaken);
   }
   next->key_migration = {};
+  ++next->key_migrations;
   list_databases(next);
   ++next->flush_stamp;
   renew_all_epochs(next);

@@ -38,17 +38,18 @@ struct DatabaseChange {
                                         const std::set<NodeId>& reached, bool is_applied) const;
 };
 
-/// The following functions advance a key migration, which moves keys to new slots after a KEYSPACE
-/// ... TOGETHER change. Several nodes may try the same step at once, so a call fails unless the
-/// migration is in the expected phase. `since_epoch` identifies the migration.
-[[nodiscard]] std::string begin_key_migration(const Keyspaces& wanted, NodeId driver,
-                                              ClusterConfig* next);
+/// The following functions advance a key migration, which moves keys to new slots after a change of
+/// their colocation. Several nodes may try the same step at once, so a call fails unless the
+/// migration is in the expected phase. `since_epoch` identifies the migration. Automatic rules
+/// that a TOGETHER rule of `wanted` covers are dropped.
+[[nodiscard]] std::string begin_key_migration(const Keyspaces& wanted, Colocations colocations,
+                                              NodeId driver, ClusterConfig* next);
 [[nodiscard]] std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next);
 [[nodiscard]] std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next);
 /// Ends the migration and invalidates the records that remain in the old slots.
 [[nodiscard]] std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next);
 
 inline constexpr std::string_view kKeyMigrationUnderWay =
-    "TRYAGAIN keys are being moved after a KEYSPACE TOGETHER change; retry when that finishes";
+    "TRYAGAIN keys are being moved to colocate or spread them; retry when that finishes";
 
 }  // namespace kindred::membership

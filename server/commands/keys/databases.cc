@@ -7,15 +7,13 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/membership/changes/key_edits.h"
 #include "server/commands/common/options.h"
-#include "server/session/transactions/store_overlay.h"
 
 namespace kindred::commands {
 
 namespace {
 
-/// Makes one NodeService request and replies with its result: an integer, OK or an error.
+/// Makes one NodeService request and replies with its result: OK or an error.
 class DatabaseTask final : public session::Task {
  public:
   explicit DatabaseTask(std::function<void(session::NodeService&, ClientToken)> request)
@@ -24,12 +22,6 @@ class DatabaseTask final : public session::Task {
   void start(Call& call) override { call.call_service(request_); }
   // Returning true makes the connection's later commands wait until this one has finished.
   bool holds_arguments() const override { return true; }
-  void number_done(Call& call, uint64_t number) override {
-    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
-      number = overlay->corrected_count(call.database_id(), number);
-    }
-    call.reply().integer(static_cast<int64_t>(number));
-  }
   void status_done(Call& call, std::string& error) override {
     error.empty() ? call.reply().ok() : call.error(error);
   }
@@ -42,15 +34,6 @@ void run_select(Call& call) {
   if (const auto database = database_argument(call, 1)) {
     call.session().select(*database);
     call.reply().ok();
-  }
-}
-
-void run_dbsize(Call& call) {
-  if (!reject_during_migration(call)) {
-    call.start(std::make_unique<DatabaseTask>(
-        [id = call.database_id()](session::NodeService& service, ClientToken token) {
-          service.count_keys(token, id);
-        }));
   }
 }
 
@@ -176,15 +159,6 @@ std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_v
     call.error(error_text::kDbIndexOutOfRange);
   }
   return std::nullopt;
-}
-
-bool reject_during_migration(Call& call) {
-  const bool is_migrating =
-      call.hub().gateway().layout().is_being_migrated(call.session().database());
-  if (is_migrating) {
-    call.error(membership::kKeyMigrationUnderWay);
-  }
-  return is_migrating;
 }
 
 std::span<const CommandSpec> databases_commands() {

@@ -14,9 +14,7 @@ namespace kindred::commands {
 [[nodiscard]] std::optional<uint8_t> database_argument(Call& call, size_t index,
                                                        std::string_view not_a_number = {});
 
-/// If keys of the selected database are being moved between partitions, writes an error reply and
-/// returns true. Commands such as SCAN and DBSIZE could otherwise see a key twice.
-[[nodiscard]] bool reject_during_migration(Call& call);
+void run_dbsize(Call& call);
 
 /// Implements a flush inside a transaction. It lists the keys of the selected database, or of all
 /// databases, in the transaction's KeyAccess.

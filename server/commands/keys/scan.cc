@@ -4,11 +4,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
-#include "replication/ring/slot.h"
+#include "replication/colocation/migrating_page.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -23,8 +24,17 @@ namespace kindred::commands {
 
 namespace {
 
-constexpr uint64_t kCursorEnd = uint64_t{kSlotCount} << ScanRequest::kHashBits;
+constexpr uint64_t kCursorEnd = uint64_t{1} << ScanRequest::kCursorBits;
 constexpr uint64_t kSkippedKeysPerCount = 1000;
+constexpr uint32_t kFullScanPageKeys = 1000;
+constexpr size_t kLookupsInFlightMax = 64;
+
+/// Returns the generation of cursors (see kScanGenerations). It is 0 only before the first key
+/// migration ends.
+uint64_t generation_of(const colocation::KeyLayout& layout) {
+  const uint64_t migrations = layout.placement() / 2;
+  return migrations == 0 ? 0 : 1 + (migrations - 1) % (kScanGenerations - 1);
+}
 
 /// Selects what counts towards the request timeout. kForAll counts the whole scan. kForWaiting
 /// counts only the excess time of unusually slow pages, so that a command such as KEYS can scan a
@@ -35,10 +45,15 @@ enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 /// the keys and when to stop.
 class KeyScan : public session::Task {
  public:
+  /// `cursor` includes its generation.
   KeyScan(uint64_t cursor, uint32_t count, TimeoutScope timeout, bool of_all_databases = false)
-      : cursor_(cursor), count_(count), timeout_(timeout), of_all_databases_(of_all_databases) {}
+      : cursor_(cursor % kCursorEnd),
+        generation_(cursor / kCursorEnd),
+        count_(count),
+        timeout_(timeout),
+        of_all_databases_(of_all_databases) {}
 
-  void start(Call& call) final {
+  void start(Call& call) override {
     timeout_ms_ = call.hub().request_timeout_ms();
     advance(call);
   }
@@ -48,45 +63,31 @@ class KeyScan : public session::Task {
   bool holds_arguments() const final { return true; }
 
   void scan_done(Call& call, ScanPage& page) final {
-    waiting_ = false;
-    const uint64_t page_ms = call.service().mono_ms() - sent_at_ms_;
-    const uint64_t work_ms =
-        timeout_ == TimeoutScope::kForAll ? 0 : std::min(page_ms, work_ms_max());
-    spent_ms_ += page_ms - work_ms;
+    --in_flight_;
+    const colocation::KeyLayout& layout = call.hub().gateway().layout();
     if (!page.ok) {
-      ended_ = true;
-      return call.error(session::scan_error(page, call.hub().request_timeout_ms()));
-    }
-    if (reject_during_migration(call)) {
-      ended_ = true;
-      return;
-    }
-    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
-      overlay->correct_page(cursor_, &page);
-    }
-    cursor_ = page.cursor;
-    const DatabaseId selected = call.database_id();
-    for (ScannedKey& key : page.keys) {
-      if (const DatabaseId database = database_of(key.key);
-          of_all_databases_ || database == selected) {
-        key.key.erase(0, key.key.size() - key_name(key.key).size());
-        if ((!call.session().info().is_console || call.session().user().may_read_key(key.key)) &&
-            !take(database, key)) {
-          ended_ = true;
-          return call.error(resp::kGlobTooCostlyError);
-        }
-        ++seen_;
+      error_ = session::scan_error(page, call.hub().request_timeout_ms());
+    } else if (page.placement != placement_ || layout.placement() != placement_) {
+      is_outdated_ = true;
+    } else if (migrating_) {
+      migrating_->take(page);
+    } else {
+      const uint64_t page_ms = call.service().mono_ms() - sent_at_ms_;
+      const uint64_t work_ms =
+          timeout_ == TimeoutScope::kForAll ? 0 : std::min(page_ms, work_ms_max());
+      spent_ms_ += page_ms - work_ms;
+      if (is_migrating(call)) {
+        migrating_.emplace(layout, within(call), std::move(page));
       } else {
-        ++skipped_;
+        take_page(call, std::move(page));
       }
     }
-    wraparounds_ += cursor_ == 0 ? 1 : 0;
-    ended_ = call.lacks_memory_for(kept_bytes());
     advance(call);
   }
 
  protected:
-  uint64_t cursor() const { return cursor_; }
+  /// Returns the cursor from which a client can continue, or 0 at the end.
+  uint64_t cursor() const { return cursor_ == 0 ? 0 : generation_ * kCursorEnd + cursor_; }
   /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over the keys
   /// of other databases. Each kSkippedKeysPerCount of those count as one key, so that a small
   /// database next to a large one can be scanned in few calls.
@@ -104,32 +105,102 @@ class KeyScan : public session::Task {
   virtual size_t kept_bytes() const { return 0; }
   /// Called after each page to decide whether to continue. cursor() is 0 after the last page.
   virtual bool wants_more() const = 0;
+  /// Called when the scan starts again from cursor 0, because a key migration has ended.
+  virtual void restart() {}
   virtual void finish(Call& call) = 0;
 
  private:
   void advance(Call& call) {
-    pump_.run([&] {
-      if (waiting_ || ended_ || (started_ && !wants_more())) {
-        return false;
+    pump_.run([&] { return in_flight_ == 0 && !ended_ && step(call); });
+  }
+
+  /// Sends the next requests. Returns false if it has written the reply instead.
+  bool step(Call& call) {
+    if (std::exchange(is_outdated_, false)) {
+      migrating_.reset();
+    }
+    if (migrating_ && error_.empty()) {
+      if (const auto lookups = migrating_->next_lookups(kLookupsInFlightMax); !lookups.empty()) {
+        std::ranges::for_each(lookups, [&](const ScanRequest& lookup) { ask(call, lookup); });
+        return true;
       }
-      started_ = true;
-      waiting_ = true;
-      sent_at_ms_ = call.service().mono_ms();
-      const ScanRequest request{
-          .cursor = cursor_,
-          .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
-                                        skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
-          .timeout_ms = page_timeout_ms(),
-          .within = of_all_databases_ ? "" : full_pattern(call.database_id(), key_prefix() + "*")};
-      call.call_service([&](session::NodeService& service, ClientToken token) {
-        service.submit_scan(token, request);
-      });
-      return true;
-    });
-    if (!waiting_ && !ended_ && !wants_more()) {
-      ended_ = true;
+      take_page(call, std::exchange(migrating_, std::nullopt)->finish());
+    }
+    if (!error_.empty()) {
+      call.error(error_);
+    } else if (!call.lacks_memory_for(kept_bytes())) {
+      if (!std::exchange(has_new_page_, false) || wants_more()) {
+        ask_for_page(call);
+        return true;
+      }
       finish(call);
     }
+    ended_ = true;
+    return false;
+  }
+
+  void ask_for_page(Call& call) {
+    const colocation::KeyLayout& layout = call.hub().gateway().layout();
+    placement_ = layout.placement();
+    if (std::exchange(generation_, generation_of(layout)) != generation_of(layout) &&
+        std::exchange(cursor_, 0) != 0) {
+      restart();
+    }
+    sent_at_ms_ = call.service().mono_ms();
+    ask(call, {.cursor = cursor_,
+               .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
+                                             skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
+               .timeout_ms = page_timeout_ms(),
+               .within = within(call),
+               .includes_dead = is_migrating(call)});
+  }
+
+  void ask(Call& call, const ScanRequest& request) {
+    ++in_flight_;
+    call.call_service([&](session::NodeService& service, ClientToken token) {
+      service.submit_scan(token, request);
+    });
+  }
+
+  std::string within(Call& call) const {
+    return of_all_databases_ ? "" : full_pattern(call.database_id(), key_prefix() + "*");
+  }
+
+  bool is_migrating(Call& call) const {
+    const colocation::KeyLayout& layout = call.hub().gateway().layout();
+    bool is_found = layout.is_being_migrated(call.session().database());
+    for (uint32_t other = 0; of_all_databases_ && other < call.session().database_count();
+         ++other) {
+      is_found = is_found || layout.is_being_migrated(static_cast<uint8_t>(other));
+    }
+    return is_found;
+  }
+
+  void take_page(Call& call, ScanPage page) {
+    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
+      overlay->correct_page(cursor_, &page);
+    }
+    cursor_ = page.cursor;
+    has_new_page_ = true;
+    wraparounds_ += cursor_ == 0 ? 1 : 0;
+    const DatabaseId selected = call.database_id();
+    for (ScannedKey& key : page.keys) {
+      const DatabaseId database = database_of(key.key);
+      if ((!of_all_databases_ && database != selected) || key.life != ScannedKey::Life::kLive) {
+        ++skipped_;
+        continue;
+      }
+      key.key.erase(0, key.key.size() - key_name(key.key).size());
+      if (may_see(call, key.key) && !take(database, key)) {
+        error_ = resp::kGlobTooCostlyError;
+        return;
+      }
+      ++seen_;
+    }
+  }
+
+  virtual bool may_see(Call& call, std::string_view name) const {
+    return !call.session().info().is_console || call.session().user().may_read_key(name);
   }
 
   /// Returns the time that one page is normally allowed to take under TimeoutScope::kForWaiting.
@@ -142,6 +213,9 @@ class KeyScan : public session::Task {
   }
 
   uint64_t cursor_;
+  uint64_t generation_;
+  uint64_t placement_ = 0;  // The KeyLayout::placement() for which the current page was requested.
+  std::optional<colocation::MigratingPage> migrating_;
   uint32_t count_;
   TimeoutScope timeout_;
   bool of_all_databases_;
@@ -151,8 +225,10 @@ class KeyScan : public session::Task {
   uint64_t seen_ = 0;
   uint64_t skipped_ = 0;  // The number of keys skipped because they are in other databases.
   unsigned wraparounds_ = 0;
-  bool started_ = false;
-  bool waiting_ = false;
+  size_t in_flight_ = 0;
+  std::string error_;
+  bool has_new_page_ = false;
+  bool is_outdated_ = false;  // The current page must be read again.
   bool ended_ = false;
   session::Pump pump_;
 };
@@ -170,6 +246,7 @@ class FilteredScan : public KeyScan {
       : KeyScan(cursor, count, timeout), filter_(std::move(filter)) {}
 
  protected:
+  void restart() override { keys_ = types::ItemWriter(); }
   Outcome take_keys() {
     Outcome all;
     all.value = keys_.take();
@@ -205,6 +282,11 @@ class Scan final : public FilteredScan {
       : FilteredScan(cursor, count, TimeoutScope::kForAll, std::move(filter)), wanted_(count) {}
 
  private:
+  /// Ends the call after one page, so that the client sees a cursor of the new generation.
+  void restart() override {
+    FilteredScan::restart();
+    wanted_ = 0;
+  }
   bool wants_more() const override { return cursor() != 0 && seen() < wanted_ && !half_spent(); }
   void finish(Call& call) override {
     Outcome keys = take_keys();
@@ -221,11 +303,10 @@ class Scan final : public FilteredScan {
 class Keys final : public FilteredScan {
  public:
   explicit Keys(std::string_view pattern)
-      : FilteredScan(0, kPageKeys, TimeoutScope::kForWaiting, Filter{std::string(pattern), {}}) {}
+      : FilteredScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting,
+                     Filter{std::string(pattern), {}}) {}
 
  private:
-  static constexpr uint32_t kPageKeys = 1000;
-
   bool wants_more() const override { return cursor() != 0; }
   void finish(Call& call) override {
     Outcome keys = take_keys();
@@ -236,12 +317,10 @@ class Keys final : public FilteredScan {
 class FlushScan final : public KeyScan {
  public:
   FlushScan(const session::InternalMode& mode, bool of_all_databases)
-      : KeyScan(0, kPageKeys, TimeoutScope::kForWaiting, of_all_databases),
+      : KeyScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting, of_all_databases),
         keys_(*mode.owner->keys()) {}
 
  private:
-  static constexpr uint32_t kPageKeys = 1000;
-
   bool take(DatabaseId database, ScannedKey& key) override {
     keys_.list_for_deletion(database, key.key);
     return true;
@@ -252,11 +331,55 @@ class FlushScan final : public KeyScan {
   session::KeyAccess& keys_;
 };
 
+/// Implements DBSIZE. It scans only if the replicas' key counts are unusable, as they are during a
+/// key migration and until the replicas have counted again.
+class KeyCount final : public KeyScan {
+ public:
+  KeyCount() : KeyScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting) {}
+
+  void start(Call& call) override {
+    const colocation::KeyLayout& layout = call.hub().gateway().layout();
+    if (layout.is_being_migrated(call.session().database())) {
+      return KeyScan::start(call);
+    }
+    counted_placement_ = layout.placement();
+    call.call_service([&](session::NodeService& service, ClientToken token) {
+      service.count_keys(token, call.database_id());
+    });
+  }
+  void number_done(Call& call, uint64_t number) override {
+    if (call.hub().gateway().layout().placement() != counted_placement_) {
+      return start(call);
+    }
+    const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
+    keys_ = overlay != nullptr ? overlay->corrected_count(call.database_id(), number) : number;
+    finish(call);
+  }
+  void status_done(Call& call, std::string& error) override {
+    error.starts_with("LOADING") ? KeyScan::start(call) : call.error(error);
+  }
+
+ private:
+  bool may_see(Call& /*call*/, std::string_view /*name*/) const override { return true; }
+  bool take(DatabaseId /*database*/, ScannedKey& /*key*/) override {
+    ++keys_;
+    return true;
+  }
+  bool wants_more() const override { return cursor() != 0; }
+  void restart() override { keys_ = 0; }
+  void finish(Call& call) override { call.reply().integer(static_cast<int64_t>(keys_)); }
+
+  uint64_t counted_placement_ = 0;
+  uint64_t keys_ = 0;
+};
+
 /// Scans from a random cursor, wrapping around if necessary, until it finds a key.
 class RandomKey final : public KeyScan {
  public:
-  explicit RandomKey(uint64_t random)
-      : KeyScan(random % kCursorEnd, kPageKeys, TimeoutScope::kForWaiting), random_(random) {}
+  RandomKey(uint64_t random, uint64_t generation)
+      : KeyScan(generation * kCursorEnd + random % kCursorEnd, kPageKeys,
+                TimeoutScope::kForWaiting),
+        random_(random) {}
 
  private:
   static constexpr uint32_t kPageKeys = 16;
@@ -321,7 +444,7 @@ void run_scan(Call& call) {
   if (!options) {
     return;
   }
-  if (*cursor >= kCursorEnd) {
+  if (*cursor >= kScanGenerations * kCursorEnd) {
     resp::ReplyWriter& reply = call.reply();
     reply.array(2);
     reply.bulk("0");
@@ -336,7 +459,8 @@ void run_keys(Call& call) {
 }
 
 void run_randomkey(Call& call) {
-  call.start(std::make_unique<RandomKey>(call.hub().random()));
+  call.start(std::make_unique<RandomKey>(call.hub().random(),
+                                         generation_of(call.hub().gateway().layout())));
 }
 
 constexpr CommandSpec kScanCommands[] = {
@@ -382,6 +506,10 @@ constexpr CommandSpec kScanCommands[] = {
 
 void list_flushed_keys(Call& call, bool of_all_databases) {
   call.start(std::make_unique<FlushScan>(call.session().internal(), of_all_databases));
+}
+
+void run_dbsize(Call& call) {
+  call.start(std::make_unique<KeyCount>());
 }
 
 std::span<const CommandSpec> scan_commands() {

@@ -11,6 +11,7 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kQueryCheckMs = 50;
+constexpr uint64_t kRecountWaitUs = 500'000;
 
 }  // namespace
 
@@ -104,7 +105,10 @@ void ClusterQueries::start_timer() {
 
 void ClusterQueries::expire_queries() {
   const uint64_t now_us = io::Loop::mono_us();
-  key_counts_.tick(now_us);
+  // The recount after a key migration can take minutes, so DBSIZE soon gives up and scans instead.
+  const auto& cluster = channel_.cluster_config();
+  const bool may_recount = cluster != nullptr && cluster->placement() != 0;
+  key_counts_.tick(now_us, may_recount ? kRecountWaitUs : KeyCounts::kCountingWaitUs);
   surveys_.tick(now_us);
   if (key_counts_.idle() && surveys_.idle()) {
     timer_.stop();

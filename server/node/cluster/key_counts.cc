@@ -109,12 +109,12 @@ bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& unresponsive) {
   return true;
 }
 
-void KeyCounts::tick(uint64_t now_us) {
+void KeyCounts::tick(uint64_t now_us, uint64_t counting_wait_us) {
   for (auto at = counts_.begin(); at != counts_.end();) {
     Count& count = at->second;
     if (count.open.empty()) {  // Only postponed partitions remain.
       count.restart_timeout(now_us);
-      const bool is_late = now_us >= count.began_us + kCountingWaitUs;
+      const bool is_late = now_us >= count.began_us + counting_wait_us;
       if (is_late || !ask(count, std::exchange(count.postponed, {}))) {
         at = fail(at, is_late ? kStillCounting : kNoLiveReplica);
         continue;

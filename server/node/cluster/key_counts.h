@@ -45,11 +45,11 @@ class KeyCounts {
   void begin(worker::Requester requester, DatabaseId database, std::vector<uint8_t> quorums,
              uint32_t timeout_ms, uint64_t now_us);
   /// `keys` is nullopt if the node is still copying or counting its keys. The next tick() then asks
-  /// another replica, or the same one again, for up to kCountingWaitUs in total.
+  /// another replica, or the same one again, for up to its `counting_wait_us` in total.
   void answered(uint64_t query_id, std::optional<uint64_t> keys);
   static constexpr uint64_t kCountingWaitUs = 60'000'000;
   /// Checks for timeouts. Call this regularly unless idle() is true.
-  void tick(uint64_t now_us);
+  void tick(uint64_t now_us, uint64_t counting_wait_us = kCountingWaitUs);
   bool idle() const { return counts_.empty(); }
 
  private:

@@ -9,6 +9,9 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kEpochCheckMs = 2;
+constexpr uint64_t kRunningMigrationWaitMs = 10'000;
+/// Colocated keys may use this fraction of `maxmemory`, which applies to each node.
+constexpr uint64_t kMaxmemoryPerColocation = 4;
 
 std::string known_names(const plugins::ResolverRegistry& resolvers) {
   std::string names;
@@ -39,7 +42,13 @@ std::string apply_request(const session::KeyspaceRequest& request, Keyspaces* ke
 }  // namespace
 
 void KeyspaceChanges::change_keyspaces(worker::Requester requester,
-                                       const session::KeyspaceRequest& request) {
+                                       const session::KeyspaceRequest& request,
+                                       uint64_t waited_ms) {
+  if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
+    return check_later([this, requester, request, waited_ms] {
+      change_keyspaces(requester, request, waited_ms + kEpochCheckMs);
+    });
+  }
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
     return context_.workers.reply_number(
@@ -74,6 +83,12 @@ void KeyspaceChanges::cluster_changed(const membership::ClusterConfig* before) {
   if (is_first) {
     migration_driver_.emplace(channel_.self_id(),
                               static_cast<colocation::MigrationDriverPorts&>(*this));
+    auto_colocation_.emplace(channel_.self_id(),
+                             static_cast<colocation::AutoColocationPorts&>(*this));
+    colocation_timer_.start(colocation::AutoColocation::kTickMs,
+                            colocation::AutoColocation::kTickMs);
+  } else {
+    log_colocations(*before);
   }
   if (cluster_config()->key_migration.is_under_way()) {
     migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
@@ -100,6 +115,83 @@ void KeyspaceChanges::tick_key_migration() {
   }
 }
 
+void KeyspaceChanges::tick_colocation() {
+  const config::Config& config = *context_.config;
+  context_.shared.sessions.advisor.set_quiet(config.auto_colocation);
+  uint64_t limit = config.auto_colocation ? config.auto_colocation_bytes_max : 0;
+  if (config.maxmemory_bytes != 0) {
+    limit = std::min(limit, config.maxmemory_bytes / kMaxmemoryPerColocation + 1);
+  }
+  if (context_.state.is_stopping) {
+    colocation_timer_.stop();
+  } else if (context_.state.is_ready) {
+    auto_colocation_->tick(limit, io::Loop::mono_us() / 1000);
+  }
+}
+
+void KeyspaceChanges::log_colocations(const membership::ClusterConfig& before) {
+  const auto cluster = cluster_config();
+  const auto keys_of = [&](const Colocation& rule) {
+    return "the keys " + colocation::pattern_argument(rule.pattern) + " of database " +
+           std::to_string(cluster->database(database_of(rule.pattern)).number);
+  };
+  for (const Colocation& rule : cluster->colocations) {
+    if (std::ranges::count(before.colocations, rule) == 0) {
+      log_notice("Colocating " + keys_of(rule) + " in partition " +
+                 std::to_string(cluster->ring.partition_of(rule.slot)) +
+                 ", because their transactions often span log groups and wait for each other");
+    }
+  }
+  for (const Colocation& rule : before.colocations) {
+    if (!is_colocated(cluster->colocations, rule.pattern)) {
+      log_notice("Ending the automatic colocation of " + keys_of(rule));
+    }
+  }
+}
+
+bool KeyspaceChanges::may_migrate() {
+  return migration_driver_->is_idle() &&
+         views_.live_members().live.size() == cluster_config()->members.size();
+}
+
+core::QuorumDefaults KeyspaceChanges::quorum_defaults() const {
+  return context_.workers.main().hub().gateway().quorum_defaults();
+}
+
+void KeyspaceChanges::measure(std::function<void(colocation::ReplicaSizes)> done) {
+  context_.workers.gather<colocation::ReplicaSizes>(
+      [](worker::Worker& worker, const auto& answer) {
+        colocation::ReplicaSizes sizes;
+        worker::ShardDriver* driver = worker.driver();
+        for (uint32_t p = 0; driver != nullptr && p < driver->shard().replicas().size(); ++p) {
+          const auto partition = static_cast<uint16_t>(p);
+          if (const auto data = driver->shard().replicas().live_data_of(
+                  partition, worker.state().now.cluster_ms)) {
+            sizes[partition] = *data;
+          }
+        }
+        answer(std::move(sizes));
+      },
+      [report = std::move(done)](std::vector<colocation::ReplicaSizes> parts) {
+        colocation::ReplicaSizes sizes;
+        for (colocation::ReplicaSizes& part : parts) {
+          sizes.merge(part);
+        }
+        report(std::move(sizes));
+      });
+}
+
+void KeyspaceChanges::scan(const ScanRequest& request, std::function<void(ScanPage)> done) {
+  context_.workers.main().state().refresh_now();
+  context_.workers.main().hub().gateway().router().migrator().scan(request, std::move(done));
+}
+
+void KeyspaceChanges::colocate(Colocations wanted,
+                               std::function<void(std::string_view error)> done) {
+  migration_driver_->colocate(std::move(wanted), std::move(done), io::Loop::mono_us() / 1000);
+  migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
+}
+
 void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& done) {
   const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000 +
                               membership::kRoundTripsPerRequest * membership_.state().farthest_us();
@@ -116,13 +208,16 @@ void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
     if (is_known || io::Loop::mono_us() >= deadline_us) {
       return done();
     }
-    epoch_checks_.emplace_back(
-        [this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });
-    if (!epoch_timer_.active()) {
-      epoch_timer_.start(kEpochCheckMs);
-    }
+    check_later([this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });
   };
   notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch}, check);
+}
+
+void KeyspaceChanges::check_later(std::function<void()> check) {
+  epoch_checks_.push_back(std::move(check));
+  if (!epoch_timer_.active()) {
+    epoch_timer_.start(kEpochCheckMs);
+  }
 }
 
 void KeyspaceChanges::repeat_epoch_checks() {

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/colocation/auto_colocation.h"
 #include "replication/colocation/migration_driver.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/cluster/membership_host.h"
@@ -17,8 +18,10 @@
 namespace kindred::node {
 
 /// Implements KEYSPACE SET and KEYSPACE DEL, which change the cluster configuration. It
-/// also runs the key migration that is needed if a change assigns keys to different hash slots.
-class KeyspaceChanges final : private colocation::MigrationDriverPorts {
+/// also runs the key migration that is needed if a change assigns keys to different hash slots, and
+/// automatic colocation.
+class KeyspaceChanges final : private colocation::MigrationDriverPorts,
+                              private colocation::AutoColocationPorts {
  public:
   KeyspaceChanges(const NodeContext& context, ControlChannel& channel, MembershipHost& membership,
                   const ViewPublisher& views, NotificationService& notifications,
@@ -31,8 +34,10 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
         resolvers_(resolvers) {}
 
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
-  /// configuration.
-  void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request);
+  /// configuration. If a key migration is running, the change first waits for it for a while.
+  /// `waited_ms` is for that repetition.
+  void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request,
+                        uint64_t waited_ms = 0);
   /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
   /// the request timeout.
   void once_known(uint64_t epoch, const std::function<void()>& done);
@@ -42,7 +47,10 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
  private:
   void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
+  void tick_colocation();
+  void log_colocations(const membership::ClusterConfig& before);
   void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
+  void check_later(std::function<void()> check);
   void repeat_epoch_checks();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
@@ -61,6 +69,15 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
   void log_notice(std::string_view text) override { context_.log.notice(text); }
 
+  bool may_migrate() override;
+  core::QuorumDefaults quorum_defaults() const override;
+  std::set<colocation::Patterns> take_contended() override {
+    return context_.shared.sessions.advisor.take_contended();
+  }
+  void measure(std::function<void(colocation::ReplicaSizes)> done) override;
+  void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override;
+  void colocate(Colocations wanted, std::function<void(std::string_view error)> done) override;
+
   const NodeContext& context_;
   ControlChannel& channel_;
   MembershipHost& membership_;
@@ -70,6 +87,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts {
   std::optional<colocation::MigrationDriver>
       migration_driver_;  // Present once the node is in a cluster.
   io::Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
+  std::optional<colocation::AutoColocation> auto_colocation_;  // Present from the same moment.
+  io::Timer colocation_timer_{context_.workers.main_loop(), [this] { tick_colocation(); }};
   std::vector<std::function<void()>> epoch_checks_;
   io::Timer epoch_timer_{context_.workers.main_loop(), [this] { repeat_epoch_checks(); }};
 };

@@ -101,8 +101,7 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "ERR the key would have more than " + std::to_string(types::kElementsMax) +
              " elements, nothing was applied";
     case OutcomeCode::kKeyMigrating:
-      return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was "
-             "applied";
+      return "TRYAGAIN the key is being moved to another partition, nothing was applied";
     case OutcomeCode::kKeyInDoubt:
       return "TRYAGAIN a key is locked by a transaction or flush whose coordinator is "
              "unreachable, nothing was applied";

@@ -8,6 +8,12 @@
 
 namespace kindred::session {
 
+namespace {
+/// How long a request may wait for its key's migration, in addition to the request timeout. It
+/// covers the pause at the start, even if the node that drives the migration fails.
+constexpr uint64_t kMigrationWaitMs = 10'000;
+}  // namespace
+
 static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == colocation::kFirstRouterToken);
 
 void StoreGateway::refresh(const std::function<void()>& on_flush) {
@@ -60,7 +66,8 @@ void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands:
   if (router_.try_bypass(noted)) {
     service_->submit(token, noted);
   } else {
-    router_.submit(token, noted, service_->mono_ms() + settings_.request_timeout_ms);
+    router_.submit(token, noted,
+                   service_->mono_ms() + kMigrationWaitMs + settings_.request_timeout_ms);
   }
 }
 

@@ -67,6 +67,7 @@ class StoreGateway final : private colocation::RoutePorts {
   void operation_done(ClientToken token, Outcome&& outcome);
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;
+  core::QuorumDefaults quorum_defaults() const override;
   /// Returns the quorum settings of the key's keyspace.
   core::QuorumDefaults quorums_of(const KeyRef& key) const;
   /// Returns the key's configured quorums as numbers. With local scope, they are the smallest of
@@ -90,7 +91,6 @@ class StoreGateway final : private colocation::RoutePorts {
   void run_in_background(ClientToken token, std::function<void()> job) override {
     service_->run_in_background(token, std::move(job));
   }
-  core::QuorumDefaults quorum_defaults() const override;
   void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
   void finish(ClientToken token, Outcome& outcome);
 

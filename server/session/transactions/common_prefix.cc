@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "replication/keyspace/keyspace.h"
+#include "replication/keyspace/key_groups.h"
 
 namespace kindred::session {
 
@@ -17,7 +17,48 @@ bool has_letter_at(std::string_view text, size_t index) {
   return index < text.size() && std::isalpha(static_cast<unsigned char>(text[index])) != 0;
 }
 
+/// Returns the pattern for the name's first word, or an empty string if the name begins with
+/// something like a unique id.
+std::string stem_of(std::string_view name) {
+  constexpr size_t kRandomIdBytesMin = 16;
+  size_t end = 1;
+  while (has_letter_at(name, end) || (end < name.size() && name[end] == '_')) {
+    ++end;
+  }
+  const size_t hex_digits = name.find_first_not_of("0123456789abcdefABCDEF-");
+  if (std::min(hex_digits, name.size()) >= kRandomIdBytesMin) {
+    return {};
+  }
+  if (std::isdigit(static_cast<unsigned char>(name.front())) != 0) {
+    end = name.find(':');
+  }
+  if (end >= kCommonPrefixBytesMax || name.substr(0, end).find('*') != std::string_view::npos) {
+    return {};
+  }
+  if (end == name.size()) {
+    return std::string(name);
+  }
+  const bool has_separator = name[end] != '*' && std::ispunct(static_cast<uint8_t>(name[end])) != 0;
+  return std::string(name.substr(0, end + (has_separator ? 1 : 0))) + '*';
+}
+
 }  // namespace
+
+void CommonPrefix::add_stem(uint8_t database, std::string_view name) {
+  constexpr size_t kStemsMax = 8;
+  if (database_ && (stems_.empty() || database != *database_)) {
+    return stems_.clear();
+  }
+  const bool is_tagged = has_hash_tag(name);
+  const auto covers = [name](const std::string& stem) { return matches_key_name(stem, name); };
+  if (!is_tagged && std::ranges::any_of(stems_, covers)) {
+    return;
+  }
+  stems_.push_back(stem_of(name));
+  if (is_tagged || stems_.back().empty() || stems_.size() > kStemsMax) {
+    stems_.clear();
+  }
+}
 
 void CommonPrefix::add(uint8_t database, std::string_view name) {
   if (name.empty()) {
@@ -25,6 +66,7 @@ void CommonPrefix::add(uint8_t database, std::string_view name) {
     // entries.
     return;
   }
+  add_stem(database, name);
   if (!database_) {
     database_ = database;
     // Cut the name at its first '*', because a keyspace pattern cannot contain a literal '*'.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/command/introspection.h"
+#include "server/session/command_traits.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/command_runner.h"
 
@@ -138,6 +139,10 @@ class LeaderProcedure final : public Procedure {
   }
 
   void report_contention() {
+    if (!request_.is_transaction && !request_.commands.front().script &&
+        is_per_key(*request_.commands.front().spec)) {
+      return;  // The keys of a command such as MSET need not be related.
+    }
     CommonPrefix prefix = runner_->keys().computed_prefix();
     for_each_declared([&](const KeyRef& key) { prefix.add(key.database, key.key); });
     hub_.counters().advisor.record(prefix, hub_.gateway().layout().id_of(prefix.database()),

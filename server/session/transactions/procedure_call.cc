@@ -166,9 +166,6 @@ void ProcedureCall::submit(Call& call) {
 
 void ProcedureCall::repeat(Call& call) {
   resend_deadline_ms_ = 0;
-  // Forget which keys have moved to new partitions, because another key migration may have begun
-  // since the last attempt.
-  input_->request.migrated.clear();
   resend(call);
 }
 
@@ -188,6 +185,11 @@ void ProcedureCall::resend(Call& call) {
     const core::QuorumDefaults quorum = hub_.gateway().smallest_quorums(read.key);
     read.quorum.r = std::max(quorum.read, quorum.write);
     return call.ask(read, kConfirmationPart);
+  }
+  if (std::exchange(request.layout_digest, layout.digest()) != layout.digest()) {
+    // The keys may be in another migration now, and the wait for the last one was not a retry.
+    request.migrated.clear();
+    resend_deadline_ms_ = 0;
   }
   for (; !migrating_.empty(); migrating_.pop_back()) {
     const KeyName& key = migrating_.back();

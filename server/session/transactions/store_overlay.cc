@@ -1,8 +1,8 @@
 #include "server/session/transactions/store_overlay.h"
 
 #include <algorithm>
-#include <set>
 
+#include "protocol/record/key.h"
 #include "replication/types/mutation.h"
 
 namespace kindred::session {
@@ -61,17 +61,19 @@ bool StoreOverlay::refresh(ProcedureKeys& keys) {
 }
 
 void StoreOverlay::correct_page(uint64_t cursor, ScanPage* page) const {
-  std::set<std::string_view> replaced;
   std::vector<ScannedKey> live;
   for (auto entry = written_.lower_bound({cursor, ""});
        entry != written_.end() && (page->cursor == 0 || entry->first.first < page->cursor);
        ++entry) {
-    replaced.insert(entry->first.second);
     if (entry->second.type) {
       live.push_back({entry->first.second, *entry->second.type});
     }
   }
-  std::erase_if(page->keys, [&](const ScannedKey& key) { return replaced.contains(key.key); });
+  // During a key migration, a page can have keys from outside its range.
+  std::erase_if(page->keys, [&](const ScannedKey& found) {
+    const KeyRef key = record::make_key(found.key, KeyPartitions());
+    return written_.contains({scan_position_of(key.slot, key.hash), found.key});
+  });
   page->keys.insert(page->keys.end(), live.begin(), live.end());
 }
 

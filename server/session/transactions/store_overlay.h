@@ -44,9 +44,4 @@ class StoreOverlay {
   std::map<DatabaseId, int32_t> added_;
 };
 
-/// The cursor at which a scan reaches a key.
-inline uint64_t scan_position_of(uint16_t slot, uint64_t hash) {
-  return uint64_t{slot} << ScanRequest::kHashBits | hash >> (64 - ScanRequest::kHashBits);
-}
-
 }  // namespace kindred::session

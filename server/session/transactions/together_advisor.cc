@@ -1,7 +1,6 @@
 #include "server/session/transactions/together_advisor.h"
 
 #include <algorithm>
-#include <cctype>
 #include <iterator>
 
 #include "replication/keyspace/keyspace_parser.h"
@@ -10,23 +9,7 @@ namespace kindred::session {
 
 namespace {
 
-/// Returns the pattern as an argument for the redis-cli prompt. Clients choose key names, so every
-/// byte that a terminal or a shell might interpret is escaped.
-std::string pattern_argument(std::string_view pattern) {
-  constexpr std::string_view kPunctuation = ":_-./@=+{}*";
-  constexpr std::string_view kHex = "0123456789abcdef";
-  const std::string_view name = key_name(pattern);
-  std::string text;
-  for (const char c : name) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 || kPunctuation.find(c) != std::string_view::npos) {
-      text += c;
-    } else {
-      text += {'\\', 'x', kHex[byte >> 4], kHex[byte & 0xf]};
-    }
-  }
-  return text == name ? text : '"' + text + '"';
-}
+using colocation::pattern_argument;
 
 /// Builds the KEYSPACE SET command that stores all keys matching `pattern` in one partition.
 /// KEYSPACE SET resets omitted options to their defaults, so the command repeats the settings that
@@ -46,6 +29,19 @@ std::string together_command(const std::string& pattern, const Keyspaces& keyspa
   settings.pattern = pattern_argument(pattern);
   settings.together.reset();
   return "KEYSPACE SET " + keyspace_text(settings) + " TOGETHER 0";
+}
+
+/// Counts one transaction and returns the item's count. This is the frequent-items algorithm of
+/// Misra and Gries (1982).
+template <typename Item>
+uint32_t count_frequent(std::map<Item, uint32_t>& counts, const Item& item) {
+  if (counts.size() < TogetherAdvisor::kPatternsMax || counts.contains(item)) {
+    return ++counts[item];
+  }
+  for (auto at = counts.begin(); at != counts.end();) {
+    at = --at->second == 0 ? counts.erase(at) : std::next(at);
+  }
+  return 0;
 }
 
 }  // namespace
@@ -72,41 +68,53 @@ std::optional<TogetherAdvice> together_advice(const std::string& pattern,
 
 void TogetherAdvisor::record(const CommonPrefix& prefix, DatabaseId database,
                              const Keyspaces& keyspaces, uint64_t mono_ms) {
-  if (!log_ || prefix.text().empty()) {
-    return;
-  }
   std::string pattern = full_pattern(database, std::string(prefix.text()) + '*');
-  const auto covers = [&](const std::string& other) { return is_within(pattern, other); };
+  colocation::Patterns stems;
+  for (const std::string& stem : prefix.stems()) {
+    stems.push_back(full_pattern(database, stem));
+  }
+  std::ranges::sort(stems);
   const std::lock_guard lock(mutex_);
-  if (advised_.size() == kPatternsMax || std::ranges::any_of(advised_, covers) ||
-      count(pattern, mono_ms) < kThreshold) {
+  if (mono_ms >= window_end_ms_) {
+    window_end_ms_ = mono_ms + kWindowMs;
+    counts_.clear();
+    candidate_counts_.clear();
+  }
+  if (!stems.empty()) {
+    count_candidate(stems);
+  }
+  if (stems.size() == 1 && pattern != stems.front() && is_within(pattern, stems.front())) {
+    count_candidate({pattern});  // This may be small enough if the whole stem is not.
+  }
+  const auto covers = [&](const std::string& other) { return is_within(pattern, other); };
+  if (!log_ || prefix.text().empty() || advised_.size() == kPatternsMax ||
+      std::ranges::any_of(advised_, covers) || count_frequent(counts_, pattern) < kThreshold) {
     return;
   }
   pattern = advised_.emplace_back(widest_in_use(pattern));
-  if (const auto advice = together_advice(pattern, keyspaces)) {
+  if (const auto advice = together_advice(pattern, keyspaces); advice && !is_quiet_) {
     log_(advice->reason + " To move the keys, run in database " +
          std::to_string(prefix.database()) + ": " + advice->command);
   }
 }
 
+void TogetherAdvisor::count_candidate(const colocation::Patterns& patterns) {
+  if (count_frequent(candidate_counts_, patterns) == kThreshold) {
+    candidate_counts_.erase(patterns);
+    if (contended_.size() < kPatternsMax) {
+      contended_.insert(patterns);
+    }
+  }
+}
+
+std::set<colocation::Patterns> TogetherAdvisor::take_contended() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(contended_, {});
+}
+
 std::vector<std::string> TogetherAdvisor::patterns() {
   const std::lock_guard lock(mutex_);
   return advised_;
-}
-
-// This is the frequent-items algorithm of Misra and Gries (1982).
-uint32_t TogetherAdvisor::count(const std::string& pattern, uint64_t mono_ms) {
-  if (mono_ms >= window_end_ms_) {
-    window_end_ms_ = mono_ms + kWindowMs;
-    counts_.clear();
-  }
-  if (counts_.size() < kPatternsMax || counts_.contains(pattern)) {
-    return ++counts_[pattern];
-  }
-  for (auto at = counts_.begin(); at != counts_.end();) {
-    at = --at->second == 0 ? counts_.erase(at) : std::next(at);
-  }
-  return 0;
 }
 
 // Returns the widest pattern that contains `pattern` and has a significant number of contended

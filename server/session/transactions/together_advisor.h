@@ -1,15 +1,18 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include <optional>
+#include "replication/colocation/auto_colocation.h"
 #include "replication/keyspace/keyspace.h"
 #include "server/session/transactions/common_prefix.h"
 
@@ -27,8 +30,8 @@ struct TogetherAdvice {
 
 /// Suggests to the operator which keys to store in one partition. It counts, by key prefix, the
 /// cross-partition transactions that competed for locks. When a prefix becomes frequent, it logs
-/// the KEYSPACE command that would colocate its keys, once per prefix. All workers of a node share
-/// one advisor.
+/// the KEYSPACE command that would colocate its keys, once per prefix. It also finds the candidates
+/// for automatic colocation. All workers of a node share one advisor.
 class TogetherAdvisor {
  public:
   /// Advice is logged for a key prefix once it has this many contended transactions within
@@ -40,8 +43,11 @@ class TogetherAdvisor {
   static constexpr size_t kPatternsMax = 128;
 
   using Log = std::function<void(std::string_view)>;
-  /// Must be called before the workers start. Without a log, the advisor does nothing.
+  /// Must be called before the workers start. Without a log, the advisor gives no advice.
   void set_log(Log log) { log_ = std::move(log); }
+
+  /// Keeps advice out of the log, because the cluster acts by itself. Thread-safe.
+  void set_quiet(bool is_quiet) { is_quiet_ = is_quiet; }
 
   /// Counts one transaction. `database` is the id of the prefix's database. Thread-safe.
   void record(const CommonPrefix& prefix, DatabaseId database, const Keyspaces& keyspaces,
@@ -49,18 +55,21 @@ class TogetherAdvisor {
 
   /// Returns the patterns that have reached kThreshold since the node started. Thread-safe.
   std::vector<std::string> patterns();
+  /// Returns the sets of patterns that have reached kThreshold since the last call. Thread-safe.
+  std::set<colocation::Patterns> take_contended();
 
  private:
-  /// Counts one transaction for the key pattern, and returns the pattern's count in the current
-  /// time window.
-  uint32_t count(const std::string& pattern, uint64_t mono_ms);
+  void count_candidate(const colocation::Patterns& patterns);
   std::string widest_in_use(std::string pattern) const;
 
   Log log_;
+  std::atomic<bool> is_quiet_ = false;
   std::mutex mutex_;
   uint64_t window_end_ms_ = 0;
   std::map<std::string, uint32_t> counts_;  // Keyed by full_pattern().
   std::vector<std::string> advised_;
+  std::map<colocation::Patterns, uint32_t> candidate_counts_;
+  std::set<colocation::Patterns> contended_;
 };
 
 }  // namespace kindred::session

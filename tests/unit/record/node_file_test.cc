@@ -172,6 +172,9 @@ TEST(NodeFileTest, DatabasesAndKeyMigrationsRoundTrip) {
                            cluster.epoch,
                            cluster.members.front().id,
                            {{.pattern = "q:*", .together = 2}}};
+  cluster.colocations = {{"a:*", 7}};
+  cluster.other_colocations = {{"a:*", 7}, {"b", 16383}};
+  cluster.key_migrations = 3;
   ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_TRUE(decoded == cluster);

@@ -187,7 +187,7 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
     const State state = record.key.full_state();
     const auto collection = types::collection_of(state, now_ms_);
     const Sibling* found = collection ? &*collection : types::winner(state, now_ms_);
-    const uint64_t cursor = session::scan_position_of(record.slot, record.hash);
+    const uint64_t cursor = scan_position_of(record.slot, record.hash);
     if (found != nullptr && cursor >= request.cursor) {
       positions.push_back({cursor, &key, found->type});
     }

@@ -38,6 +38,18 @@ TEST(CommonPrefix, FormsAValidPatternOfOneDatabase) {
   EXPECT_EQ(prefix.text(), "");
 }
 
+TEST(CommonPrefix, HasAStemForEachFirstWord) {
+  const auto stems = [](const Names& names) { return prefix_of(names).stems(); };
+  EXPECT_THAT(stems({"bull:mail:wait", "", "bull:sms:17"}), ElementsAre("bull:*"));
+  EXPECT_THAT(stems({"queues", "queue:default", "un_acked"}),
+              ElementsAre("queues", "queue:*", "un_acked"));
+  EXPECT_THAT(stems({"job17", "huey.results", "12:a", "b*c"}),
+              ElementsAre("job*", "huey.*", "12:*", "b*"));
+  for (const char* name : {"a:{tag}", "17", "*", "fe0c5d1a-77b2-4c1e-9a40"}) {
+    EXPECT_THAT(stems({"a:1", name, "a:2"}), ElementsAre()) << name;
+  }
+}
+
 class TogetherAdvisorTest : public testing::Test {
  protected:
   static constexpr uint32_t kThreshold = session::TogetherAdvisor::kThreshold;
@@ -81,6 +93,16 @@ TEST_F(TogetherAdvisorTest, FindsAFrequentPrefixAmongManyRareOnes) {
     record("hot:", i > 1000 && i % 10 == 0 ? 1 : 0);
   }
   EXPECT_THAT(lines_, ElementsAre(HasSubstr("SET hot:* ")));
+}
+
+TEST_F(TogetherAdvisorTest, OffersAStemAndItsFrequentPrefixesForColocation) {
+  advisor_.set_quiet(true);
+  record("bull:mail:");
+  record("bull:sms:", kThreshold - 1);
+  record("rare:", kThreshold - 1);
+  EXPECT_THAT(advisor_.take_contended(), ElementsAre(Names{"bull:*"}, Names{"bull:mail:*"}));
+  EXPECT_THAT(advisor_.take_contended(), ElementsAre());
+  EXPECT_THAT(lines_, ElementsAre());
 }
 
 TEST_F(TogetherAdvisorTest, LimitsTheNumberOfMessages) {
