@@ -573,17 +573,44 @@ core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyR
   if (find_idle(partition) != nullptr) {
     return {};
   }
+  // During a transfer, several logs may write the partition. wait() then asks each of them again.
   Pending found;
   for_each_log(partition, [&](const LogReplica& replica) {
-    if (!found) {
-      found = replica.pending(partition, key);
-    }
+    const Pending own = replica.pending(partition, key);
+    found = {own.group, std::max(found.through, own.through), found.is_prepared || own.is_prepared,
+             own.key};
   });
+  found.key.partition = partition;
   return found;
 }
 
 void Leadership::wait(const Pending& entries, Callback then) {
-  open(entries.group).log().wait(entries, std::move(then));
+  const uint16_t partition = entries.key.partition;
+  std::vector<Pending> waits;
+  if (const core::Topology& topology = core_.topology;
+      !topology.log_groups().log(topology.log_group(partition)).sources.empty()) {
+    for_each_log(partition, [&](const LogReplica& replica) {
+      const Pending own =
+          replica.pending(partition, entries.key.hash != 0 ? &entries.key : nullptr);
+      waits.push_back(own.ignoring_prepared_if(!entries.is_prepared));
+    });
+  }
+  if (waits.size() <= 1) {
+    return open(entries.group).log().wait(entries, std::move(then));
+  }
+  struct Progress {
+    size_t logs_left = 0;
+    bool is_decided = true;
+  };
+  const auto progress = std::make_shared<Progress>(Progress{waits.size()});
+  for (const Pending& one : waits) {
+    open(one.group).log().wait(one, [progress, then](bool is_decided, Now now) {
+      progress->is_decided &= is_decided;
+      if (--progress->logs_left == 0) {
+        then(progress->is_decided, now);
+      }
+    });
+  }
 }
 
 bool Leadership::merge_stranded(const KeyRef& key, State* state) const {

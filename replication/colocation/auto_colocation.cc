@@ -21,6 +21,7 @@ constexpr size_t kRefusalsMax = 128;
 constexpr uint64_t kPauseMsMin = 1000;
 constexpr uint64_t kPauseMsMax = 600'000;
 constexpr uint64_t kCalmMs = 60'000;
+constexpr uint64_t kSpreadMsMin = 600'000;
 
 bool overlap(std::string_view one, std::string_view other) {
   return is_within(one, other) || is_within(other, one);
@@ -94,6 +95,7 @@ std::string pattern_argument(std::string_view pattern) {
 void AutoColocation::tick(uint64_t limit, uint64_t now_ms) {
   now_ms_ = now_ms;
   const auto cluster = ports_.cluster_config();
+  note_spread(cluster->colocations, limit);
   if (const membership::KeyMigration& running = cluster->key_migration; running.is_under_way()) {
     if (std::exchange(last_migration_, running.since_epoch) != running.since_epoch) {
       pause_ms_ = std::clamp(now_ms < resume_at_ms_ + kCalmMs ? 2 * pause_ms_ : 0, kPauseMsMin,
@@ -128,6 +130,24 @@ void AutoColocation::tick(uint64_t limit, uint64_t now_ms) {
   }
 }
 
+/// A sample can miss one huge key, so a pattern that has outgrown the limit may look small again.
+/// It stays spread for a time that doubles whenever this recurs.
+void AutoColocation::note_spread(const Colocations& current, uint64_t limit) {
+  if (last_rules_ == current) {
+    return;
+  }
+  std::erase_if(spread_, [this](const auto& one) {
+    return now_ms_ > one.second.until_ms + 4 * one.second.for_ms;
+  });
+  for (const Colocation& rule : std::exchange(last_rules_, current)) {
+    if (limit != 0 && !is_colocated(current, rule.pattern)) {
+      Spread& spread = spread_[rule.pattern];
+      spread.for_ms = std::max(kSpreadMsMin, 2 * spread.for_ms);
+      spread.until_ms = now_ms_ + spread.for_ms;
+    }
+  }
+}
+
 /// A migration needs a majority, so it must not touch keys that are meant to work without one. Keys
 /// with a small W would need all their replicas.
 bool AutoColocation::is_candidate(const membership::ClusterConfig& cluster,
@@ -143,7 +163,11 @@ bool AutoColocation::is_candidate(const membership::ClusterConfig& cluster,
       return (other.together && overlap(other.pattern, pattern)) ||
              (is_within(other.pattern, pattern) && forbids(&other, other.pattern));
     };
-    if (forbids(covering_keyspace(cluster.keyspaces, pattern), pattern) ||
+    const auto stays_spread = [&](const auto& one) {
+      return now_ms_ < one.second.until_ms && is_within(one.first, pattern);
+    };
+    if (std::ranges::any_of(spread_, stays_spread) ||
+        forbids(covering_keyspace(cluster.keyspaces, pattern), pattern) ||
         std::ranges::any_of(cluster.keyspaces, conflicts)) {
       return false;
     }

@@ -80,6 +80,7 @@ class AutoColocation {
   void sample(const membership::ClusterConfig& cluster);
   void colocate_small(const membership::ClusterConfig& cluster, uint64_t limit);
   void propose(Colocations wanted);
+  void note_spread(const Colocations& current, uint64_t limit);
 
   const NodeId self_;
   AutoColocationPorts& ports_;
@@ -89,6 +90,13 @@ class AutoColocation {
   uint64_t watch_at_ms_ = 0;
   /// Candidates that were too large, and the times at which they may be sampled again.
   std::map<Patterns, uint64_t> refused_;
+  Colocations last_rules_;
+  /// The patterns whose rules were removed, and for how long they must not return.
+  struct Spread {
+    uint64_t for_ms = 0;
+    uint64_t until_ms = 0;
+  };
+  std::map<std::string, Spread> spread_;
   uint64_t last_migration_ = 0;  // Its `since_epoch`.
   uint64_t pause_ms_ = 0;
   uint64_t resume_at_ms_ = 0;

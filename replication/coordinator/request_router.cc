@@ -175,6 +175,7 @@ void RequestRouter::recall_later_reads(const CoordinatedOp& op, Now now) {
     if (later->stage != CoordinatedOp::Stage::kHeld) {
       requests_.renew(*later);
       restore_operation(*later);
+      later->read.caught_up.clear();
       later->stage = CoordinatedOp::Stage::kHeld;
       later->held_us = now.mono_us;
     }

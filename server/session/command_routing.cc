@@ -98,7 +98,7 @@ bool may_share_transaction(Session& session, const commands::CommandSpec* spec,
   return spec != nullptr && spec->accepts_arg_count(args.size()) && is_on_keys(*spec) &&
          suits_procedure(*spec, args) && !is_script_call(*spec) &&
          !spec->has(commands::CommandFlag::kBlocking) && session.watches().empty() &&
-         !session.replies().skips_next() &&
+         !session.replies().skips_next() && session.tracker() == nullptr &&
          session.transaction().queued_bytes() + Transaction::bytes_of(args) < kLargeValueBytes &&
          session.user().check(*spec, args).denial == access::Denial::kNone &&
          !stays_in_site(session, session.database(), *spec, args);

@@ -207,7 +207,9 @@ bool Session::run() {
         return false;
       }
     } else if (transaction_.is_gathering() && reader_.is_batch_done()) {
-      run_gathered();
+      if (!run_gathered()) {
+        return false;
+      }
     } else if (reader_.is_batch_done()) {
       if (yield_if_over_budget()) {
         return false;
@@ -275,10 +277,13 @@ bool Session::execute_next() {
   const commands::CommandSpec* spec = parsed.spec;
   const bool gathers = hub_.settings().strict_pipeline_order && !transaction_.queueing() &&
                        (transaction_.is_gathering() || !reader_.is_last_of_batch()) &&
+                       window_share_.reply_bytes < RequestWindow::kReservedBytesMin &&
                        may_share_transaction(*this, spec, args);
   if (transaction_.is_gathering() && !gathers) {
-    run_gathered();
-    return true;
+    return run_gathered();
+  }
+  if (gathers && !slots().empty()) {
+    return false;  // An EXEC in flight may still need `transaction_`.
   }
   if (hub_.client_pause().hold(*this, spec)) {
     return false;
@@ -307,8 +312,7 @@ bool Session::execute_next() {
         "use another node";
   }
   if (!error.empty() && transaction_.is_gathering()) {
-    run_gathered();  // Those commands must be answered first.
-    return true;
+    return run_gathered();  // Those commands must be answered first.
   }
   if (!error.empty()) {
     reject(spec, error);
@@ -464,11 +468,16 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
 
 // --- the queued commands of EXEC ---
 
-void Session::run_gathered() {
+/// Starts the gathered commands of a strictly ordered pipeline. Returns false if they have to wait.
+bool Session::run_gathered() {
+  if (!reserve_command({}, /*returns_data=*/false) || !hub_.scheduler().admit(*this, kSiteLane)) {
+    return false;
+  }
   transaction_.run(/*silent=*/false);
   if (transaction_.size() > 1) {
     transaction_.set_next_segment(0, commands::find_command("exec")->run);
   }
+  return true;
 }
 
 /// Processes the next command of the MULTI queue during EXEC. If the partition leader has already

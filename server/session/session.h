@@ -234,7 +234,7 @@ class Session final : private resp::LargeBulkSender {
   bool execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                const KeyRef* key, commands::CommandHandler handler);
   bool run_transaction();
-  void run_gathered();
+  [[nodiscard]] bool run_gathered();
   void start_segment();
   void end_transaction();
   void count_request();

@@ -4,8 +4,10 @@
 #include <chrono>
 #include <cstdlib>
 #include <utility>
+
 #include "replication/keyspace/full_key.h"
 #include "replication/ports/scan.h"
+#include "server/transfer/follow/source_info.h"
 
 namespace kindred::transfer {
 
@@ -50,7 +52,14 @@ bool read_some(client::Connection& source, const resp::Reply& keys, size_t first
   return true;
 }
 
-/// See kScanGenerations. The result is 0 for the cursors of Redis.
+/// Returns true if the server's cursors hold a generation (see kScanGenerations). Other servers may
+/// use those bits for anything.
+bool has_scan_generations(client::Connection& source) {
+  const client::Reply info = source.call({"INFO", "server"});
+  const std::string version = info != nullptr ? info_field(info->text, "kindred_version") : "";
+  return !version.empty() && !version.starts_with("0.10.");
+}
+
 uint64_t scan_generation(const std::string& cursor) {
   return std::strtoull(cursor.c_str(), nullptr, 10) >> ScanRequest::kCursorBits;
 }
@@ -67,6 +76,7 @@ bool read_database(client::Connection& source, const std::string& pattern, Progr
   if (needs_clock && !clock) {
     return false;
   }
+  const bool has_generations = has_scan_generations(source);
   std::string cursor = "0";
   do {
     const client::Reply page =
@@ -80,7 +90,8 @@ bool read_database(client::Connection& source, const std::string& pattern, Progr
       return false;
     }
     const std::string before = std::exchange(cursor, page->elements[0].text);
-    if (before != "0" && cursor != "0" && scan_generation(before) != scan_generation(cursor)) {
+    if (before != "0" && cursor != "0" && has_generations &&
+        scan_generation(before) != scan_generation(cursor)) {
       progress.failed("SCAN", "the source has migrated keys, and would repeat some; start again");
       return false;
     }

@@ -595,7 +595,7 @@ bool Executor::finish_large_write(Request& request) {
   key.is_open = false;
   if (status == LargeWrite::Status::kFailed) {
     term_.working_set.release_later(key);
-    return complete(request, term_.load_failure(operation.key.hash));
+    return complete(request, request.large_write->error(operation.key.hash));
   }
   if (operation.kind == OpKind::kModify) {
     term_.working_set.note_read(key);

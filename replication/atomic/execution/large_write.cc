@@ -69,10 +69,15 @@ void LargeWrite::take_effects() {
   effects_ = encoder_->take();
   encoder_.reset();
   for (KeyEffect& effect : effects_) {
+    is_too_large_ |= effect.record.size() > kFragmentedRecordBytesMax;
     if (effect.record.size() > term_.core.config.fragment_bytes) {
       unsent_.push_back(std::exchange(effect.record, {}));
     }
   }
+}
+
+Outcome LargeWrite::error(uint64_t key_hash) const {
+  return is_too_large_ ? failure(OutcomeCode::kRecordTooLarge) : term_.load_failure(key_hash);
 }
 
 LargeWrite::Status LargeWrite::advance() {
@@ -81,6 +86,9 @@ LargeWrite::Status LargeWrite::advance() {
       return encoder_->has_failed() ? Status::kFailed : Status::kWaiting;
     }
     take_effects();
+  }
+  if (is_too_large_) {
+    return Status::kFailed;
   }
   FragmentStream& stream = term_.fragments;
   if (!unsent_.empty() && stream.may_start()) {

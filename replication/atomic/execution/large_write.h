@@ -50,7 +50,7 @@ class LargeWrite {
   enum class Status : uint8_t {
     kWaiting,
     kCommitted,  // The write is in the current batch, which takes no further requests.
-    kFailed,     // A page could not be read. Nothing was applied.
+    kFailed,     // See error(). Nothing was applied.
   };
 
   /// Returns true if the change, which logs about `bytes`, is slow to encode, send or apply.
@@ -61,6 +61,8 @@ class LargeWrite {
 
   /// Call it whenever the group runs, until it no longer returns kWaiting.
   [[nodiscard]] Status advance();
+  /// Returns the reply after kFailed. `key_hash` names the key, if there is only one.
+  Outcome error(uint64_t key_hash = 0) const;
 
  private:
   void take_effects();
@@ -71,6 +73,7 @@ class LargeWrite {
   std::vector<KeyEffect> effects_;
   std::deque<Value> unsent_;  // The records that wait for the FragmentStream.
   bool is_streaming_ = false;
+  bool is_too_large_ = false;
 };
 
 }  // namespace kindred::atomic

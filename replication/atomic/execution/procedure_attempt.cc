@@ -228,7 +228,7 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
       return Progress::kWaiting;
     }
     if (status == LargeWrite::Status::kFailed) {
-      outcome_ = term_.load_failure();
+      outcome_ = large_write_->error();
       commits_ = false;
     }
   }

@@ -43,7 +43,7 @@ void LogApplier::push(SharedEntry entry) {
 /// Ignores a piece that does not fit. Its record is then missing, which counts as corruption.
 void LogApplier::take_fragment(const Fragment& fragment) {
   const std::string_view piece = fragment.bytes.bytes();
-  if (piece.empty() || fragment.record_bytes > UINT32_MAX / 2) {
+  if (piece.empty() || fragment.record_bytes > kFragmentedRecordBytesMax) {
     return;
   }
   if (fragment.record.size() != 0) {
@@ -82,8 +82,7 @@ SharedEntry LogApplier::with_assembled_records(const LogEntry& entry) {
 bool LogApplier::is_applied(LogIndex index) const {
   const auto index_of = [](const Item& item) { return item.entry->position.index; };
   const auto found = std::ranges::lower_bound(items_, index, {}, index_of);
-  return found == items_.end() || index_of(*found) != index ||
-         is_applied_at(static_cast<size_t>(found - items_.begin()));
+  return found == items_.end() || index_of(*found) != index || found->is_applied;
 }
 
 bool LogApplier::is_backlogged() const {
@@ -94,7 +93,7 @@ bool LogApplier::is_backlogged() const {
   size_t waiting = 1;
   size_t bytes = 0;
   for (size_t offset = 1; offset < items_.size(); ++offset) {
-    waiting += is_applied_at(offset) && items_[offset].pending_stores == 0 ? 0 : 1;
+    waiting += items_[offset].is_applied && items_[offset].pending_stores == 0 ? 0 : 1;
     bytes += items_[offset].bytes;
   }
   return waiting > kLogBacklogMax || items_.size() > 2 * kTailEntriesMax ||
@@ -143,7 +142,9 @@ bool LogApplier::must_wait(const Item& next) const {
          });
 }
 
-void LogApplier::on_progress(bool ok, Now now) {
+void LogApplier::on_progress(Item& item, bool ok, Now now) {
+  item.is_applied |=
+      ok && item.started_effects == item.entry->effects.size() && item.deferred_updates == 0;
   if (!ok) {
     abandon_started();
     retry_at_us_ = now.mono_us + kApplyRetryUs;
@@ -180,7 +181,7 @@ void LogApplier::load_next(Now now) {
       context_.core.large.note_progress(
           log_progress_id(context_.core.topology.partitions().first_layer(group_)));
     }
-    on_progress(ok, later);
+    on_progress(item, ok, later);
   };
   context_.loads.load(keys, now, guard_(then));
 }
@@ -226,7 +227,7 @@ core::UpdateOptions LogApplier::options_for(Item& item, uint64_t key_hash, Store
       damage.find(key_hash)->blocks_log = true;
     }
     --item.deferred_updates;
-    on_progress(track_store(item, token, updated.status), now);
+    on_progress(item, track_store(item, token, updated.status), now);
   });
   return options;
 }
@@ -333,6 +334,7 @@ void LogApplier::start_over() {
   stores_.clear();
   for (Item& item : items_) {
     item.pending_stores = 0;
+    item.is_applied = false;
   }
 }
 

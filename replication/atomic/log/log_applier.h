@@ -18,6 +18,8 @@ inline constexpr size_t kLogBacklogMax = 512;
 inline constexpr size_t kTailEntriesMax = 8192;
 inline constexpr size_t kTailBytesMax = size_t{64} << 20;
 
+inline constexpr size_t kFragmentedRecordBytesMax = UINT32_MAX / 2;
+
 /// Applies a group's committed log entries to local storage, in order for each key. Updates
 /// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
 /// its writes are durable, and is applied again if one fails.
@@ -50,7 +52,7 @@ class LogApplier {
   template <typename Visit>
   void for_each_unapplied(Visit visit) const {
     for (size_t offset = applied_; offset < items_.size(); ++offset) {
-      if (!is_applied_at(offset)) {
+      if (!items_[offset].is_applied) {
         visit(*items_[offset].entry);
       }
     }
@@ -73,12 +75,12 @@ class LogApplier {
     size_t started_effects = 0;
     size_t deferred_updates = 0;
     size_t pending_stores = 0;
+    /// It stays set if the entry is applied again only because an earlier one has failed.
+    bool is_applied = false;
   };
 
   std::optional<LogIndex> index_at(size_t offset) const;
-  bool is_applied_at(size_t offset) const {
-    return offset < started_ && items_[offset].deferred_updates == 0;
-  }
+
   void take_fragment(const Fragment& fragment);
   SharedEntry with_assembled_records(const LogEntry& entry);
   void report_progress(Now now);
@@ -95,7 +97,7 @@ class LogApplier {
   std::optional<core::Updated> store_large_effect(KeyEffect effect, const KeyRef& key,
                                                   const core::LocalKeyState& held,
                                                   core::UpdateOptions options, Now now);
-  void on_progress(bool ok, Now now);
+  void on_progress(Item& item, bool ok, Now now);
   void abandon_started();
   void start_over();
 

@@ -158,6 +158,16 @@ void Reads::on_local_state(Op& op, State&& state, Now now) {
   ask_others(op, now);
 }
 
+bool Reads::may_have_expired_since(const Op& op, uint64_t since_ms, Now now) {
+  const auto has_expired = [&](const Sibling& sibling) {
+    return sibling.expire_at_ms > since_ms && sibling.expire_at_ms <= now.cluster_ms;
+  };
+  const core::SharedCollection& paged = op.read.paged;
+  return paged != nullptr ? (paged->has_field_ttls() && now.cluster_ms > since_ms) ||
+                                std::ranges::any_of(paged->expiry_markers(), has_expired)
+                          : std::ranges::any_of(op.read.merged.siblings, has_expired);
+}
+
 /// Returns true if the key expired very recently. A leader with a slower clock or an uncommitted
 /// entry may still extend its TTL, so reporting it as expired could make it reappear.
 bool Reads::has_just_expired(const Op& op, Now now) const {
@@ -495,8 +505,13 @@ void Reads::complete(Op& op, Now now) {
                                   std::min(now.mono_us, op.started_us + op.read.distance_us)));
   }
   if (op.kind == OpKind::kRead && op.pipeline.is_ordered && op.pipeline.before != nullptr) {
-    op.read.phase = Phase::kAwaitingTurn;
+    if (std::exchange(op.read.phase, Phase::kAwaitingTurn) != Phase::kAwaitingTurn) {
+      op.read.time_ms = std::max(op.read.time_ms, now.cluster_ms);
+    }
     return;
+  }
+  if (op.read.phase == Phase::kAwaitingTurn && may_have_expired_since(op, op.read.time_ms, now)) {
+    return begin_again(op, now);  // The TTL may have been renewed while the read waited.
   }
   op.read.phase = Phase::kAsking;
   if (op.read.differs) {

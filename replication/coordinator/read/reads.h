@@ -59,6 +59,7 @@ class Reads {
   void on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now);
   void on_local_state(Op& op, State&& state, Now now);
   void ask_others(Op& op, Now now);
+  static bool may_have_expired_since(const Op& op, uint64_t since_ms, Now now);
   bool has_just_expired(const Op& op, Now now) const;
   bool is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const;
   bool ask_once(Op& op, NodeId node, bool is_fallback);

@@ -221,7 +221,7 @@ void run_later_segment(Call& call) {
   }
   auto input = std::make_shared<session::ProcedureCall::Input>();
   std::vector<size_t> positions = build_exec_request(session, plan, input.get());
-  input->is_pipeline = session.transaction().is_pipeline();
+  input->request.is_pipeline = session.transaction().is_pipeline();
   for (session::ProcedureCommand& command : input->request.commands) {
     input->queue.queue(*command.spec, command.args);
     command.args = input->queue.args_of(input->queue.size() - 1);

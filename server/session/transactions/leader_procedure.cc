@@ -139,9 +139,9 @@ class LeaderProcedure final : public Procedure {
   }
 
   void report_contention() {
-    if (!request_.is_transaction && !request_.commands.front().script &&
-        is_per_key(*request_.commands.front().spec)) {
-      return;  // The keys of a command such as MSET need not be related.
+    if (request_.is_pipeline || (!request_.is_transaction && !request_.commands.front().script &&
+                                 is_per_key(*request_.commands.front().spec))) {
+      return;  // The keys of a pipeline or of a command such as MSET need not be related.
     }
     CommonPrefix prefix = runner_->keys().computed_prefix();
     for_each_declared([&](const KeyRef& key) { prefix.add(key.database, key.key); });

@@ -329,7 +329,7 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
       (call.slot().procedure.ends_chain || session_.replies().in_flight() == 1);
   if (may_be_behind_own_script || may_have_lost_leader) {
     continue_as_first(call, &ProcedureCall::resend);
-  } else if (input_->is_pipeline && outcome.code != OutcomeCode::kNoQuorumWrite) {
+  } else if (input_->request.is_pipeline && outcome.code != OutcomeCode::kNoQuorumWrite) {
     continue_as_first(call, &ProcedureCall::fall_back);  // Only some commands may have to fail.
   } else if (!is_busy && may_fall_back(outcome)) {
     begin_key_by_key(call);
@@ -438,7 +438,7 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
       return continue_as_first(call, &ProcedureCall::resend);
     case kRefused:
       // A command on one key is a procedure only because it follows one.
-      return input_->is_pipeline || (is_bare_per_key() && footprint_.keys == 1)
+      return input_->request.is_pipeline || (is_bare_per_key() && footprint_.keys == 1)
                  ? continue_as_first(call, &ProcedureCall::fall_back)
                  : fail(call, result.error);
     case kNeedsLeader:

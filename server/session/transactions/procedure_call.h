@@ -26,7 +26,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
     ProcedureRequest request;
     QuorumSpec quorum;
     bool is_whole_store_counted = false;
-    bool is_pipeline = false;      // See Transaction::is_pipeline().
+
     bool runs_key_by_key = false;  // See QueuePlan::runs_key_by_key.
   };
 

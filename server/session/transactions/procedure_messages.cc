@@ -207,6 +207,7 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   writer.boolean(request.position.is_ordered);
   writer.boolean(request.needs_overlay);
   writer.boolean(request.is_transaction);
+  writer.boolean(request.is_pipeline);
   writer.boolean(request.traces);
   writer.sized(request.user_rules);
   writer.varint(request.watched.size());
@@ -240,6 +241,7 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
   request->position.is_ordered = reader.boolean();
   request->needs_overlay = reader.boolean();
   request->is_transaction = reader.boolean();
+  request->is_pipeline = reader.boolean();
   request->traces = reader.boolean();
   request->user_rules = reader.sized();
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
