@@ -16,7 +16,8 @@ inline KeyEffect sample_effect(std::string_view key, std::string_view record) {
   return result;
 }
 
-/// An entry for the key "k" in which every field is set. It follows the position {2, 4}.
+/// An entry for the key "k" in which every field but the fragment is set. It follows the position
+/// {2, 4}.
 inline std::shared_ptr<LogEntry> sample_entry(std::string_view record = "record") {
   return std::make_shared<LogEntry>(LogEntry{{3, 5},
                                              2,
@@ -26,7 +27,8 @@ inline std::shared_ptr<LogEntry> sample_entry(std::string_view record = "record"
                                              {{19, 20}},
                                              {{{25, 26}, {sample_effect("k", record)}}},
                                              {{27, 28}},
-                                             {{{29, 30}, {31, 32}, {33, 340}}}});
+                                             {{{29, 30}, {31, 32}, {33, 340}}},
+                                             {}});
 }
 
 }  // namespace kindred
