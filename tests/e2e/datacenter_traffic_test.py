@@ -4,6 +4,7 @@ import concurrent.futures
 import os
 import unittest
 
+from harness.clients import metric
 from harness.wait import wait_until
 from harness.wan import WanCluster
 import redis
@@ -57,9 +58,17 @@ class WanTrafficTest(unittest.TestCase):
             wait_for_startup(cluster)
             # SETNX uses the log. If its leader is in the west, the value crosses once in each direction.
             for command in ("SET", "SETNX"):
-                before = {site: bytes_sent(cluster.site(site)) for site in SITES}
-                self.assertTrue(client.execute_command(command, "{tag}" + command, value))
-                sent = [bytes_sent(cluster.site(site)) - before[site] for site in SITES]
+                # A leader that takes over meanwhile compares its data with the other site, and copies the value again.
+                for attempt in range(3):
+                    elections = metric(cluster.nodes, "leader_elections")
+                    before = {site: bytes_sent(cluster.site(site)) for site in SITES}
+                    self.assertTrue(client.execute_command(command, f"{{tag}}{command}{attempt}", value))
+                    sent = [bytes_sent(cluster.site(site)) - before[site] for site in SITES]
+                    if metric(cluster.nodes, "leader_elections") == elections:
+                        break
+                    wait_for_startup(cluster)
+                else:
+                    self.fail("every large value causes an election")
                 self.assertAlmostEqual((sum if command == "SET" else max)(sent) / len(value), 1, delta=0.25)
 
     def test_no_request_fails_when_a_remote_node_becomes_unreachable(self):

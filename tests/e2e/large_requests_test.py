@@ -193,11 +193,11 @@ class RequestMemoryTest(unittest.TestCase):
 
     def test_each_key_counts(self):
         keys = [f"absent{number}" for number in range(100_000)]
-        for command in (["SUNION", *keys], ["PFCOUNT", *keys], ["XREAD", "STREAMS", *keys, *[0] * len(keys)],
+        for command in (["SUNION", *keys], ["PFCOUNT", *keys], ["DEL", *keys], ["XREAD", "STREAMS", *keys, *[0] * len(keys)],
                         ["EVAL", "for i = 1, 1e5 do redis.call('GET', KEYS[1] .. i) end", 1, "{absent}"]):
             with self.subTest(command[0]), self.refused():
                 self.client.execute_command(*command)
-        self.assertEqual(self.client.delete(*(f"{{absent}}{number}" for number in range(5000))), 0)
+        self.assertEqual(self.client.exists(*keys[:5000]), 0)
 
     def test_costly_patterns_disconnect_only_their_subscriber(self):
         innocent, hostile = self.client.pubsub(), self.client.pubsub()

@@ -78,7 +78,7 @@ class ProxyMixin:
     """Tests shared by all proxies. command(folder, nodes) runs the proxy on self.port."""
 
     def setUp(self):
-        self.cluster = Cluster(3, LONG_TIMEOUT_DIRECTIVES)
+        self.cluster = Cluster(3, {**LONG_TIMEOUT_DIRECTIVES, "log-groups": 1})
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
         self.start_proxy(self.cluster.ports)

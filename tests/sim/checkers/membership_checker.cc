@@ -47,8 +47,19 @@ void MembershipChecker::alive_changed(Number observer, Number subject, NodeId id
     cluster_.oracle().fail("node " + std::to_string(observer) + " says twice that node " +
                            std::to_string(subject) + (is_up ? " is up" : " is down"));
   }
-  if (!is_up) {
-    ++pairs_[observer][subject].downs;
+  // A node adopts the report of another that has lost contact. Only the first needs a reason.
+  std::set<Number>& reporters = marked_down_by_[id];
+  if (is_up) {
+    reporters.erase(observer);
+  } else {
+    reporters.insert(observer);
+    const auto is_reported_dead = [id](const membership::MemberView& view) {
+      return view.id == id && view.gossip.state == membership::SwimState::kDead;
+    };
+    const bool is_adopted =
+        reporters.size() > 1 &&
+        std::ranges::any_of(cluster_.node(observer).membership().others(), is_reported_dead);
+    pairs_[observer][subject].downs += is_adopted ? 0 : 1;
   }
 }
 

@@ -60,6 +60,7 @@ class MembershipChecker {
   std::vector<uint64_t> newer_at_us_;
   std::array<Row, kNodesMax + 1> pairs_{};  // [observer][subject]
   std::array<std::set<NodeId>, kNodesMax + 1> believed_up_;
+  std::map<NodeId, std::set<Number>> marked_down_by_;
 };
 
 }  // namespace kindred::sim

@@ -278,7 +278,15 @@ TEST(Read, UnresponsiveReplicaIsAlwaysHedgedAndThenTriedLast) {
   node.answer(next, State{});
   node.answer(asked[0], State{});
   node.submit(Node::read());
-  EXPECT_EQ(node.ports.take<Fetch>().at(0).to, asked[0].to) << "it answers again";
+  const Sent avoiding = node.ports.take<Fetch>().at(0);
+  EXPECT_EQ(avoiding.to, hedges[0].to) << "it has answered, but late";
+  node.answer(avoiding, State{});
+  node.pass_ms(10'000);
+  node.submit(Node::read());
+  node.pass_ms(shard::Shard::kTickMs);
+  node.ports.take<Fetch>();
+  node.submit(Node::read());
+  EXPECT_EQ(node.ports.take<Fetch>().at(0).to, asked[0].to) << "it gets another chance";
 }
 
 TEST(Read, ALateAnswerStillRepairs) {

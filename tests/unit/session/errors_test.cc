@@ -75,15 +75,23 @@ TEST_F(ErrorsTest, EveryCodeHasAnErrorOfOneLineWithAPrefix) {
   }
 }
 
-TEST_F(ErrorsTest, AWriteOfManyKeysNeverClaimsThatNothingWasApplied) {
-  receive(session_, line("MSET a 1 b 2"));
-  worker_.service().answer(0);
-  worker_.service().answer(1, failure(OutcomeCode::kNoReplicas, 2, 1));
+TEST_F(ErrorsTest, ASloppyWriteOfManyKeysNeverClaimsThatNothingWasApplied) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
+  const auto run_key_by_key = [this] {
+    worker_.service().asked().clear();
+    receive(session_, line("MSET a 1 b 2"));
+    worker_.service().answer(0, failure(OutcomeCode::kNoReplicas, 2, 1));
+    worker_.hub().begin_iteration();
+    worker_.hub().resume();
+  };
+  run_key_by_key();
+  worker_.service().answer(1);
+  worker_.service().answer(2, failure(OutcomeCode::kNoReplicas, 2, 1));
   EXPECT_EQ(sent(session_),
             "-NOQUORUM write W=2 up=1 for some of the keys, others may have been written\r\n");
-  receive(session_, line("MSET a 1 b 2"));
+  run_key_by_key();
+  worker_.service().answer(1, failure(OutcomeCode::kNoReplicas, 2, 1));
   worker_.service().answer(2, failure(OutcomeCode::kNoReplicas, 2, 1));
-  worker_.service().answer(3, failure(OutcomeCode::kNoReplicas, 2, 1));
   EXPECT_EQ(sent(session_), "-NOREPLICAS write needs W=2 replicas, up=1\r\n");
 }
 

@@ -165,14 +165,12 @@ TEST_F(FlowTest, AllKindsOfCommandsOnAKeyAreSubmittedWithoutWaiting) {
 }
 
 TEST_F(FlowTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
-  receive(session_, line("SET b 1") + line("DEL a b c"));
+  receive(session_, line("SET b 1") + line("EXISTS a b c"));
   service().answer(0);
   resume();
   ASSERT_EQ(asked(), 4U);
-  Outcome deleted;
-  deleted.integer = 1;
-  service().answer(3, deleted);
-  service().answer(1, deleted);
+  service().answer_value(3, "found");
+  service().answer_value(1, "found");
   service().answer(2);
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
 }
@@ -384,7 +382,7 @@ TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
 }
 
 TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
-  receive(session_, line("GET a") + line("GET b") + line("DEL c d"));
+  receive(session_, line("GET a") + line("GET b") + line("EXISTS c d"));
   const SessionId old_id = session_.id();
   worker_.hub().close(old_id);
   EXPECT_EQ(worker_.hub().sessions().find(old_id), nullptr);

@@ -34,8 +34,13 @@ class MovesTest : public testing::Test {
   session::Session& session_ = worker_.connect();
 };
 
-TEST_F(MovesTest, MsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
+TEST_F(MovesTest, SloppyMsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
   ask("MSET a 1 b 2 a 3");
+  answer_failed(0, OutcomeCode::kNoReplicas);
+  asked().clear();
+  worker_.hub().begin_iteration();
+  worker_.hub().resume();
   ASSERT_EQ(asked().size(), 3U);
   EXPECT_EQ(asked()[0].value, "3");
   EXPECT_EQ(asked()[1].value, "2");
@@ -43,12 +48,26 @@ TEST_F(MovesTest, MsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
 }
 
 TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
-  for (const std::string_view command :
-       {"RENAME a b", "RENAMENX a b", "COPY a b", "MOVE a 1", "SMOVE a b x", "RPOPLPUSH a b",
-        "LMOVE a a LEFT RIGHT", "BRPOPLPUSH a b 0", "MSETNX a 1 b 2", "BITOP OR a b c",
-        "PFMERGE a b", "SORT a STORE b", "SUNIONSTORE a b c", "ZINTERSTORE a 2 b c",
-        "ZRANGESTORE a b 0 -1", "GEORADIUS a 0 0 1 km STORE b",
-        "GEOSEARCHSTORE a b FROMLONLAT 0 0 BYRADIUS 1 km"}) {
+  for (const std::string_view command : {"MSET a 1 b 2",
+                                         "DEL a b",
+                                         "UNLINK a b",
+                                         "RENAME a b",
+                                         "RENAMENX a b",
+                                         "COPY a b",
+                                         "MOVE a 1",
+                                         "SMOVE a b x",
+                                         "RPOPLPUSH a b",
+                                         "LMOVE a a LEFT RIGHT",
+                                         "BRPOPLPUSH a b 0",
+                                         "MSETNX a 1 b 2",
+                                         "BITOP OR a b c",
+                                         "PFMERGE a b",
+                                         "SORT a STORE b",
+                                         "SUNIONSTORE a b c",
+                                         "ZINTERSTORE a 2 b c",
+                                         "ZRANGESTORE a b 0 -1",
+                                         "GEORADIUS a 0 0 1 km STORE b",
+                                         "GEOSEARCHSTORE a b FROMLONLAT 0 0 BYRADIUS 1 km"}) {
     SCOPED_TRACE(command);
     const size_t index = asked().size();
     ask(command);

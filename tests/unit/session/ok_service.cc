@@ -1,6 +1,7 @@
 #include "tests/unit/session/ok_service.h"
 
 #include <algorithm>
+#include <set>
 
 #include "protocol/resp/glob.h"
 #include "replication/membership/changes/key_edits.h"
@@ -43,7 +44,18 @@ class OkService::Snapshot final : public ProcedureKeys {
  public:
   explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}
 
-  bool open(const KeyRef&) override { return true; }
+  /// Makes open() refuse the other groups, as a leader does for a procedure that is not ordered.
+  void confine_to(std::span<const KeyRef> declared) {
+    for (const KeyRef& key : declared) {
+      groups_.insert(group_of(key));
+    }
+  }
+  bool has_refused() const { return has_refused_; }
+
+  bool open(const KeyRef& key) override {
+    has_refused_ |= !groups_.empty() && !groups_.contains(group_of(key));
+    return !has_refused_;
+  }
   bool precompute(const Operation&) override { return true; }
   bool is_contended() const override { return false; }
   Outcome run(const Operation& operation) override {
@@ -70,7 +82,13 @@ class OkService::Snapshot final : public ProcedureKeys {
   }
 
  private:
+  uint16_t group_of(const KeyRef& key) const {
+    return service_.hub_.gateway().layout().log_group(key.partition);
+  }
+
   OkService& service_;
+  std::set<uint16_t> groups_;
+  bool has_refused_ = false;
   uint64_t now_ms_;
   std::unordered_map<std::string, Record> records_;
 };
@@ -119,9 +137,15 @@ void OkService::run_queue() {
     Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : execute(next.operation);
     if (next.procedure != nullptr) {
       Procedure::Status status = Procedure::Status::kGiveBack;
-      if (completed_.may_start(next.procedure->position())) {
+      if (!next.procedure->position().is_ordered) {
+        next.keys->confine_to(next.procedure->declared_keys());
+      }
+      const bool may_start = completed_.may_start(next.procedure->position());
+      if (may_start) {
         status = next.procedure->resume(*next.keys, &outcome);
-      } else {
+      }
+      if (!may_start || next.keys->has_refused()) {
+        status = Procedure::Status::kGiveBack;
         next.procedure->give_back(&outcome);
       }
       completed_.set(next.procedure->position(), status == Procedure::Status::kCommit ||

@@ -59,7 +59,7 @@ TEST_F(TransactionTest, AQueueThatFallsBackIsSentLikeAPipeline) {
 
 TEST_F(TransactionTest, CommandsThatShareAKeyKeepTheirOrder) {
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("DEL a") +
-                        line("GET b") + line("MSET c 3 a 4") + line("EXEC"));
+                        line("GET b") + line("SET c 3") + line("SET a 4") + line("EXEC"));
   roll_back();
   std::string keys;
   for (const auto& operation : worker_.service().asked()) {
