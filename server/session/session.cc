@@ -207,7 +207,11 @@ bool Session::run() {
         return false;
       }
     } else if (transaction_.is_gathering() && reader_.is_batch_done()) {
-      if (!run_gathered()) {
+      // A protocol error is reported by the next parse, after the gathered commands have run.
+      static_cast<void>(reader_.parse(hub_.gateway().layout(), database_, login_needed(),
+                                      hub_.settings().renames));
+      if (reader_.is_batch_done() && (!reader_.has_budget() || !reader_.take_waiting_input()) &&
+          !run_gathered()) {
         return false;
       }
     } else if (reader_.is_batch_done()) {
@@ -277,8 +281,11 @@ bool Session::execute_next() {
   const commands::CommandSpec* spec = parsed.spec;
   const bool gathers = hub_.settings().strict_pipeline_order && !transaction_.queueing() &&
                        (transaction_.is_gathering() || !reader_.is_last_of_batch()) &&
-                       window_share_.reply_bytes < RequestWindow::kReservedBytesMin &&
-                       may_share_transaction(*this, spec, args);
+
+                       hub_.service().mono_ms() >= gathers_from_ms_ &&
+                       may_share_transaction(*this, spec, args) &&
+                       (window_share_.reply_bytes < RequestWindow::kReservedBytesMin ||
+                        !may_have_large_reply(*spec, args));
   if (transaction_.is_gathering() && !gathers) {
     return run_gathered();
   }
@@ -467,6 +474,11 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
 }
 
 // --- the queued commands of EXEC ---
+
+void Session::pause_gathering() {
+  constexpr uint64_t kPauseMs = 2000;
+  gathers_from_ms_ = hub_.service().mono_ms() + kPauseMs;
+}
 
 /// Starts the gathered commands of a strictly ordered pipeline. Returns false if they have to wait.
 bool Session::run_gathered() {

@@ -132,6 +132,9 @@ class Session final : private resp::LargeBulkSender {
   Watches& watches() { return watches_; }
   const Watches& watches() const { return watches_; }
   WriteHistory& write_history() { return write_history_; }
+  /// Makes a strictly ordered pipeline run command by command for a while. That is much faster than
+  /// transactions across groups that wait for each other's locks.
+  void pause_gathering();
   colocation::ProcedureOrder& order() { return order_; }
   const RequestReader& reader() const { return reader_; }
   ReplyQueue& replies() { return replies_; }
@@ -260,6 +263,7 @@ class Session final : private resp::LargeBulkSender {
   FlowShare flow_share_;
   InternalMode internal_;
   colocation::ProcedureOrder order_;
+  uint64_t gathers_from_ms_ = 0;
   WriteHistory write_history_;
   ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   Waiter* waiter_ = nullptr;

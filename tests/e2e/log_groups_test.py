@@ -204,6 +204,16 @@ class SeveralGroupsTest(unittest.TestCase):
                    for reply in pipeline.execute(raise_on_error=False)]
         self.assertEqual(replies, [True, "ResponseError", 2, "ResponseError", True, "a", True, (third, "b"), 1, "text"])
 
+    def test_a_strict_pipeline_runs_as_few_transactions(self):
+        self.clients[0].config_set("pipeline-order", "strict")
+        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
+        before = metric(self.cluster.nodes, "cross_partition_commits")
+        pipeline = connect(self.cluster.nodes[0]).pipeline(transaction=False)
+        for key in self.keys * 100:
+            pipeline.incr(key)
+        self.assertEqual(pipeline.execute(), [count for count in range(1, 101) for _ in self.keys])
+        self.assertIn(metric(self.cluster.nodes, "cross_partition_commits") - before, range(1, 10))
+
     def test_a_script_sees_the_versioned_writes_of_its_connection(self):
         script = "return {redis.call('INCR', KEYS[1]), redis.call('GET', ARGV[1])}"
         for number, client in enumerate(self.clients * 10):

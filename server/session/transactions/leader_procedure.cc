@@ -64,6 +64,7 @@ class LeaderProcedure final : public Procedure {
     const CommandRunner::Progress progress = runner_->resume();
     if (progress == CommandRunner::Progress::kEnded) {
       if (keys.is_contended()) {
+        runner_->result().is_contended = true;
         report_contention();
       }
       return finish(outcome);

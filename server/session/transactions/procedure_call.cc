@@ -415,6 +415,9 @@ void ProcedureCall::count(const ProcedureResult& result) {
 
 void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
   using enum ProcedureResult::Status;
+  if (input_->request.is_pipeline && result.is_contended) {
+    session_.pause_gathering();
+  }
   switch (result.status) {
     case kDone:
       count(result);

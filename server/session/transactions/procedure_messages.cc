@@ -269,6 +269,7 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
 
   writer.boolean(result.is_trace_complete);
   writer.boolean(result.uses_whole_store);
+  writer.boolean(result.is_contended);
   writer.sized(result.error);
   write_call_counts(writer, result.calls);
   write_key_names(writer, result.keys);
@@ -304,6 +305,7 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
 
   result->is_trace_complete = reader.boolean();
   result->uses_whole_store = reader.boolean();
+  result->is_contended = reader.boolean();
   result->error = reader.sized();
   read_call_counts(reader, &result->calls);
   read_key_names(reader, &result->keys);

@@ -125,6 +125,7 @@ struct ProcedureResult {
   uint64_t misses = 0;
   bool is_trace_complete = true;
   bool uses_whole_store = false;
+  bool is_contended = false;  // See ProcedureKeys::is_contended().
   std::string error;
   std::vector<CallCount> calls;
 
