@@ -19,6 +19,8 @@ import measure
 import servers
 from servers import ONE, ROOT, redis_cli, wait_until
 
+from harness.placement import Placement
+
 BASELINE = ROOT / "bench" / "baselines" / "instructions.json"
 TOLERANCE = 0.05
 RETRIES = 2
@@ -105,6 +107,10 @@ def count_of_run(tool, subject_name, command, requests):
         running = chosen.servers(tool.prefix(folder), LONG_TIMEOUT_DIRECTIVES)
         try:
             running.start()
+            if len(running.ports) > 1:
+                # Pipelined SETs cost less at the leader, which is a random node. Always use a follower.
+                leader = Placement(running).replicas("key")[0]
+                running.nodes.sort(key=lambda node: node is leader)
             found = measure.load(running, ONE, command, tool.pipeline, VALUE_BYTES, "--requests",
                                  requests, connections=connections)
             if found["errors"]:
