@@ -34,7 +34,8 @@ class KeyMigrator {
   /// After a failure, calling migrate_all() again resumes where the scan stopped.
   using ScanDone = std::function<void(bool ok, uint64_t keys)>;
   void migrate_all(ScanDone done);
-  /// Reads one page of the store at any time. `done` must not call the shard.
+  /// Scans one page of keys, whether or not a migration is under way. `done` must not call the
+  /// shard.
   using PageDone = std::function<void(ScanPage page)>;
   void scan(const ScanRequest& request, PageDone done);
 

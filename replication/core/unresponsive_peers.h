@@ -21,7 +21,8 @@ class UnresponsivePeers {
   bool contains(NodeId node) const { return until_us_.contains(node); }
   void add(NodeId node, Now now) { until_us_[node] = now.mono_us + kForgottenUs; }
   void heard(NodeId node) { until_us_.erase(node); }
-  /// Records that a reply took `waited_us`, of which the peer's distance explains `distance_us`.
+  /// Records that a reply took `waited_us`. The peer counts as late if that is well above
+  /// `distance_us`, the expected round-trip time, which is 0 on a LAN.
   void note_reply(NodeId node, uint64_t waited_us, uint64_t distance_us, Now now) {
     if (waited_us > 2 * distance_us + kLateUs) {
       late_[node] = {waited_us, now.mono_us + kLateForgottenUs};

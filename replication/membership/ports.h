@@ -17,7 +17,8 @@ enum class LogLevel : uint8_t { kDebug, kNotice, kWarning };
 using PersistToken = uint64_t;
 /// Identifies a query that asks all local shards for their highest write timestamp.
 using StampToken = uint64_t;
-/// The result of that query while a shard cannot tell yet. It exceeds every timestamp.
+/// The answer of a shard that does not know its highest write timestamp yet, because one of its log
+/// groups must first elect a leader. It is greater than every real timestamp.
 inline constexpr Stamp kUnsettledStamp = ~Stamp{0};
 /// The caller's id for a flush or swap.
 using FlushToken = uint64_t;

@@ -192,7 +192,7 @@ TEST_F(PlainRequests, PutNeedsNoLeaderButPrecedesItsConnectionsNextCommand) {
   for (const auto& [node, key] : {std::pair(NodeId{2}, size_t{0}), std::pair(NodeId{4}, kOther)}) {
     Operation put = set("10", key);
     put.kind = OpKind::kPut;
-    // Node 1 can neither coordinate the write nor receive it.
+    // Keep the DPUT from reaching the leader, node 1, whether it is forwarded or replicated.
     world_.drops = [](NodeId, NodeId to, const Message& message) {
       return to == 1 && (std::holds_alternative<Replicate>(message) ||
                          std::holds_alternative<Forward>(message));

@@ -15,7 +15,8 @@ class TermState;
 /// Cuts the records of one LargeWrite at a time into a Fragment for each log entry.
 class FragmentStream {
  public:
-  /// Says whether the log has room for the fragments of another write.
+  /// The leader sets this to false while its log holds too many unapplied bytes. No further large
+  /// write starts meanwhile.
   void set_has_room(bool has_room) { has_room_ = has_room; }
   bool may_start() const { return has_room_ && !is_active(); }
   bool is_active() const { return has_bytes_left() || is_in_run_; }

@@ -507,7 +507,8 @@ void Reads::complete(Op& op, Now now) {
   if (op.kind == OpKind::kRead && op.pipeline.is_ordered && op.pipeline.before != nullptr) {
     if (std::exchange(op.read.phase, Phase::kAwaitingTurn) != Phase::kAwaitingTurn) {
       op.read.time_ms = std::max(op.read.time_ms, now.cluster_ms);
-      // Further replies are ignored, so the read must not wait for them once it is answered.
+      // on_reply() drops replies in this phase. Give up on the outstanding ones, or the answered
+      // read would stay in memory until its deadline, waiting for them.
       for (Responder& one : op.read.asked) {
         one.status =
             one.status == Responder::Status::kDone ? one.status : Responder::Status::kFailed;

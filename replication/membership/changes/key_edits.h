@@ -17,7 +17,8 @@ namespace kindred::membership {
 /// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 
-/// Implements SWAPDB by exchanging the SELECT indexes of two databases. It needs a barrier.
+/// Implements SWAPDB by exchanging the SELECT indexes of two databases. The leaders must
+/// have stopped executing requests (see ClusterConfig::barrier).
 void swap_databases(uint8_t one, uint8_t other, ClusterConfig* next);
 /// Raises the barrier for `owner`, or lifts it if that is 0. Either ends the terms of all leaders.
 void set_barrier(NodeId owner, ClusterConfig* next);

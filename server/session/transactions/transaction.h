@@ -21,8 +21,8 @@ class Transaction {
   bool queueing() const { return state_ == State::kQueueing; }
   /// Returns true from EXEC until the last queued command has finished.
   bool running() const { return state_ == State::kRunning; }
-  /// Returns true if the queue holds part of a strictly ordered pipeline instead of a MULTI block.
-  /// Such commands run as one transaction, because that is faster than one at a time.
+  /// Returns true if the queue holds ordinary pipelined commands instead of a MULTI block. With
+  /// `pipeline-order strict`, they run as one transaction, which saves a round trip for each.
   bool is_pipeline() const { return is_pipeline_; }
   /// Returns true while more commands of that pipeline may be added.
   bool is_gathering() const { return is_pipeline_ && state_ == State::kNone; }

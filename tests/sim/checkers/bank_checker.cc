@@ -74,7 +74,8 @@ void BankChecker::check(SimCluster& cluster, uint32_t first_key) {
   last_read_.result = AppendCall::Result::kCommitted;
   history_.push_back(last_read_);
   if (cluster.plan().flush_every_ms != 0) {
-    // Flushes erase the entries from which check_appends() would derive the order.
+    // check_appends() infers the order of transactions from the final values, which a flush has
+    // partly erased. Check only that each transfer has survived whole or not at all.
     if (!are_transfers_whole(last_entries_)) {
       cluster.oracle().fail("half of a transfer has survived a flush: " + last_entries_);
     }
