@@ -30,6 +30,7 @@
 #define MISSED_TRANSFER_MARKED 14 /* A replica that missed the release verifies its reads. */
 #define LOST_REPLICA_ABSTAINS 15 /* A replica that lost its data does not count until it is back. */
 #define MOVE_COPIES 16         /* The replica that a move adds copies the key and the logs first. */
+#define SET_AWAITS_TARGET 17   /* During a transfer, a SET needs a leader even if there never was one. */
 
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -279,11 +280,14 @@ end:
       L(r).held = L(r).held | bit_of;
       L(r).length++
     }
-    /* The replicas r and s store a SET, which is then acknowledged. */
+    /* The replicas r and s store a SET, which is then acknowledged. It needs no leader if neither
+       has known one, because a later leader merges the key from one of them. */
     :: d_step {
       SETS && !(begun & SET_BIT) && OWNS(r) && node[r].config == node[s].config &&
       COUNTS(r) && COUNTS(s) &&
-      (SERVES(r) && L(s).promise == L(r).promise || !RULE(SET_REACHES_LEADER)) ->
+      (SERVES(r) && L(s).promise == L(r).promise || !RULE(SET_REACHES_LEADER) ||
+       L(r).promise == 0 && L(s).promise == 0 &&
+       (node[r].config != DURING || !RULE(SET_AWAITS_TARGET))) ->
       begun = begun | SET_BIT;
       acked = acked | SET_BIT;
       node[r].store = node[r].store | SET_BIT;

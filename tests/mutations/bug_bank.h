@@ -193,6 +193,8 @@
   X(fragments_truncated, "the log drops fragments before their write is applied")                  \
   X(pop_ignores_earlier_keys, "a pop from several keys skips one that has just been filled")       \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
+  X(waiting_read_keeps_ttl, "a pipelined read misses the renewal of a TTL while it waits")         \
+  X(undeclared_group_used, "a script overtakes its pipeline in a group that it has not declared")  \
   X(put_not_confirmed, "an atomic command misses its own connection's DPUT")                       \
   X(set_precedes_first_election, "a SET on a transferred key needs no leader if none was elected") \
   X(set_without_leader, "a SET is acknowledged without the leader")                                \

@@ -363,7 +363,8 @@ TEST(AutomaticColocation, CountersStayExactWhileTheyAreColocatedAndSpread) {
     EXPECT_EQ(cluster.world.cluster_config.colocations.size(), 1U);
     cluster.colocation_limit = kRoutedBytes / 2;
     ASSERT_TRUE(await_migrations(cluster, 2, has_faults));
-    EXPECT_FALSE(await_migrations(cluster, 3, false, 600)) << "The keys are too large now.";
+    cluster.colocation_limit = 1 << 30;
+    EXPECT_FALSE(await_migrations(cluster, 3, false, 1200)) << "They have only just been spread.";
     EXPECT_TRUE(cluster.world.cluster_config.colocations.empty());
     increment_all(cluster);
     EXPECT_TRUE(has_faults || cluster.errors == 0) << cluster.errors << " requests failed";
@@ -371,6 +372,14 @@ TEST(AutomaticColocation, CountersStayExactWhileTheyAreColocatedAndSpread) {
       EXPECT_LE(*counter.answers.rbegin(), std::ssize(counter.answers) + counter.unknown) << key;
     }
   }
+}
+
+TEST(AutomaticColocation, LeavesLargePatternsSpread) {
+  RoutedCluster cluster(1);
+  increment_all(cluster);
+  cluster.colocation_limit = kRoutedBytes;
+  cluster.contend({"q:*"});
+  EXPECT_FALSE(await_migrations(cluster, 1, false, 600));
 }
 
 TEST(AutomaticColocation, JoinsPatternsThatAreUsedTogether) {

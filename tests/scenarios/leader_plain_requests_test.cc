@@ -259,6 +259,26 @@ TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
   EXPECT_EQ(shown(await(data).state), "data");
 }
 
+TEST_F(PlainRequests, ReadThatAwaitsItsTurnSeesARenewedTtl) {
+  Operation expiring = set("v", kOther);
+  expiring.expire_at_ms = world_.now.cluster_ms + 20;
+  run(1, expiring);
+  delay([this](const Message& message) {
+    const auto* fetch = std::get_if<Fetch>(&message);
+    return fetch != nullptr && fetch->key.hash == get().key.hash;
+  });
+  submit(2, get(), /*connection=*/1);
+  const ClientToken behind = submit(2, get(kOther), /*connection=*/1);
+  hop();
+  hop();
+  Operation renew = modify(Modification::kExpire, {}, kOther);
+  renew.expire_at_ms = world_.now.cluster_ms + 60'000;
+  run(3, renew);
+  pass_ms(40);
+  heal();
+  EXPECT_EQ(shown(await(behind).state), "v");
+}
+
 TEST_F(PlainRequests, ReadReportsTheTimeAtWhichItFoundTheKey) {
   Operation expiring = set("v");
   expiring.expire_at_ms = world_.now.cluster_ms + 5;

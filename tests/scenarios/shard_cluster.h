@@ -18,9 +18,14 @@ using exchange_test::leader_body;
 /// a test can keep it suspended or roll it back.
 class ListedProcedure final : public Procedure {
  public:
-  ListedProcedure(std::vector<Operation> operations, const Status* ending)
-      : operations_(std::move(operations)), ending_(ending) {}
+  static constexpr int64_t kGivenBack = -1;
 
+  ListedProcedure(std::vector<Operation> operations, const Status* ending,
+                  ProcedurePosition position = {})
+      : operations_(std::move(operations)), ending_(ending), position_(position) {}
+
+  ProcedurePosition position() const override { return position_; }
+  void give_back(Outcome* outcome) override { outcome->integer = kGivenBack; }
   std::span<const KeyRef> declared_keys() const override { return {}; }
   Status resume(ProcedureKeys& keys, Outcome* outcome) override {
     for (; next_ < operations_.size(); ++next_) {
@@ -42,6 +47,7 @@ class ListedProcedure final : public Procedure {
  private:
   std::vector<Operation> operations_;
   const Status* ending_;
+  ProcedurePosition position_;
   size_t next_ = 0;
   Outcome last_;
 };
@@ -85,7 +91,8 @@ class ShardCluster : public testing::Test {
     procedures_.push_back(std::move(operations));
     world_.make_procedure = [this](const Operation& request) {
       const size_t number = std::stoul(std::string(request.value.bytes()));
-      return std::make_unique<ListedProcedure>(procedures_[number], &procedure_ending_);
+      return std::make_unique<ListedProcedure>(procedures_[number], &procedure_ending_,
+                                               procedure_position_);
     };
     return modify(Modification::kProcedure, std::to_string(procedures_.size() - 1), home_key);
   }
@@ -170,6 +177,7 @@ class ShardCluster : public testing::Test {
   shard::Shard& shard(NodeId node) { return world_.peer(node).shard(); }
 
   Procedure::Status procedure_ending_ = Procedure::Status::kCommit;
+  ProcedurePosition procedure_position_;
   exchange_test::World world_;
 
  private:

@@ -29,6 +29,14 @@ TEST_F(TransactionLocks, RollbackAppliesNothing) {
   expect_idle_after_healing();
 }
 
+TEST_F(TransactionLocks, AProcedureThatCouldOvertakeItsPipelineUsesNoUndeclaredGroup) {
+  procedure_position_ = {.id = 1, .is_ordered = false};
+  EXPECT_EQ(run(3, increment_all()).integer, ListedProcedure::kGivenBack);
+  EXPECT_EQ(read_all(), "nil nil nil");
+  EXPECT_EQ(run(3, procedure({increment()})).integer, 1);
+  expect_idle_after_healing();
+}
+
 TEST_F(TransactionLocks, LargeKeyStaysAtItsLeader) {
   for (int field = 0; field < 20; ++field) {
     run(4, set_field(std::to_string(field), std::string(2000, 'v'), kRemote));

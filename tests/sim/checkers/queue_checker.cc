@@ -183,38 +183,38 @@ std::string QueueChecker::check_one_order() const {
     size_t before = 0;
   };
   std::unordered_map<std::string_view, size_t> numbers;
-  std::vector<JobVertex> key_locations;
+  std::vector<JobVertex> vertices;
   for (const std::vector<std::string>& view : views_) {
     size_t previous = SIZE_MAX;
     for (const std::string& name : view) {
-      const size_t number = numbers.emplace(name, key_locations.size()).first->second;
-      if (number == key_locations.size()) {
-        key_locations.push_back({&name, {}, 0});
+      const size_t number = numbers.emplace(name, vertices.size()).first->second;
+      if (number == vertices.size()) {
+        vertices.push_back({&name, {}, 0});
       }
       if (previous != SIZE_MAX) {
-        key_locations[previous].next.push_back(number);
-        ++key_locations[number].before;
+        vertices[previous].next.push_back(number);
+        ++vertices[number].before;
       }
       previous = number;
     }
   }
   std::vector<size_t> free;
-  for (size_t number = 0; number < key_locations.size(); ++number) {
-    if (key_locations[number].before == 0) {
+  for (size_t number = 0; number < vertices.size(); ++number) {
+    if (vertices[number].before == 0) {
       free.push_back(number);
     }
   }
   for (size_t done = 0; done < free.size(); ++done) {
-    for (const size_t next : key_locations[free[done]].next) {
-      if (--key_locations[next].before == 0) {
+    for (const size_t next : vertices[free[done]].next) {
+      if (--vertices[next].before == 0) {
         free.push_back(next);
       }
     }
   }
-  const auto left = std::find_if(key_locations.begin(), key_locations.end(),
+  const auto left = std::find_if(vertices.begin(), vertices.end(),
                                  [](const JobVertex& place) { return place.before > 0; });
-  return left == key_locations.end() ? std::string()
-                                     : "a queue shows " + *left->name + " and others in two orders";
+  return left == vertices.end() ? std::string()
+                                : "a queue shows " + *left->name + " and others in two orders";
 }
 
 }  // namespace kindred::sim

@@ -275,11 +275,11 @@ void WorkloadChecker::check_merged(size_t workload, uint32_t key, const State& s
   }
 }
 
-void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& state) {
+void WorkloadChecker::found(uint32_t key, uint32_t location, const State& state) {
   const uint64_t now_ms = cluster_.members().front()->now().cluster_ms;
   for (size_t i = 0; i < histories_.size(); ++i) {
     const Workload& workload = cluster_.plan().workloads[i];
-    const uint32_t first_key = cluster_.plan().key_after_migrations(workload.first_key, migrations);
+    const uint32_t first_key = cluster_.plan().key_in(workload.first_key, location);
     if (key < first_key || key >= first_key + workload.keys) {
       continue;
     }

@@ -67,9 +67,9 @@ class WorkloadChecker {
   SessionChecker& sessions(size_t workload) { return histories_[workload].sessions; }
   TokenChecker& tokens(size_t workload) { return histories_[workload].tokens; }
 
-  /// Records the state that all replicas of a key hold once the cluster has settled, after
-  /// `migrations` key migrations.
-  void found(uint32_t key, uint32_t migrations, const State& state);
+  /// Records the state that all replicas of a key hold once the cluster has settled, and the
+  /// workload keys are in `location`.
+  void found(uint32_t key, uint32_t location, const State& state);
   /// Records the result of a final read by rank of the workload's first key.
   void ranked_last(size_t workload, std::vector<std::string> items) {
     histories_[workload].ranked.push_back(std::move(items));

@@ -43,14 +43,15 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
       key_names_[key] += workload.shares_partition() ? "{together}" : "";
       // The checkers need a distinct stored name for each location. A key keeps its plain name if
       // its own hash slot happens to be that of its group.
+      const auto stays = [&](uint32_t location) {
+        return stored_name(plan_, key_names_[key], location) == key_names_[key];
+      };
       while (plan_.key_locations > 1 && key_names_[key].back() != '}' &&
-             (key_after_migrations(key_names_[key], 1) == key_names_[key] ||
-              key_after_migrations(key_names_[key], 2) == key_names_[key])) {
+             (stays(1) || stays(plan_.key_locations - 1))) {
         key_names_[key] += "0";
       }
-      for (uint32_t place = 1; place < plan_.key_locations; ++place) {
-        key_names_[plan_.key_after_migrations(key, place)] =
-            key_after_migrations(key_names_[key], place);
+      for (uint32_t location = 1; location < plan_.key_locations; ++location) {
+        key_names_[plan_.key_in(key, location)] = stored_name(plan_, key_names_[key], location);
       }
     }
   }
@@ -655,7 +656,7 @@ void SimCluster::check_key(uint32_t key, const membership::ClusterConfig& cluste
     is_first = false;
   }
   oracle_.check_final(key, state, seen_writes);
-  workload_checker_.found(key, migrations_begun(cluster_config), state);
+  workload_checker_.found(key, current_location(plan_, cluster_config), state);
 }
 
 /// Checks that no member stores keys of a partition that it does not own.

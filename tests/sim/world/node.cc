@@ -778,14 +778,14 @@ void SimNode::take_inventory(uint8_t index) {
   shard::Shard& shard = shards_[index]->shard();
   // A node with much data counts its keys in the background.
   const bool counts_later = cluster_.plan().seed % 4 == 3;
-  std::vector<uint32_t> key_locations(disk_.size());
-  std::iota(key_locations.begin(), key_locations.end(), 0);
-  std::stable_partition(key_locations.begin(), key_locations.end(), [this](uint32_t disk_index) {
+  std::vector<uint32_t> records(disk_.size());
+  std::iota(records.begin(), records.end(), 0);
+  std::stable_partition(records.begin(), records.end(), [this](uint32_t disk_index) {
     return disk_.target_of(disk_index) != kLogRecords;
   });
-  std::stable_partition(key_locations.begin(), key_locations.end(),
+  std::stable_partition(records.begin(), records.end(),
                         [this](uint32_t disk_index) { return !disk_.at(disk_index).is_damaged; });
-  for (const uint32_t i : key_locations) {
+  for (const uint32_t i : records) {
     const KeyRef key = shards_[index]->key_at(i);
     State state;
     if (index_of_partition(key.partition) != index) {

@@ -193,7 +193,7 @@ void add(Plan& plan, Workload::Kind kind, uint32_t keys, Prng& prng) {
 
 /// Adds key migrations. The plan must have only contention workloads.
 void add_key_migrations(Plan& plan) {
-  plan.key_locations = 3;
+  plan.key_locations = Prng(plan.seed * 2 + 0xc010c).one_in(3) ? 3 : 2;
   plan.n_change_every_ms = 0;
   plan.keys.assign(plan.keys.size() * plan.key_locations, KeyClass::kMigrated);
 }

@@ -132,8 +132,8 @@ struct Plan {
   /// The share of time in which clients send bursts of requests.
   uint32_t burst_percent = 100;
   uint32_t jobs_max = 20;  // The approximate maximum length of a queue.
-  /// The number of locations that each workload key passes through as its keyspace's colocation
-  /// rule changes.
+  /// The number of locations of each workload key. With three, it passes through TOGETHER 1 to
+  /// TOGETHER 0. With two, an automatic rule comes and goes, so that keys also migrate back.
   uint32_t key_locations = 1;
   uint32_t lock_ms_max = 1'000;
   bool is_fault_free = false;  // If true, there are no faults, so every request must succeed.
@@ -207,10 +207,11 @@ struct Plan {
   size_t common_keys() const {
     return workloads.empty() ? keys.size() : workloads.front().first_key;
   }
-  /// Returns the number of a workload key after `migrations` key migrations.
-  uint32_t key_after_migrations(uint32_t key, uint32_t migrations) const {
-    return key + migrations * static_cast<uint32_t>(keys.size() - common_keys()) / key_locations;
+  /// Returns the number that a workload key has in one of its locations.
+  uint32_t key_in(uint32_t key, uint32_t location) const {
+    return key + location * static_cast<uint32_t>(keys.size() - common_keys()) / key_locations;
   }
+  bool colocates_automatically() const { return key_locations == 2; }
   bool has_sites() const { return sites.count > 1; }
   /// Returns true if the key's quorums count only the replicas in the client's site.
   bool is_local(uint32_t key) const {

@@ -9,27 +9,28 @@ namespace kindred::sim {
 
 namespace {
 
-/// Returns the keyspaces after `migrations` migrations: none, then TOGETHER 1, then TOGETHER 0.
-Keyspaces keyspaces_at(uint32_t migrations) {
-  Keyspace keyspace;
-  keyspace.pattern = "key:*";
-  keyspace.together = migrations == 1 ? 1 : 0;
-  return migrations == 0 ? Keyspaces{} : Keyspaces{keyspace};
+/// Returns a configuration with only the rules that put the workload keys in `location`.
+membership::ClusterConfig rules_for(const Plan& plan, uint32_t location) {
+  membership::ClusterConfig rules;
+  if (location != 0 && plan.colocates_automatically()) {
+    rules.colocations = {{"key:*", static_cast<SlotIndex>(plan.seed * 997 % kSlotCount)}};
+  } else if (location != 0) {
+    Keyspace& keyspace = rules.keyspaces.emplace_back();
+    keyspace.pattern = "key:*";
+    keyspace.together = location == 1 ? 1 : 0;
+  }
+  return rules;
 }
 
 }  // namespace
 
-std::string key_after_migrations(std::string_view name, uint32_t migrations) {
-  membership::ClusterConfig cluster_config;
-  cluster_config.keyspaces = keyspaces_at(migrations);
-  return colocation::KeyLayout(record::kKeyCodec, cluster_config, KeyPartitions())
+std::string stored_name(const Plan& plan, std::string_view name, uint32_t location) {
+  return colocation::KeyLayout(record::kKeyCodec, rules_for(plan, location), KeyPartitions())
       .full_key(0, name);
 }
 
-uint32_t migrations_begun(const membership::ClusterConfig& cluster_config) {
-  return cluster_config.keyspaces == keyspaces_at(2)   ? 2
-         : cluster_config.keyspaces == keyspaces_at(1) ? 1
-                                                       : 0;
+uint32_t current_location(const Plan& plan, const membership::ClusterConfig& cluster_config) {
+  return static_cast<uint32_t>((cluster_config.placement() + 1) / 2 % plan.key_locations);
 }
 
 SimRouting::SimRouting(SimNode& node, NodeId self)
@@ -44,16 +45,21 @@ uint64_t SimRouting::now_ms() const {
 void SimRouting::schedule_migration() {
   SimCluster& cluster = node_.cluster();
   node_.later(cluster.prng(RandomPurpose::kFaults).below(cluster.end_us() / 2), [this, &cluster] {
-    const uint32_t next = migrations_begun(*cluster_config()) + 1;
-    if (cluster.is_healing() || next == cluster.plan().key_locations) {
+    const Plan& plan = cluster.plan();
+    const uint32_t next = (current_location(plan, *cluster_config()) + 1) % plan.key_locations;
+    if (cluster.is_healing() || (next == 0 && !plan.colocates_automatically())) {
       return;
     }
-    migration_driver_.begin(
-        keyspaces_at(next),
-        [&cluster](std::string_view error) {
-          cluster.probes().add(error.empty() ? "regrouped" : "regrouping_refused");
-        },
-        now_ms());
+    const auto count = [&cluster, next](std::string_view error) {
+      cluster.probes().add(!error.empty() ? "migration_refused"
+                           : next == 0    ? "migrated_back"
+                                          : "migrated");
+    };
+    if (plan.colocates_automatically()) {
+      migration_driver_.colocate(rules_for(plan, next).colocations, count, now_ms());
+    } else {
+      migration_driver_.begin(rules_for(plan, next).keyspaces, count, now_ms());
+    }
     keep_ticking();
     schedule_migration();
   });
@@ -88,7 +94,7 @@ void SimRouting::set_alive(NodeId member, bool is_up) {
 }
 
 void SimRouting::submit(ClientToken token, const Operation& operation) {
-  node_.cluster().probes().add("asked_while_regrouping", router_.is_migrating() ? 1 : 0);
+  node_.cluster().probes().add("asked_while_migrating", router_.is_migrating() ? 1 : 0);
   router_.submit(token, operation, now_ms() + node_.cluster().plan().request_timeout_ms);
 }
 

@@ -7,15 +7,17 @@
 
 #include "replication/colocation/key_router.h"
 #include "replication/colocation/migration_driver.h"
+#include "tests/sim/world/plan.h"
 
 namespace kindred::sim {
 
 class SimNode;
 
-/// Returns the full key of a workload key after `migrations` key migrations.
-[[nodiscard]] std::string key_after_migrations(std::string_view name, uint32_t migrations);
-/// Returns the number of key migrations that have begun to move keys.
-[[nodiscard]] uint32_t migrations_begun(const membership::ClusterConfig& cluster_config);
+/// Returns the stored name of a workload key in one of its locations.
+[[nodiscard]] std::string stored_name(const Plan& plan, std::string_view name, uint32_t location);
+/// Returns the location of the workload keys, or the one to which they are being copied.
+[[nodiscard]] uint32_t current_location(const Plan& plan,
+                                        const membership::ClusterConfig& cluster_config);
 
 /// Drives a node's key routing and key migration as the server does, and occasionally starts the
 /// next migration. It lives as long as the node's process.
