@@ -148,7 +148,8 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
   if constexpr (kIsOneOf<Message, Prepare, Accept>) {
     voter_.receive(from, message, now);
   } else if constexpr (kIsOneOf<Message, Prepared, Accepted>) {
-    if (is_running_member()) {
+    // A late vote may come from a directory that has been replaced since.
+    if (is_running_member() && message.instance > number_of(self_.config())) {
       admissions_.note_directory(message.sender.node, message.sender.directory, now);
     }
     proposer_.receive(message);

@@ -279,6 +279,7 @@ void Participant::run(LogIndex relog_through, Now now) {
   if (phase_ == Phase::kCommitting) {
     if (term_.log.is_applied(logged_in_)) {
       for (WorkingKey* key : prepared_keys_) {
+        key->logged_in = logged_in_;  // An earlier entry may still be updating its other keys.
         term_.working_set.unload(*key);
       }
       phase_ = Phase::kEnded;

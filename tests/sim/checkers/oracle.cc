@@ -274,9 +274,7 @@ SeenWrites Oracle::logged(uint32_t key, const State& effect, ActorId actor, Stor
 }
 
 SeenWrites& Oracle::events_of(uint32_t key, const KeyEffect& effect) {
-  return keys_[key].effects[std::to_string(effect.through.stamp)
-                                .append(effect.record.size() != 0 ? effect.record.bytes()
-                                                                  : text(effect.highest))];
+  return keys_[key].effects[std::to_string(effect.through.stamp).append(effect.record.bytes())];
 }
 
 SeenWrites Oracle::with_covered(uint32_t key, const SeenWrites& seen_writes,
@@ -307,6 +305,12 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where, b
   KeyHistory& history = keys_[key];
   for (const Sibling& sibling : state.siblings) {
     const uint32_t number = number_of(key, sibling.dot);
+    if (number == kNone && is_end_marker(sibling) &&
+        std::ranges::any_of(history.dots, [&](const DotRecord& other) {
+          return other.dot.actor == sibling.dot.actor && other.dot > sibling.dot;
+        })) {
+      continue;  // Its writer sent it, but a concurrent element kept it out of that node's record.
+    }
     if (number == kNone) {
       return fail(std::string("phantom: ") + where + " shows a version that nobody wrote, " +
                   text(sibling.dot) + " '" + std::string(sibling.value.bytes()) + "'");

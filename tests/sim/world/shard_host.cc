@@ -847,8 +847,16 @@ ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry&
   SeenWritesByKey all;
   for (const KeyEffect& effect : entry.effects) {
     const uint32_t key = cluster_.key_index(effect.key.ref());
-    if (effect.record.size() == 0 && !records.empty()) {
-      if (SeenWrites& known = cluster_.oracle().events_of(key, effect); known == nullptr) {
+    if (effect.record.size() != 0) {
+      all.emplace_back(key, note_effect(key, effect, /*is_prepared=*/false));
+      continue;
+    }
+    // The record was sent in fragments, so other nodes know the effect only by its position.
+    KeyEffect named = effect;
+    named.record = Value::copied(std::to_string(entry.position.term) + "/" +
+                                 std::to_string(entry.position.index) + text(effect.highest));
+    if (!records.empty()) {
+      if (SeenWrites& known = cluster_.oracle().events_of(key, named); known == nullptr) {
         cluster_.probes().add("fragmented_records");
         KeyEffect whole = effect;
         whole.record = Value::copied(records.front());
@@ -856,7 +864,7 @@ ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry&
       }
       records.pop_front();
     }
-    all.emplace_back(key, note_effect(key, effect, /*is_prepared=*/false));
+    all.emplace_back(key, note_effect(key, named, /*is_prepared=*/false));
   }
   for (const PrepareRecord& record : entry.prepared) {
     for (const KeyEffect& effect : record.effects) {

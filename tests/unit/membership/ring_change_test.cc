@@ -378,7 +378,7 @@ TEST_F(RingChanges, AWipedMemberIsReadmittedAndVotesAgain) {
   EXPECT_EQ(world_.change_outcome(0, asked), "ok") << "the readmitted one makes the majority";
 }
 
-TEST_F(RingChanges, LateGossipOfALostDirectoryTakesNoVoteAway) {
+TEST_F(RingChanges, LateMessagesOfALostDirectoryTakeNoVoteAway) {
   found(3);
   Gossip late;
   late.sender = world_.sender(2);
@@ -391,6 +391,8 @@ TEST_F(RingChanges, LateGossipOfALostDirectoryTakesNoVoteAway) {
   world_.hang(2, true);
   world_.run_ms(100);
   world_.inject(0, World::address(2), late);
+  world_.inject(0, World::address(2),
+                Accepted{late.sender, {late.version.generation, late.version.epoch + 1}, {}});
   world_.run_ms(3'000);
   EXPECT_NE(listed(), late.sender.directory);
 }
