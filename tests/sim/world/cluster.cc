@@ -40,7 +40,9 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
   }
   for (const Workload& workload : plan_.workloads) {
     for (uint32_t key = workload.first_key; key < workload.first_key + workload.keys; ++key) {
-      key_names_[key] += workload.shares_partition() ? "{together}" : "";
+      // Automatic rules do not apply to keys with a hash tag.
+      key_names_[key] +=
+          workload.shares_partition() && !plan_.colocates_automatically() ? "{together}" : "";
       // The checkers need a distinct stored name for each location. A key keeps its plain name if
       // its own hash slot happens to be that of its group.
       const auto stays = [&](uint32_t location) {

@@ -787,7 +787,8 @@ SeenWrites ShardHost::seen_by_answer(uint32_t key, const CausalContext& shown) {
     return seen_by_read(disk_index->second, key);
   }
   if (step_.key != kNone) {
-    return held(key);
+    // A leader may answer at once with writes that it has logged but not yet applied.
+    return cluster_.oracle().with_covered(key, held(key), logged_writes_[key], shown);
   }
   return cluster_.oracle().with_covered(key, join(held(key), read_by_step(key)),
                                         join(leader_read_writes_[key], loadable_writes_[key]),
