@@ -253,7 +253,8 @@ void Leadership::note_followed_transfers(const membership::LogGroups& before) {
     const LogReplica* replica = find(source);
     return replica != nullptr && replica->log().has_applied_release();
   };
-  for (uint16_t group = 0; group < before.entries.size(); ++group) {
+  for (size_t number = 0; number < before.entries.size(); ++number) {
+    const auto group = static_cast<uint16_t>(number);
     const membership::LogGroups::Entry& earlier = before.log(group);
     const auto is_settled = [&](uint16_t source) {
       return std::ranges::count(groups_.log(group).sources, source) != 0 || is_applied(source);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <iterator>
 #include <tuple>
 #include <utility>
 
@@ -74,6 +75,22 @@ bool has_rule(const Ring& ring, const Colocations& rules, PartitionIndex partiti
       rules, [&](const Colocation& rule) { return ring.partition_of(rule.slot) == partition; });
 }
 
+/// Returns rules that would keep those of `keys` in their slots that `wanted` moves.
+Colocations pins_for(const membership::ClusterConfig& cluster, const Colocations& wanted,
+                     const LargeKeys& keys) {
+  const KeyGroups before = cluster.key_groups();
+  const KeyGroups after(cluster.keyspaces, wanted);
+  Colocations pins;
+  for (const std::string& key : keys) {
+    const DatabaseId database = database_of(key);
+    if (const SlotIndex slot = before.slot_of(database, key_name(key));
+        slot != after.slot_of(database, key_name(key))) {
+      pins.push_back({full_pattern(database, key_name(key)), slot});
+    }
+  }
+  return pins;
+}
+
 }  // namespace
 
 std::string pattern_argument(std::string_view pattern) {
@@ -103,7 +120,8 @@ void AutoColocation::tick(uint64_t limit, uint64_t now_ms) {
     }
     resume_at_ms_ = now_ms + pause_ms_;
   }
-  if (review_ && (!review_->sizes || review_->pages_awaited != 0)) {
+  if (review_ && (!review_->sizes || review_->pages_awaited != 0 ||
+                  (review_->is_sampled && !review_->large_keys))) {
     return;
   }
   if (now_ms < resume_at_ms_ || !ports_.may_migrate()) {
@@ -121,17 +139,22 @@ void AutoColocation::tick(uint64_t limit, uint64_t now_ms) {
       ports_.measure([this](ReplicaSizes sizes) { review_->sizes = std::move(sizes); });
     }
   } else if (review_->is_sampled) {
-    colocate_small(*cluster, limit);
+    if (!spread_outgrown(*cluster, limit)) {
+      colocate_small(*cluster, limit);
+    }
     review_.reset();
-  } else if (spread_outgrown(*cluster, limit) || review_->candidates.empty()) {
+  } else if (review_->candidates.empty() &&
+             without_outgrown(*cluster, limit) == cluster->colocations) {
     review_.reset();
   } else {
     sample(*cluster);
+    ports_.find_large_keys(kMovedKeyBytesMax,
+                           [this](LargeKeys keys) { review_->large_keys = std::move(keys); });
   }
 }
 
-/// A sample can miss one huge key, so a pattern that has outgrown the limit may look small again.
-/// It stays spread for a time that doubles whenever this recurs.
+/// A pattern that has outgrown the limit may soon look small again, as a queue does. It stays
+/// spread for a time that doubles whenever this recurs.
 void AutoColocation::note_spread(const Colocations& current, uint64_t limit) {
   if (last_rules_ == current) {
     return;
@@ -184,9 +207,10 @@ bool AutoColocation::watches(const membership::ClusterConfig& cluster,
   return !replicas.empty() && replicas.front() == self_;
 }
 
-/// Removes the rules of a slot that exceeds the limit, and returns true if there is one. Their size
-/// is the amount by which the slot's partition exceeds a typical one.
-bool AutoColocation::spread_outgrown(const membership::ClusterConfig& cluster, uint64_t limit) {
+/// Returns the rules without those of the slots that exceed the limit. Their size is the amount by
+/// which the slot's partition exceeds a typical one.
+Colocations AutoColocation::without_outgrown(const membership::ClusterConfig& cluster,
+                                             uint64_t limit) const {
   const auto sizes = slot_sizes(cluster.ring, *review_->sizes);
   std::vector<uint64_t> others;
   for (const auto& [partition, bytes] : sizes) {
@@ -196,24 +220,34 @@ bool AutoColocation::spread_outgrown(const membership::ClusterConfig& cluster, u
   }
   std::ranges::sort(others);
   const uint64_t typical = others.empty() ? 0 : others[others.size() / 2];
-  Colocations kept;
+  Colocations kept = cluster.colocations;
+  std::erase_if(kept, [&](const Colocation& rule) {
+    const auto size = sizes.find(cluster.ring.partition_of(rule.slot));
+    return limit == 0 || (watches(cluster, rule) && size != sizes.end() &&
+                          size->second - std::min(size->second, typical) > limit);
+  });
+  return kept;
+}
+
+/// Spreads the keys that exceed the limit, and returns true if there are any. Each large key stays
+/// where it is, under a rule of its own.
+bool AutoColocation::spread_outgrown(const membership::ClusterConfig& cluster, uint64_t limit) {
+  Colocations kept = without_outgrown(cluster, limit);
+  std::ranges::move(pins_for(cluster, kept, *review_->large_keys), std::back_inserter(kept));
   Patterns outgrown;
   for (const Colocation& rule : cluster.colocations) {
-    const auto size = sizes.find(cluster.ring.partition_of(rule.slot));
-    if (limit == 0 || (watches(cluster, rule) && size != sizes.end() &&
-                       size->second - std::min(size->second, typical) > limit)) {
+    if (std::ranges::count(kept, rule) == 0) {
       outgrown.push_back(rule.pattern);
-    } else {
-      kept.push_back(rule);
     }
   }
-  if (!outgrown.empty()) {
-    ports_.log_notice("The keys " + patterns_text(outgrown) +
-                      (limit == 0 ? " are to be spread, because auto-colocation is off"
-                                  : " have outgrown auto-colocation-limit"));
-    propose(std::move(kept));
+  if (outgrown.empty() || !is_valid(kept)) {
+    return false;
   }
-  return !outgrown.empty();
+  ports_.log_notice("The keys " + patterns_text(outgrown) +
+                    (limit == 0 ? " are to be spread, because auto-colocation is off"
+                                : " have outgrown auto-colocation-limit"));
+  propose(std::move(kept));
+  return true;
 }
 
 /// Reads the first page of some local partitions. Keys without a hash tag are spread evenly over
@@ -229,7 +263,7 @@ void AutoColocation::sample(const membership::ClusterConfig& cluster) {
       review_->sampled_bytes[pattern] = 0;
     }
   }
-  const size_t pages = std::min(kSamplePages, cursors.size());
+  const size_t pages = review_->candidates.empty() ? 0 : std::min(kSamplePages, cursors.size());
   review_->is_sampled = true;
   review_->pages_awaited = pages;
   for (size_t i = 0; i < pages; ++i) {
@@ -266,23 +300,24 @@ void AutoColocation::colocate_small(const membership::ClusterConfig& cluster, ui
       bytes += static_cast<double>(review_->sampled_bytes[pattern]) * kScanPositions /
                static_cast<double>(review_->positions);
     }
-    if (bytes * kHeadroom > static_cast<double>(limit)) {
-      if (refused_.size() == kRefusalsMax) {
-        refused_.clear();
-      }
-      if (refused_.insert_or_assign(candidate, now_ms_ + kRefusalMs).second) {
-        ports_.log_notice("Transactions on the keys " + patterns_text(candidate) +
-                          " often wait for each other, but there are too many to colocate within "
-                          "auto-colocation-limit; see KEYSPACE ADVICE");
-      }
-      continue;
-    }
     const auto best = std::ranges::min_element(sizes, {}, [&](const auto& size) {
       return std::tuple(has_rule(cluster.ring, wanted, size.first),
                         cluster.find_move(size.first) != nullptr, size.second);
     });
     Colocations more = with_patterns(wanted, candidate,
                                      slot_range(best->first, cluster.ring.slot_partitions()).first);
+    if (bytes * kHeadroom > static_cast<double>(limit) ||
+        !pins_for(cluster, more, *review_->large_keys).empty()) {
+      if (refused_.size() == kRefusalsMax) {
+        refused_.clear();
+      }
+      if (refused_.insert_or_assign(candidate, now_ms_ + kRefusalMs).second) {
+        ports_.log_notice("Transactions on the keys " + patterns_text(candidate) +
+                          " often wait for each other, but they are too large or too many for "
+                          "auto-colocation; see KEYSPACE ADVICE");
+      }
+      continue;
+    }
     if (is_valid(more)) {
       wanted = std::move(more);
     }

@@ -21,6 +21,8 @@ namespace kindred::colocation {
 using Patterns = std::vector<std::string>;
 /// The live data of the local replicas whose counts are complete, by partition.
 using ReplicaSizes = std::map<uint16_t, core::LiveData>;
+/// Full keys. Very long names may be cut.
+using LargeKeys = std::vector<std::string>;
 
 /// Returns a pattern without its database, as an argument for the redis-cli prompt. Clients choose
 /// key names, so every byte that a terminal or a shell might interpret is escaped.
@@ -39,6 +41,8 @@ class AutoColocationPorts {
   /// locks.
   virtual std::set<Patterns> take_contended() = 0;
   virtual void measure(std::function<void(ReplicaSizes)> done) = 0;
+  /// Asks all members for their keys that have at least `bytes_min`.
+  virtual void find_large_keys(uint64_t bytes_min, std::function<void(LargeKeys)> done) = 0;
   virtual void scan(const ScanRequest& request, std::function<void(ScanPage)> done) = 0;
   /// See MigrationDriver::colocate().
   virtual void colocate(Colocations wanted, std::function<void(std::string_view error)> done) = 0;
@@ -55,6 +59,8 @@ class AutoColocation {
   static constexpr uint64_t kBytesPerKey = 1024;
   /// Keys are colocated only if the limit is this many times their size.
   static constexpr uint64_t kHeadroom = 4;
+  /// Larger keys are never moved, because a key's clients wait while it is copied.
+  static constexpr uint64_t kMovedKeyBytesMax = uint64_t{8} << 20;
 
   /// `ports` must outlive this object.
   AutoColocation(NodeId self, AutoColocationPorts& ports) : self_(self), ports_(ports) {}
@@ -68,6 +74,7 @@ class AutoColocation {
   struct Review {
     std::set<Patterns> candidates;
     std::optional<ReplicaSizes> sizes = {};
+    std::optional<LargeKeys> large_keys = {};
     bool is_sampled = false;
     size_t pages_awaited = 0;
     uint64_t positions = 0;  // The length of the cursor ranges that the sample covers.
@@ -76,6 +83,7 @@ class AutoColocation {
 
   bool is_candidate(const membership::ClusterConfig& cluster, const Patterns& patterns) const;
   bool watches(const membership::ClusterConfig& cluster, const Colocation& rule) const;
+  Colocations without_outgrown(const membership::ClusterConfig& cluster, uint64_t limit) const;
   [[nodiscard]] bool spread_outgrown(const membership::ClusterConfig& cluster, uint64_t limit);
   void sample(const membership::ClusterConfig& cluster);
   void colocate_small(const membership::ClusterConfig& cluster, uint64_t limit);

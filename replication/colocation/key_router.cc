@@ -12,6 +12,7 @@ void KeyRouter::set_cluster(const std::shared_ptr<const membership::ClusterConfi
   layout_ = KeyLayout(layout_.codec(), *cluster);
   const membership::KeyMigration& key_migration = cluster->key_migration;
   if (key_migration.phase != phase_ || key_migration.since_epoch != since_epoch_) {
+    awaited_.clear();  // The change has ended the terms of their procedures.
     sent_since_closing_.clear();
   }
   phase_ = key_migration.phase;
@@ -69,7 +70,20 @@ void KeyRouter::advance(uint64_t now_ms) {
       migrator_.migrate(delayed.awaited);
     }
   }
+  for (const auto& weak : awaited_) {
+    if (const auto awaited = weak.lock(); awaited && !migrator_.is_key_migrated(awaited->key)) {
+      migrator_.migrate(awaited->key);
+    }
+  }
   migrator_.advance([this](const std::string& key, bool ok) { migration_ended(key, ok); });
+  std::erase_if(awaited_, [&](const auto& weak) {
+    const auto awaited = weak.lock();
+    if (awaited && (now_ms >= awaited->deadline_ms || migrator_.is_key_migrated(awaited->key))) {
+      awaited->is_over = true;
+      awaited->wake();
+    }
+    return !awaited || awaited->is_over;
+  });
 }
 
 void KeyRouter::migration_ended(const std::string& key, bool ok) {

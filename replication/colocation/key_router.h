@@ -1,11 +1,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
 #include <string>
 #include <unordered_set>
+#include <vector>
 
 #include "replication/colocation/key_layout.h"
 #include "replication/colocation/key_migrator.h"
@@ -39,6 +41,16 @@ class KeyRouter {
   /// Routes an operation whose key came from KeyLayout::client_key(). The operation fails if it is
   /// still waiting for a migration at `deadline_ms`.
   void submit(ClientToken token, const Operation& operation, uint64_t deadline_ms);
+  /// A key that a running procedure has computed, and for whose migration it waits.
+  struct AwaitedKey {
+    std::string key;  // The stored name at the new location.
+    uint64_t deadline_ms = 0;
+    std::function<void()> wake;
+    bool is_over = false;  // True once the key has been migrated, or the deadline has passed.
+  };
+  /// Migrates the key in advance(), and then calls `wake` unless the caller has dropped `awaited`.
+  /// It may be called from a shard callback, but only while keys are being copied.
+  void await_key(const std::shared_ptr<AwaitedKey>& awaited) { awaited_.push_back(awaited); }
   /// Records that the store has answered a client's operation.
   void note_answer(ClientToken token) {
     --in_flight_;
@@ -82,6 +94,7 @@ class KeyRouter {
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;
   std::list<Delayed> delayed_;  // The delayed operations, oldest first.
+  std::vector<std::weak_ptr<AwaitedKey>> awaited_;
 };
 
 }  // namespace kindred::colocation

@@ -105,10 +105,11 @@ struct PipelinePosition {
   /// The next queue in the same hash bucket. Queues are chained through their last requests.
   CoordinatedOp* next_queue = nullptr;
   NodeId runs_at = 0;  // The node that is running the request, or 0 if it is not running.
-  uint64_t dispatched_us =
-      0;  // The time at which the request was last dispatched, or 0 if it never was.
+  /// The time at which the request was last dispatched, or 0 if it never was.
+  uint64_t dispatched_us = 0;
   /// True if a later request in the queue has finished and may have taken effect.
   bool is_overtaken = false;
+  bool was_at_leader = false;  // True if the request was last dispatched to the leader.
   /// True if the request could not run beside its predecessor on this node, which was waiting for
   /// the disk or the log, or found the local replica stale. Later requests would probably fare
   /// alike.

@@ -24,9 +24,13 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
           before.pipeline.dispatched_us == now.mono_us);
 }
 
-/// Decides whether a write that came back unexecuted may be retried. A retry preserves the
-/// pipeline's order only if all later writes that were already sent have come back unexecuted too.
+/// Decides whether a request that came back unexecuted may be retried. A retry preserves the
+/// pipeline's order only if all later requests that were already sent have come back unexecuted
+/// too.
 PipelineQueues::Admission admit_retry(const CoordinatedOp& op) {
+  if (is_read(op.kind) && !op.pipeline.was_at_leader) {
+    return PipelineQueues::Admission::kNow;  // Only other reads can have followed it.
+  }
   for (const CoordinatedOp* one = &op; one != nullptr && one->pipeline.dispatched_us != 0;
        one = one->pipeline.behind) {
     if (one->pipeline.is_overtaken) {
@@ -47,7 +51,7 @@ PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, 
   const CoordinatedOp* before = op.pipeline.before;
   const Admission decision =
       before == nullptr || may_follow_in_pipeline(*before, op, node, may_overlap, now)
-          ? (is_read(op.kind) ? Admission::kNow : admit_retry(op))
+          ? admit_retry(op)
           : Admission::kLater;
   if (decision == Admission::kNow) {
     wake(op.pipeline.behind);

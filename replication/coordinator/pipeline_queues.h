@@ -63,6 +63,7 @@ class PipelineQueues {
                                    : admit_among_others(op, node, may_overlap, now);
     if (decision == Admission::kNow) {
       op.pipeline.runs_at = node;
+      op.pipeline.was_at_leader = node == PipelinePosition::kLeader;
       op.pipeline.dispatched_us = now.mono_us;
     }
     return decision;

@@ -40,6 +40,7 @@ struct PollQuery {
     kScriptVerdict,
     /// Announces that a Sentinel client uses the service name `words[0]`.
     kSentinelName,
+    kLargeKeys,  // Counts the replicas of each key that has at least `number` bytes, by full key.
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;

@@ -228,6 +228,8 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
           gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;
       tally[notifications::worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
       break;
+    case notifications::PollQuery::Kind::kLargeKeys:
+      break;  // The worker's shard answers it.
   }
   return tally;
 }

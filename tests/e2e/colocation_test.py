@@ -85,6 +85,20 @@ class ColocationTest(unittest.TestCase):
         for one in counting:
             one.result()
 
+    def test_a_script_may_compute_new_names_while_keys_migrate(self):
+        script = ("for i = 1, 100 do redis.call('SET', 'k:job:' .. redis.call('INCR', KEYS[1]), 1) end "
+                  "return redis.call('GET', KEYS[1])")
+        self.client.mset({f"k:{number}": 1 for number in range(5000)})
+        keyspaces = lambda: self.client.execute_command("KEYSPACE", "LIST")
+        before = keyspaces()
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            change = pool.submit(self.client.execute_command, "KEYSPACE", "SET", "k:*", "TOGETHER", 0)
+            wait_until(lambda: keyspaces() != before, 30, "keys are being moved")
+            ids = pool.map(lambda client: int(client.eval(script, 1, "k:id")), self.clients[:3])
+            self.assertCountEqual(ids, [100, 200, 300])
+            change.result()
+        self.assertEqual(len(self.client.keys("k:job:*")), 300)
+
     def test_whole_store_commands_are_exact_while_keys_migrate(self):
         names = {f"k:{number}" for number in range(1000)} | {"other"}
         self.client.mset(dict.fromkeys(names, 1))
@@ -197,8 +211,9 @@ class AutomaticColocationTest(unittest.TestCase):
         for load in loads:
             load.result()
         loads.clear()
+        client.set("bull:large", "v" * 9_000_000)
         client.config_set("auto-colocation-limit", len(jobs) * 1024)
-        await_states({"bull:*": "ended", "sent": "colocated"})
+        await_states({"bull:*": "ended", "bull:large": "colocated", "sent": "colocated"})
         self.assertGreater(len(ColocationTest.partitions(client, *(f"bull:mail:{job}" for job in jobs[:9]))), 1)
         client.config_set("auto-colocation", "no")
         await_states({"sent": "ended"})
@@ -206,6 +221,6 @@ class AutomaticColocationTest(unittest.TestCase):
         self.assertCountEqual(jobs, range(1, len(jobs) + 1))
         self.assertCountEqual(map(int, client.lrange("bull:mail:wait", 0, -1)), jobs)
         self.assertCountEqual(sent, range(1, client.llen("outbox") + 1))
-        self.assertEqual(client.dbsize(), len(jobs) + 8)
+        self.assertEqual(client.dbsize(), len(jobs) + 9)
         for line in ("Colocating the keys bull:* of database 0", "Ending the automatic colocation of the keys bull:*"):
             self.assertIn(line, cluster.nodes[0].log())

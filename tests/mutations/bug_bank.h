@@ -195,6 +195,9 @@
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
   X(waiting_read_keeps_ttl, "a pipelined read misses the renewal of a TTL while it waits")         \
   X(undeclared_group_used, "a script overtakes its pipeline in a group that it has not declared")  \
+  X(lock_awaits_release_forever, "a transaction hangs at the target of a stalled transfer")        \
+  X(reads_delay_release, "constant reads keep a log from releasing its partitions")                \
+  X(returned_read_overtaken, "a read that a leader gives back sees its pipeline's later write")    \
   X(put_not_confirmed, "an atomic command misses its own connection's DPUT")                       \
   X(set_precedes_first_election, "a SET on a transferred key needs no leader if none was elected") \
   X(set_without_leader, "a SET is acknowledged without the leader")                                \

@@ -114,6 +114,38 @@ TEST_F(GroupTransfer, TheTargetWaitsForTheRelease) {
   EXPECT_EQ(await(token).integer, 2);
 }
 
+TEST_F(GroupTransfer, AStalledOneFailsTheTransactionsOfOtherGroups) {
+  begin_stalled_transfer();
+  const Operation transaction = procedure({increment(kRemote), increment()}, kRemote);
+  EXPECT_EQ(await(submit(3, transaction)).code, OutcomeCode::kKeyInDoubt);
+  EXPECT_EQ(run(3, increment(kRemote)).integer, 1);
+}
+
+TEST_F(GroupTransfer, ConstantReadsAtTheSourceDoNotDelayTheRelease) {
+  constexpr size_t kStaying = kThird + 1;
+  add_key(0);
+  regroup(1);
+  finish_transfers();
+  regroup(kApart);
+  const Operation leader_read = procedure({get(kStaying)}, kStaying);
+  const auto is_released = [this] {
+    return std::ranges::any_of(world_.peers, [](const auto& peer) {
+      return std::ranges::count(peer->shard().progress().released, 0,
+                                &membership::ReleasedLog::group) != 0;
+    });
+  };
+  for (int hops = 0; hops < 500 && !is_released(); ++hops) {
+    submit(1, leader_read);
+    world_.now.mono_us += 1000;
+    ++world_.now.cluster_ms;
+    for (NodeId node = 1; node <= kNodes; ++node) {
+      shard(node).tick(world_.now);
+    }
+    hop();
+  }
+  EXPECT_TRUE(is_released());
+}
+
 TEST_F(GroupTransfer, AReadWaitsForTheEntriesOfTheSource) {
   begin_stalled_transfer();
   const ClientToken token = submit(2, get());

@@ -79,6 +79,7 @@ class RoutedCluster {
   std::map<uint64_t, CounterHistory> counters;
   uint64_t errors = 0;
   uint64_t colocation_limit = 1 << 30;
+  colocation::LargeKeys large_keys;
 
  private:
   struct Routed final : colocation::RoutePorts,
@@ -176,6 +177,9 @@ class RoutedCluster {
         }
       }
       done(sizes);
+    }
+    void find_large_keys(uint64_t, std::function<void(colocation::LargeKeys)> done) override {
+      done(cluster.large_keys);
     }
     void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override {
       router.migrator().scan(request, std::move(done));
@@ -380,6 +384,26 @@ TEST(AutomaticColocation, LeavesLargePatternsSpread) {
   cluster.colocation_limit = kRoutedBytes;
   cluster.contend({"q:*"});
   EXPECT_FALSE(await_migrations(cluster, 1, false, 600));
+}
+
+TEST(AutomaticColocation, NeverMovesALargeKey) {
+  RoutedCluster cluster(1);
+  const Colocations& rules = cluster.world.cluster_config.colocations;
+  increment_all(cluster);
+  cluster.large_keys = {"big:1"};
+  cluster.contend({"big:*"});
+  EXPECT_FALSE(await_migrations(cluster, 1, false, 600));
+  cluster.contend({"q:*"});
+  ASSERT_TRUE(await_migrations(cluster, 1));
+  const SlotIndex slot = rules.at(0).slot;
+  cluster.large_keys = {full_key(0, slot, "q:1")};
+  cluster.colocation_limit = 0;
+  ASSERT_TRUE(await_migrations(cluster, 2));
+  EXPECT_FALSE(await_migrations(cluster, 3, false, 1200));
+  EXPECT_EQ(rules, (Colocations{{"q:1", slot}}));
+  cluster.large_keys.clear();
+  ASSERT_TRUE(await_migrations(cluster, 3));
+  EXPECT_TRUE(rules.empty());
 }
 
 TEST(AutomaticColocation, JoinsPatternsThatAreUsedTogether) {

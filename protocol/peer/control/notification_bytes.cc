@@ -112,7 +112,7 @@ bool has_valid_arguments(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kSentinelName:
       return query.words.size() == 1;
     default:
-      return query.kind <= notifications::PollQuery::Kind::kScriptVerdict;
+      return query.kind <= notifications::PollQuery::Kind::kLargeKeys;
   }
 }
 

@@ -54,6 +54,7 @@ Participant::Participant(TermState& term, const TransactionStep& step, Now now)
     : term_(term),
       record_{step.transaction, {}},
       locks_(term.context, term.group(), step.age),
+      began_us_(now.mono_us),
       incarnation_(term.next_number()),
       copy_budget_(kCopiedBytesPerParticipant),
       inquire_at_us_(now.mono_us + inquiry_interval_us(term.core)) {
@@ -145,6 +146,10 @@ StepResult Participant::refuse(Outcome error) {
 
 std::optional<StepResult> Participant::lock(const TransactionStep& step, bool is_new, Now now) {
   const core::ShardCore& core = term_.core;
+  if (!term_.log.are_sources_released() &&
+      now.mono_us > began_us_ + term_.context.request_timeout_us() / 2) {
+    return refuse(failure(OutcomeCode::kKeyInDoubt));  // As for a request of this group.
+  }
   for (size_t i = 0; is_new && i < step.keys.size(); ++i) {
     const KeyRef key = core.topology.with_partition(step.keys[i].ref());
     if (core.topology.log_group(key.partition) != term_.group() || key.hint_for != 0) {

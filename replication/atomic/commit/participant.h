@@ -71,6 +71,7 @@ class Participant {
   // These are used until the transaction is prepared.
   std::optional<StagedTransaction> staged_;
   std::optional<EffectEncoder> encoder_;
+  uint64_t began_us_ = 0;
   bool is_repeated_ = false;
   uint64_t incarnation_ = 0;
   uint64_t step_ = 0;  // The sequence number of the coordinator's latest message.

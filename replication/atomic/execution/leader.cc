@@ -205,10 +205,12 @@ void Leader::truncate() {
     ++settled_;
   }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
-  // reports it as stored, and would wrongly count towards a W above the majority.
+  // reports it as stored, and would wrongly count towards a W above the majority. A batch with a
+  // probe has no entry.
+  const auto unanswered = std::ranges::find(batches_, 0U, &SealedBatch::probe);
   const LogIndex limit = log_.entries().truncation_point(
       std::min({settled_, first_needed_record() - 1,
-                batches_.empty() ? UINT64_MAX : batches_.front().index - 1}));
+                unanswered == batches_.end() ? UINT64_MAX : unanswered->index - 1}));
   for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
     log_.truncate_through(next);
     if (!followers_.is_stored(next, /*at_least=*/UINT8_MAX)) {

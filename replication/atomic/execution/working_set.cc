@@ -159,8 +159,7 @@ bool WorkingSet::gather(WorkingKey& key, Now now) {
   if (waits) {
     key.phase = WorkingKey::Phase::kLoading;
     context_.key_checks.gather(
-        this, name, std::move(sources),
-        [this, &key](bool, Now later) { check_and_load(key, later); }, now);
+        this, name, sources, [this, &key](bool, Now later) { check_and_load(key, later); }, now);
   }
   return waits && key.phase == WorkingKey::Phase::kLoading;
 }
@@ -295,7 +294,8 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
     key.is_checked = ok;
     key.checked_us = later.mono_us;
     key.phase = WorkingKey::Phase::kFailed;
-    ok ? load(key, later) : context_.wake(log_.group());
+    // If a store has failed meanwhile, its entries are applied again and this term ends.
+    ok && !has_unapplied_effects(key) ? load(key, later) : context_.wake(log_.group());
   };
   check(key.name.ref(), then, now);
 }

@@ -134,18 +134,21 @@ void LogApplier::report_progress(Now now) {
   }
 }
 
-/// Returns true if an earlier entry may still be updating one of this entry's keys.
+/// Returns true if an earlier entry may still be updating one of this entry's keys. An entry that
+/// has failed overtakes no other, because each failure cancels the earlier updates.
 bool LogApplier::must_wait(const Item& next) const {
+  const auto is_busy = [this](const KeyEffect& effect) {
+    return context_.core.updates.is_busy(effect.key.ref());
+  };
   return applied_ < started_ &&
-         std::ranges::any_of(next.entry->effects, [this](const KeyEffect& effect) {
-           return context_.core.updates.is_busy(effect.key.ref());
-         });
+         (next.has_failed || std::ranges::any_of(next.entry->effects, is_busy));
 }
 
 void LogApplier::on_progress(Item& item, bool ok, Now now) {
   item.is_applied |=
       ok && item.started_effects == item.entry->effects.size() && item.deferred_updates == 0;
   if (!ok) {
+    item.has_failed = true;
     abandon_started();
     retry_at_us_ = now.mono_us + kApplyRetryUs;
   }

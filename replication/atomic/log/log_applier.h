@@ -77,6 +77,7 @@ class LogApplier {
     size_t pending_stores = 0;
     /// It stays set if the entry is applied again only because an earlier one has failed.
     bool is_applied = false;
+    bool has_failed = false;
   };
 
   std::optional<LogIndex> index_at(size_t offset) const;

@@ -130,12 +130,14 @@ void KeyUpdates::compute_later(Queue& queue, LocalKeyState held) {
       });
 }
 
-bool KeyUpdates::is_outdated(const Queue& queue) const {
-  return queue.updates.front().preconditions != preconditions_of(key_of(queue));
+bool KeyUpdates::is_outdated(const Queue& queue, const LocalKeyState& held) const {
+  const auto& first = queue.updates.front();
+  return first.preconditions != preconditions_of(key_of(queue)) ||
+         (first.options.may_store && !first.options.may_store(held));
 }
 
 bool KeyUpdates::try_first(Queue& queue, LoadStatus status, const LocalKeyState& held, Now now) {
-  if (status != LoadStatus::kLoaded || is_outdated(queue)) {
+  if (status != LoadStatus::kLoaded || is_outdated(queue, held)) {
     finish_first(queue, {.is_outdated = status == LoadStatus::kLoaded}, now);
   } else if (auto write = try_prepare(held, queue.updates.front().change); write) {
     store_first(queue, held, *write, now);
@@ -149,7 +151,7 @@ bool KeyUpdates::try_first(Queue& queue, LoadStatus status, const LocalKeyState&
 void KeyUpdates::store_first(Queue& queue, const LocalKeyState& held, PreparedWrite& write,
                              Now now) {
   const UpdateOptions& options = queue.updates.front().options;
-  if (is_outdated(queue) || (options.may_store && !options.may_store(held))) {
+  if (is_outdated(queue, held)) {
     return finish_first(queue, {.is_outdated = true}, now);
   }
   finish_first(queue, store(key_of(queue), held, write, options, now), now);

@@ -30,7 +30,7 @@ struct UpdateOptions {
   StoreToken token = 0;
   /// If true, an unchanged key is stored again only if its latest write could still fail.
   bool skips_unchanged = false;
-  /// Optional. For a deferred update, it receives the key's current state just before the store,
+  /// Optional. For a deferred update, it receives the key's current state before each step,
   /// and returns false to cancel the update. It must not load or store keys.
   std::function<bool(const LocalKeyState& held)> may_store = {};
   /// Optional. It receives the result of a deferred update, right after the store.
@@ -109,7 +109,7 @@ class KeyUpdates {
                 const UpdateOptions& options, Now now);
   void defer(const KeyRef& key, const LocalKeyState& held, Change change, UpdateOptions options,
              Now now);
-  bool is_outdated(const Queue& queue) const;
+  bool is_outdated(const Queue& queue, const LocalKeyState& held) const;
   void compute_later(Queue& queue, LocalKeyState held);
   /// Continues with the first update. Returns false if that has to wait.
   bool try_first(Queue& queue, LoadStatus status, const LocalKeyState& held, Now now);

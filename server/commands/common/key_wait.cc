@@ -152,7 +152,10 @@ void KeyWait::on_timer(Call& call) {
 }
 
 void KeyWait::owners_changed(Call&) {
-  if (!is_trying_) {
+  if (is_trying_) {
+    tried_.resize(options_.keys);  // found_nothing() registers these.
+    std::iota(tried_.begin(), tried_.end(), 0);
+  } else {
     send_wait_for_all_keys(AwaitStatus::kBegin);
   }
 }

@@ -136,10 +136,17 @@ void KeyspaceChanges::log_colocations(const membership::ClusterConfig& before) {
            std::to_string(cluster->database(database_of(rule.pattern)).number);
   };
   for (const Colocation& rule : cluster->colocations) {
+    const auto covers = [&](const Colocation& old) {
+      return old.slot == rule.slot && is_within(rule.pattern, old.pattern);
+    };
     if (std::ranges::count(before.colocations, rule) == 0) {
-      log_notice("Colocating " + keys_of(rule) + " in partition " +
-                 std::to_string(cluster->ring.partition_of(rule.slot)) +
-                 ", because their transactions often span log groups and wait for each other");
+      const std::string place =
+          keys_of(rule) + " in partition " + std::to_string(cluster->ring.partition_of(rule.slot));
+      log_notice(
+          std::ranges::any_of(before.colocations, covers)
+              ? "Keeping " + place + ", because they are too large to move"
+              : "Colocating " + place +
+                    ", because their transactions often span log groups and wait for each other");
     }
   }
   for (const Colocation& rule : before.colocations) {
@@ -179,6 +186,19 @@ void KeyspaceChanges::measure(std::function<void(colocation::ReplicaSizes)> done
         }
         report(std::move(sizes));
       });
+}
+
+void KeyspaceChanges::find_large_keys(uint64_t bytes_min,
+                                      std::function<void(colocation::LargeKeys)> done) {
+  // Each key has several replicas, so a missing answer hides none.
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .number = bytes_min},
+                      [report = std::move(done)](const notifications::Tally& tally, bool) {
+                        colocation::LargeKeys keys;
+                        for (const auto& [key, replicas] : tally) {
+                          keys.push_back(key);
+                        }
+                        report(std::move(keys));
+                      });
 }
 
 void KeyspaceChanges::scan(const ScanRequest& request, std::function<void(ScanPage)> done) {

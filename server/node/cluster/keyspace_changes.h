@@ -75,6 +75,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
     return context_.shared.sessions.advisor.take_contended();
   }
   void measure(std::function<void(colocation::ReplicaSizes)> done) override;
+  void find_large_keys(uint64_t bytes_min,
+                       std::function<void(colocation::LargeKeys)> done) override;
   void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override;
   void colocate(Colocations wanted, std::function<void(std::string_view error)> done) override;
 

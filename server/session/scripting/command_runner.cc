@@ -255,7 +255,11 @@ bool CommandRunner::keep_reply(size_t bytes) {
   RequestMemory after = keys_.memory();
   after.add_value(bytes);
   const bool is_over_limit = after.exceeds(hub_.settings().request_memory_bytes_max);
-  if (!is_over_limit && reply_bytes_ + bytes <= kTransactionReplyBytesMax) {
+  // A refused pipeline runs command by command, within the client's reply window.
+  constexpr size_t kPipelineReplyBytesMax = size_t{4} << 20;
+  if (!is_over_limit &&
+      reply_bytes_ + bytes <=
+          (request_.is_pipeline ? kPipelineReplyBytesMax : kTransactionReplyBytesMax)) {
     keys_.memory() = after;
     reply_bytes_ += bytes;
     return true;

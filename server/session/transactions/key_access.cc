@@ -68,12 +68,27 @@ KeyAccess::KeyAccess(SessionHub& hub, const ProcedureRequest& request, Procedure
       now_ms_(hub.service().cluster_now_ms()),
       has_overlay_(request.needs_overlay) {}
 
-void KeyAccess::attach(ProcedureKeys& keys) {
+void KeyAccess::attach(ProcedureKeys& keys, const std::function<void()>& wake) {
+  wake_ = &wake;
   keys_ = &keys;
   now_ms_ = keys.now_ms();
 }
 
-std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
+/// Starts to wait for the migration of `full_key_`. Returns false if that has failed before.
+bool KeyAccess::await_migration() {
+  if (awaited_ == nullptr || (awaited_->is_over && awaited_->key != full_key_)) {
+    awaited_ =
+        std::make_shared<colocation::KeyRouter::AwaitedKey>(colocation::KeyRouter::AwaitedKey{
+            full_key_, hub_.service().mono_ms() + hub_.request_timeout_ms() / 2, *wake_});
+    hub_.gateway().router().await_key(awaited_);
+  }
+  return awaits_migration();
+}
+
+/// The leader loads declared keys at once, so the client's node must have migrated them. A computed
+/// key `may_wait` for its migration here instead. Giving the script back could starve it, because
+/// it may compute another name each time.
+std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key, bool may_wait) {
   using enum ProcedureResult::Status;
   const auto stop = [&](ProcedureResult::Status status) {
     if (result_.status == kDone || (result_.status == kKeysMigrate && status == kKeysMigrate)) {
@@ -89,13 +104,18 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
   if (const colocation::KeyLayout& layout = hub_.gateway().layout();
       key.is_routed || !layout.is_plain()) {
     const DatabaseId id = layout.id_of(key.database);
-    if (layout.moves(id, key.key) &&
-        !(layout.is_being_migrated(key.database) &&
-          std::binary_search(request_.migrated.begin(), request_.migrated.end(),
-                             KeyName{key.database, std::string(key.key)}))) {
-      return stop(kKeysMigrate);
-    }
     full_key_ = layout.full_key(id, key.key);
+    if (layout.moves(id, key.key)) {
+      if (!layout.is_being_migrated(key.database)) {
+        return stop(kKeysMigrate);
+      }
+      if (!std::binary_search(request_.migrated.begin(), request_.migrated.end(),
+                              KeyName{key.database, std::string(key.key)}) &&
+          !(may_wait && hub_.gateway().router().migrator().is_key_migrated(full_key_))) {
+        return may_wait && result_.status == kDone && await_migration() ? std::nullopt
+                                                                        : stop(kKeysMigrate);
+      }
+    }
     full = record::make_key(full_key_, layout.partitions());
   }
   return result_.status == kDone && keys_->open(full) ? std::optional(full) : std::nullopt;
@@ -174,7 +194,7 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
     result_.refuse("ERR a script cannot inspect single replicas, nothing was applied");
   }
   count_key(operation.key);
-  const std::optional<KeyRef> full = open_full_key(operation.key);
+  const std::optional<KeyRef> full = open_full_key(operation.key, /*may_wait=*/true);
   if (!full || (has_overlay_ && is_write(operation.kind) && !overlay_.note_write(*keys_, *full))) {
     return std::nullopt;
   }

@@ -2,12 +2,13 @@
 
 #include <boost/container/flat_set.hpp>
 #include <boost/container/small_vector.hpp>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include <map>
+#include "replication/colocation/key_router.h"
 #include "replication/ports/procedure.h"
 #include "server/session/pubsub/notifications.h"
 #include "server/session/request_memory.h"
@@ -34,8 +35,11 @@ class KeyAccess {
   KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result);
 
   /// Provides access to the leader's keys. Without this call, as on the client's node, any key
-  /// access stops execution with the status kNeedsLeader.
-  void attach(ProcedureKeys& keys);
+  /// access stops execution with the status kNeedsLeader. `wake` resumes the procedure after
+  /// awaits_migration(), and must outlive this object.
+  void attach(ProcedureKeys& keys, const std::function<void()>& wake);
+  /// Returns true while run() waits for a computed key to be copied to its new location.
+  bool awaits_migration() const { return awaited_ != nullptr && !awaited_->is_over; }
   uint64_t now_ms() const { return now_ms_; }
 
   /// Makes a key available to run(). Returns false if the key is still being locked or loaded, or
@@ -83,7 +87,8 @@ class KeyAccess {
  private:
   /// Like open(), but returns the storage form of the key, or nullopt on failure. The returned key
   /// is valid until the next call.
-  std::optional<KeyRef> open_full_key(const KeyRef& key);
+  std::optional<KeyRef> open_full_key(const KeyRef& key, bool may_wait = false);
+  [[nodiscard]] bool await_migration();
   void count_key(const KeyRef& key);
   void count_padding(const Operation& write);
   [[nodiscard]] bool has_memory_for(const Operation& operation);
@@ -95,6 +100,8 @@ class KeyAccess {
   const ProcedureRequest& request_;
   ProcedureResult& result_;
   ProcedureKeys* keys_ = nullptr;
+  const std::function<void()>* wake_ = nullptr;
+  std::shared_ptr<colocation::KeyRouter::AwaitedKey> awaited_;
   uint64_t now_ms_;
   bool has_overlay_;
   StoreOverlay overlay_;

@@ -56,7 +56,7 @@ class LeaderProcedure final : public Procedure {
       // seen a SWAPDB or a KEYSPACE ... TOGETHER change. Have the request sent again.
       runner_->result().status = Result::kResend;
     }
-    runner_->keys().attach(keys);
+    runner_->keys().attach(keys, wake_);
     if (!are_keys_open_ && !has_too_many_keys_ && !open_keys() &&
         runner_->result().status == Result::kDone) {
       return Status::kWaitsForKeys;
@@ -73,8 +73,9 @@ class LeaderProcedure final : public Procedure {
       return Status::kRetry;
     }
     runner_->request_verdict();
-    return progress == CommandRunner::Progress::kSuspended ? Status::kSuspended
-                                                           : Status::kWaitsForKeys;
+    return progress == CommandRunner::Progress::kSuspended || runner_->keys().awaits_migration()
+               ? Status::kSuspended
+               : Status::kWaitsForKeys;
   }
 
   ProcedurePosition position() const override { return request_.position; }

@@ -120,15 +120,15 @@ void ProcedureCall::start(Call& call) {
 
     hub_.scripts().add_caller(*this);
   }
+  const bool may_miss_own_write =
+      (has_computed_keys || entry.spans_groups) && session_.write_history().has_versioned_writes();
+  // The leader would give back a request that uses undeclared groups while earlier commands of the
+  // connection are in flight.
+  const bool may_be_given_back =
+      has_computed_keys && entry.spans_groups && !request.position.is_ordered;
   if (input_->runs_key_by_key) {
     begin_key_by_key(call);
-  } else if ((has_computed_keys || entry.spans_groups) &&
-             session_.write_history().has_versioned_writes()) {
-    continue_as_first(call, &ProcedureCall::resend);
-  } else if (has_computed_keys && entry.spans_groups && !request.position.is_ordered) {
-    // The request is likely to access undeclared keys while earlier commands of the connection are
-    // in flight, which would make the leader roll it back. Send it only after those commands have
-    // been answered.
+  } else if (may_miss_own_write || may_be_given_back) {
     continue_as_first(call, &ProcedureCall::resend);
   } else if (key_) {
     send(call);
@@ -193,10 +193,8 @@ void ProcedureCall::resend(Call& call) {
   }
   for (; !migrating_.empty(); migrating_.pop_back()) {
     const KeyName& key = migrating_.back();
-    const auto at = std::lower_bound(request.migrated.begin(), request.migrated.end(), key);
     if (layout.moves(layout.id_of(key.database), key.name) &&
-        (at == request.migrated.end() || *at != key)) {
-      request.migrated.insert(at, key);
+        !std::binary_search(request.migrated.begin(), request.migrated.end(), key)) {
       resend_deadline_ms_ = 0;
       Operation read;
       read.key = layout.client_key(key.database, key.name);
@@ -204,7 +202,9 @@ void ProcedureCall::resend(Call& call) {
       return call.ask(read, kMigrationPart);
     }
   }
-  if (resend_deadline_ms_ == 0) {
+  // An attempt that has waited long for locks says nothing about how long the nodes have disagreed.
+  const uint64_t attempt_ms = now_ms - std::exchange(resent_ms_, now_ms);
+  if (resend_deadline_ms_ == 0 || attempt_ms > hub_.request_timeout_ms() / 2) {
     resend_deadline_ms_ = now_ms + hub_.request_timeout_ms();
   } else if (now_ms > resend_deadline_ms_) {
     return fail(
@@ -226,6 +226,10 @@ void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) 
   } else if (outcome.code != OutcomeCode::kOk && part != kConfirmationPart) {
     take_failure(call, outcome);
   } else if (part != 0) {
+    if (auto& migrated = input_->request.migrated; part == kMigrationPart) {
+      const KeyName& key = migrating_.back();
+      migrated.insert(std::lower_bound(migrated.begin(), migrated.end(), key), key);
+    }
     continue_as_first(call, &ProcedureCall::resend);
   } else if (ProcedureResult result; accept_result(call, input_->request, outcome, &result)) {
     take_result(call, result);

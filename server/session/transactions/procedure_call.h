@@ -100,6 +100,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   Outcome probe_failure_;
   /// The monotonic deadline for retries, or 0 before the first retry.
   uint64_t resend_deadline_ms_ = 0;
+  uint64_t resent_ms_ = 0;
   uint64_t client_gone_ms_ = 0;
   std::unique_ptr<CommandRunner> local_;
 };

@@ -783,16 +783,16 @@ SeenWrites ShardHost::seen_by_answer(uint32_t key, const CausalContext& shown) {
   if (step_.is_answer) {
     return step_.answer;
   }
-  if (auto disk_index = reading_.find(step_.id); disk_index != reading_.end()) {
-    return seen_by_read(disk_index->second, key);
-  }
-  if (step_.key != kNone) {
-    // A leader may answer at once with writes that it has logged but not yet applied.
-    return cluster_.oracle().with_covered(key, held(key), logged_writes_[key], shown);
-  }
-  return cluster_.oracle().with_covered(key, join(held(key), read_by_step(key)),
-                                        join(leader_read_writes_[key], loadable_writes_[key]),
-                                        shown);
+  Oracle& oracle = cluster_.oracle();
+  const auto reading = reading_.find(step_.id);
+  const SeenWrites read =
+      reading != reading_.end() ? seen_by_read(reading->second, key)
+      : step_.key != kNone
+          ? held(key)
+          : oracle.with_covered(key, join(held(key), read_by_step(key)),
+                                join(leader_read_writes_[key], loadable_writes_[key]), shown);
+  // In any step, a leader may answer with writes that it has logged but not yet applied.
+  return oracle.with_covered(key, read, logged_writes_[key], shown);
 }
 
 /// Returns the events that the effect carries. The leader that logs it is always the first to get
