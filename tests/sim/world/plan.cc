@@ -321,6 +321,11 @@ void add_caches(Plan& plan) {
   Prng prng(plan.seed * 2 + 0xcac4e);
   plan.cache = {prng.between(500, 1'000), kPolicies[prng.below(kPolicies.size())]};
   plan.clients = plan.flush_every_ms = 0;
+  if (plan.reap_every_ms == 0) {
+    // Evictions start reap rounds, and only a later round completes one that was interrupted.
+    plan.reap_every_ms = 10'000;
+    plan.tombstone_grace_ms = 2'000;
+  }
   plan.workload_clients = 4;
   plan.workload_think_us_max = prng.between(20'000, 150'000);
   const uint32_t keys = plan.workload_clients * kCacheRoles;
