@@ -30,6 +30,12 @@ uint8_t write_replicas(const core::QuorumRule& rule) {
 
 }  // namespace
 
+void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now) {
+  if (op.spec.timeout_ms == 0) {
+    op.deadline_us = std::max(op.deadline_us, core.large_work.deadline_after(now.mono_us));
+  }
+}
+
 bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
   if (op.is_local()) {
     return true;
@@ -197,6 +203,7 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
       if (result == atomic::Forwarder::Result::kRegrouped) {
+        restart_timeout(core_, *waiting, later);
         return take_over(*waiting, dot, highest, later);
       }
       const bool is_written = result == atomic::Forwarder::Result::kDone && outcome->applied;
@@ -218,6 +225,7 @@ void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   op.key = write.key;
   op.scope = QuorumScope::kGlobal;
   op.epoch = write.epoch;
+  op.spec = {};
   op.quorum = {};  // The write has met its own.
   op.deadline_us = core_.large_work.deadline_after(now.mono_us);
   op.write.dot = dot;
@@ -234,8 +242,11 @@ void LeaderRequests::send_confirmation(CoordinatedOp& op, Now now) {
   submission.message.purpose = ExecuteRequest::Purpose::kConfirmWrite;
   submission.message.dot = op.write.dot;
   submission.then = [this, &op](atomic::Forwarder::Result result, const ExecuteReply*, Now later) {
-    result == atomic::Forwarder::Result::kRegrouped ? send_confirmation(op, later)
-                                                    : requests_.free(op);
+    if (result != atomic::Forwarder::Result::kRegrouped) {
+      return requests_.free(op);
+    }
+    restart_timeout(core_, op, later);
+    send_confirmation(op, later);
   };
   leadership_.forwarder().submit(std::move(submission), now);
 }
@@ -252,9 +263,8 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
   if (result == Result::kDone) {
     return requests_.end(op, Outcome(*outcome), now);
   }
-  if (result == Result::kRegrouped && op.spec.timeout_ms == 0) {
-    // The key's group has to elect a leader, and perhaps to wait for a transfer.
-    op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
+  if (result == Result::kRegrouped) {
+    restart_timeout(core_, op, now);
   }
   // A read can be repeated unless it would then see a later write of its own pipeline.
   const bool is_repeatable =

@@ -26,7 +26,8 @@ def bytes_sent(nodes):
 def wait_for_startup(cluster):
     """Waits for the elections and repairs that follow a start, because they copy keys too."""
     clients = [connect(node) for node in cluster.nodes]
-    clients[0].incr("{tag}")
+    # A first leader in the west hands the group to the preferred site a few seconds later.
+    wait_until(lambda: clients[0].incr("{tag}") and metric(cluster.site("east"), "led_partitions"), 60, "the east leads")
     wait_until(lambda: all(client.info("datacenters")["datacenter1"]["repair_pending"] == 0 for client in clients),
                60, "the sites have compared their data")
 

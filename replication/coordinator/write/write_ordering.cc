@@ -150,6 +150,10 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
     CoordinatedOp* waiting = requests_.find(id);
     if (waiting != nullptr && waiting->write.phase == WriteState::Phase::kSent &&
         waiting->write.order.phase == phase) {
+      if (result == atomic::Forwarder::Result::kRegrouped) {
+        restart_timeout(core_, *waiting, later);
+        requests_.wake_at(*waiting, waiting->deadline_us);
+      }
       take_result(*waiting, result, outcome);
       resume_(*waiting, later);
     }
