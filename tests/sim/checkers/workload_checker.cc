@@ -235,16 +235,16 @@ void WorkloadChecker::check_merged(size_t workload, uint32_t key, const State& s
                                    uint64_t now_ms) {
   // An element's timestamp can be slightly lower than the dot of its write. A write of unknown
   // outcome may have waited in the network and at a paused node.
-  constexpr uint64_t kBelowDotMs = 5;
+  constexpr uint64_t kElementLagMs = 5;
   const uint64_t late_ms = cluster_.plan().hangs ? 60'000 : 10'000;
-  const uint64_t error_ms = kBelowDotMs + cluster_.oracle().clock_error_ms_max();
+  const uint64_t error_ms = kElementLagMs + cluster_.oracle().clock_error_ms_max();
   std::vector<MergeChecker::Change> changes;
   for (const Merged& write : histories_[workload].merged) {
     const bool is_known = write.call.is_known();
     const uint64_t at_ms = is_known ? stamp_unix_ms(write.stamp) : true_ms(write.call.began_us);
     if (write.key == key) {
       changes.push_back({write.kind, write.token, is_known,
-                         at_ms - (is_known ? kBelowDotMs : error_ms),
+                         at_ms - (is_known ? kElementLagMs : error_ms),
                          at_ms + (is_known ? 0 : late_ms + error_ms),
                          cluster_.oracle().write(write.call.write).expire_at_ms,
                          "write " + std::to_string(write.call.write) + " " + write.token +
