@@ -221,7 +221,8 @@ TEST_F(MigratedVersions, SweepLastsWhileALogCouldRestoreAnOldLocation) {
   Operation increment;
   increment.kind = OpKind::kModify;
   increment.modification = Modification::kIncrement;
-  increment.key = ref("k1");
+  const std::string name = "k1";
+  increment.key = ref(name);
   world_.peer(1).shard().submit(++world_.tokens, increment, world_.now);
   bool is_cut = false;  // Node 3 stores the entry, and then hears nothing more.
   world_.drops = [&](NodeId, NodeId to, const Message& message) {
