@@ -41,7 +41,7 @@ class AutoColocationPorts {
   /// locks.
   virtual std::set<Patterns> take_contended() = 0;
   virtual void measure(std::function<void(ReplicaSizes)> done) = 0;
-  /// Asks all members for their keys that have at least `bytes_min`.
+  /// Asks all members for the names of their keys whose size is at least `bytes_min`.
   virtual void find_large_keys(uint64_t bytes_min, std::function<void(LargeKeys)> done) = 0;
   virtual void scan(const ScanRequest& request, std::function<void(ScanPage)> done) = 0;
   /// See MigrationDriver::colocate().

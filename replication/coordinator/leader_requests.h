@@ -89,7 +89,8 @@ bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
 /// its quorum is not sloppy. A local request needs no leader, so it is left as it is.
 [[nodiscard]] bool fall_back(core::ShardCore& core, CoordinatedOp& op);
 
-/// Gives a request time to wait for the election, and perhaps the transfer, of its key's new group.
+/// Restarts the timeout of a request whose key has moved to another log group, because that group
+/// must first elect a leader and take over the key.
 void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now);
 
 /// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.

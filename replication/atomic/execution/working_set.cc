@@ -294,7 +294,8 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
     key.is_checked = ok;
     key.checked_us = later.mono_us;
     key.phase = WorkingKey::Phase::kFailed;
-    // If a store has failed meanwhile, its entries are applied again and this term ends.
+    // If a disk write has failed during the check, storage may lack this key's logged writes. The
+    // key then stays failed, and the leader resigns.
     ok && !has_unapplied_effects(key) ? load(key, later) : context_.wake(log_.group());
   };
   check(key.name.ref(), then, now);

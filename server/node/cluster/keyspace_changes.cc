@@ -190,7 +190,7 @@ void KeyspaceChanges::measure(std::function<void(colocation::ReplicaSizes)> done
 
 void KeyspaceChanges::find_large_keys(uint64_t bytes_min,
                                       std::function<void(colocation::LargeKeys)> done) {
-  // Each key has several replicas, so a missing answer hides none.
+  // If a member does not answer, the other replicas of its keys still report them.
   notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .number = bytes_min},
                       [report = std::move(done)](const notifications::Tally& tally, bool) {
                         colocation::LargeKeys keys;

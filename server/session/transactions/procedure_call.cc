@@ -202,7 +202,8 @@ void ProcedureCall::resend(Call& call) {
       return call.ask(read, kMigrationPart);
     }
   }
-  // An attempt that has waited long for locks says nothing about how long the nodes have disagreed.
+  // The deadline limits how long this node and the leader may have different configurations. A slow
+  // attempt was waiting for locks instead, so the deadline starts again.
   const uint64_t attempt_ms = now_ms - std::exchange(resent_ms_, now_ms);
   if (resend_deadline_ms_ == 0 || attempt_ms > hub_.request_timeout_ms() / 2) {
     resend_deadline_ms_ = now_ms + hub_.request_timeout_ms();

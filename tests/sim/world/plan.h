@@ -207,7 +207,7 @@ struct Plan {
   size_t common_keys() const {
     return workloads.empty() ? keys.size() : workloads.front().first_key;
   }
-  /// Returns the number that a workload key has in one of its locations.
+  /// Returns the index in `keys` of a workload key's copy at the given location.
   uint32_t key_in(uint32_t key, uint32_t location) const {
     return key + location * static_cast<uint32_t>(keys.size() - common_keys()) / key_locations;
   }

@@ -791,7 +791,7 @@ SeenWrites ShardHost::seen_by_answer(uint32_t key, const CausalContext& shown) {
           ? held(key)
           : oracle.with_covered(key, join(held(key), read_by_step(key)),
                                 join(leader_read_writes_[key], loadable_writes_[key]), shown);
-  // In any step, a leader may answer with writes that it has logged but not yet applied.
+  // A leader's reply may include writes that are in its log but not yet in its storage.
   return oracle.with_covered(key, read, logged_writes_[key], shown);
 }
 
