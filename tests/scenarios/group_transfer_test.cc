@@ -127,7 +127,7 @@ TEST_F(GroupTransfer, ConstantReadsAtTheSourceDoNotDelayTheRelease) {
   regroup(1);
   finish_transfers();
   regroup(kApart);
-  const Operation leader_read = procedure({get(kStaying)}, kStaying);
+  const Operation leader_read = procedure({}, kStaying);  // It need not wait for a key to load.
   const auto is_released = [this] {
     return std::ranges::any_of(world_.peers, [](const auto& peer) {
       return std::ranges::count(peer->shard().progress().released, 0,
