@@ -148,7 +148,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """Simulates a cluster with faults for 420 seeds."""
+    """Simulates a cluster with faults for 440 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     runs = [["--seeds", seeds * factor, "--seconds", 30, *clients] for seeds, clients in SIMULATOR_RUNS]
@@ -157,7 +157,7 @@ def stage_simulator(log, factor=1):
 
 
 def stage_simulator_long(log):
-    """2,100 seeds of the simulator."""
+    """Runs the simulator with five times as many seeds."""
     return stage_simulator(log, factor=5)
 
 
