@@ -14,14 +14,15 @@ from harness.wait import wait_until
 from redis_tools_test import benchmark
 
 WORKERS = 3
-LOADS = (  # options of one redis-benchmark each, all at the same time
-    ("-t", "set,get,incr,mset", "-P", "4"),
-    ("-t", "set,get,incr", "-P", "1"),
-)
 REQUESTS_PER_COMMAND = 4000
+LOADS = (  # The requests and options of one redis-benchmark each. All run at the same time.
+    (REQUESTS_PER_COMMAND, "-t", "set,get,incr", "-P", "4"),
+    (REQUESTS_PER_COMMAND, "-t", "set,get,incr", "-P", "1"),
+    (REQUESTS_PER_COMMAND // 10, "-t", "mset", "-P", "4"),  # Each is a transaction on ten keys.
+)
 TOO_SLOW = re.compile("NOQUORUM|NOREPLICAS|TRYAGAIN|NOMAJORITY")
-# With more partitions or deeper pipelines, the MSETs that queue at a sanitized node delay the operator for a minute.
-DIRECTIVES = {"workers": WORKERS, "storage-engine": "memory", "ring-partitions": 64, "request-timeout-ms": 30000}
+DIRECTIVES = {"workers": WORKERS, "log-groups": WORKERS, "storage-engine": "memory", "ring-partitions": 64,
+              "request-timeout-ms": 30000}
 
 
 class Operator(threading.Thread):
@@ -88,9 +89,11 @@ class WorkersTest(unittest.TestCase):
     def test_loads_and_an_operator_at_once(self):
         outcomes = []
         operators = [Operator(port) for port in self.cluster.ports[:2]]
-        loads = [threading.Thread(target=lambda port=port, options=options: outcomes.append(
-                     benchmark(port, *options, requests=REQUESTS_PER_COMMAND)))
-                 for port in self.cluster.ports for options in LOADS]
+
+        def run_load(port, requests, *options):
+            outcomes.append(benchmark(port, *options, requests=requests))
+
+        loads = [threading.Thread(target=run_load, args=(port, *load)) for port in self.cluster.ports for load in LOADS]
         for thread in operators + loads:
             thread.start()
         for load in loads:
