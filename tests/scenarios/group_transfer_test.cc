@@ -106,6 +106,42 @@ TEST_F(GroupTransfer, OneGroupNeedsNoTwoPhaseCommit) {
   EXPECT_EQ(total(&core::ShardMetrics::cross_partition_commits), 0U);
 }
 
+TEST_F(GroupTransfer, TheSourceReturnsARequestInDoubtThatItHasNotExecuted) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<ExecuteRequest>(message) != nullptr;
+  };
+  const ClientToken token = submit(4, increment());
+  regroup(1);
+  heal();
+  EXPECT_EQ(await(token).integer, 1);
+}
+
+/// The leader must repeat a SET that arrives during a procedure, but its key leaves the group
+/// first.
+TEST_F(GroupTransfer, TheTargetRepeatsASetThatTheSourceHasNotRead) {
+  const ClientToken script = submit_suspended({increment()});
+  const ClientToken write = submit(2, set("10"));
+  pass_ms(20);
+  run(2, set("1", kOther));
+  run(2, increment(kOther));  // The source has now read a SET with a higher timestamp.
+  ASSERT_FALSE(is_answered(write));
+  procedure_ending_ = Procedure::Status::kCommit;
+  regroup(1);
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  const int64_t counted = await(script).integer;
+  EXPECT_EQ(read(3), counted == 1 ? "10" : "11");
+}
+
+TEST_F(GroupTransfer, TheTargetDoesNotRepeatASetThatTheSourceHasRead) {
+  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
+  const ClientToken write = submit(1, set("10"));
+  EXPECT_EQ(run(4, increment()).integer, 11);
+  regroup(1);
+  heal();
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(2), "11");
+}
+
 TEST_F(GroupTransfer, TheTargetWaitsForTheRelease) {
   begin_stalled_transfer();
   const ClientToken token = submit(2, increment());

@@ -259,10 +259,27 @@ TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
   EXPECT_EQ(shown(await(data).state), "data");
 }
 
+TEST_F(PlainRequests, VersionedReadWaitsForThePutBeforeIt) {
+  Operation put = set("v");
+  put.kind = OpKind::kPut;
+  Operation versions = get();
+  versions.flags = op_flag::kVersioned;
+  delay([](const Message& message) {
+    const auto* forward = std::get_if<Forward>(&message);
+    return forward != nullptr && forward->operation->kind == OpKind::kPut;
+  });
+  submit(4, put, /*connection=*/1);
+  const ClientToken behind = submit(4, versions, /*connection=*/1);
+  pass_ms(10);
+  heal();
+  EXPECT_EQ(shown(await(behind).state), "v");
+}
+
 TEST_F(PlainRequests, ReadThatAwaitsItsTurnSeesARenewedTtl) {
   Operation expiring = set("v", kOther);
-  expiring.expire_at_ms = world_.now.cluster_ms + 20;
+  expiring.expire_at_ms = world_.now.cluster_ms + 40;
   run(1, expiring);
+  pass_ms(20);
   delay([this](const Message& message) {
     const auto* fetch = std::get_if<Fetch>(&message);
     return fetch != nullptr && fetch->key.hash == get().key.hash;
@@ -274,7 +291,7 @@ TEST_F(PlainRequests, ReadThatAwaitsItsTurnSeesARenewedTtl) {
   Operation renew = modify(Modification::kExpire, {}, kOther);
   renew.expire_at_ms = world_.now.cluster_ms + 60'000;
   run(3, renew);
-  pass_ms(40);
+  world_.now.cluster_ms += 10'000;  // A key that had only just expired would be read at the leader.
   heal();
   EXPECT_EQ(shown(await(behind).state), "v");
 }

@@ -294,12 +294,15 @@ TEST_F(LargeWrites, AreAppliedOnceIfTheirLeaderFailsAtAnyPoint) {
 }
 
 TEST_F(LargeWrites, SurviveARestartOfAllReplicasAtAnyPoint) {
-  for (int hops = 1; hops <= 30; ++hops) {
+  bool was_answered = false;
+  for (int hops = 1; !was_answered; ++hops) {
+    ASSERT_LT(hops, 100);
     run(4, modify(Modification::kDelete));
     const ClientToken large = append(4);
     for (int count = 0; count < hops; ++count) {
       hop();
     }
+    was_answered = is_answered(large);
     for (NodeId node = 1; node <= 3; ++node) {
       world_.restart(node);
     }

@@ -380,7 +380,7 @@ void WorkingSet::note_large_write(WorkingKey& key, types::StagedKey changed, Log
 }
 
 bool WorkingSet::has_observed(const Dot& set) const {
-  bool is_found = log_.history().has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
+  bool is_found = log_.has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
   log_.for_each_unapplied([&](const LogEntry& entry) {
     is_found = is_found || std::ranges::count(entry.observed_sets, set) > 0;
   });

@@ -71,7 +71,9 @@ class GroupLog {
   bool has_applied_release() const;
   /// Returns true once all of the group's sources have released its partitions.
   bool are_sources_released() const;
-  /// Returns the timestamp up to which it is unknown whether atomic commands have read a SET.
+  /// Returns true if a committed atomic command has read the SET, in this log or in a source.
+  bool has_observed(const Dot& set) const;
+  /// Returns the timestamp up to which has_observed() may wrongly return false.
   Stamp set_horizon() const;
   /// Returns true if this replica may lack writes of a source whose transfer ended in the epoch
   /// `adopted`. It then opens a gap with its next promise.
@@ -198,6 +200,7 @@ class GroupLog {
   };
 
   const Partitions& partitions() const;
+  Stamp released_set_horizon() const;
 
   void open_gap(const GapMark& mark);
   void require_check(Waiter& waiter) const;
@@ -230,6 +233,12 @@ class GroupLog {
   LogIndex released_through_ = 0;
   uint64_t report_at_us_ = 0;
   uint64_t followed_transfer_ = 0;
+  /// config() at the first promise since the groups last changed, in the epoch `grouping_`. The
+  /// histories of its sources know which SETs they have read, even after their transfers have
+  /// ended.
+  membership::LogGroups::Entry first_config_;
+  std::optional<uint64_t> grouping_;
+  Stamp skipped_sets_ = 0;  // The highest SET that the entries skipped here may have read.
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;
   bool is_disk_stalled_ = false;

@@ -128,8 +128,12 @@ bool Oracle::is_visible_at(const Write& write, uint32_t site) const {
 
 /// Returns true if `earlier` had been acknowledged, and was visible to `later`, when `later` began.
 /// DPUT and DDEL do not wait for the leader, so another connection's atomic command may miss them.
+/// So may a SET that only the leader has executed, because its timestamp is compared with no other
+/// replica's.
 bool Oracle::precedes(const Write& earlier, const Write& later) const {
-  if (earlier.is_put() && later.kind == OpKind::kModify) {
+  const bool is_set_at_leader = later.kind == OpKind::kSet && !later.dots.empty() &&
+                                keys_[later.key].dots[later.dots.front()].is_logged;
+  if (earlier.is_put() && (later.kind == OpKind::kModify || is_set_at_leader)) {
     return false;
   }
   return earlier.acked_us < later.invoked_us && is_visible_at(earlier, later.site);
