@@ -150,6 +150,7 @@
   X(one_replica_expires_elements, "a replica that missed a PERSIST expires elements everywhere")   \
   X(expiry_removes_later_elements, "an expiry removes elements that were written after it")        \
   X(expiry_below_timestamp, "elements written with a fast clock survive their key's expiry")       \
+  X(field_ttl_sent_alone, "a replica receives a field's TTL without the field")                    \
   X(field_ttl_outlives_value, "a field TTL applies to a value that was written later")             \
   X(field_persist_unrecorded, "HPERSIST loses to an earlier HEXPIRE that it did not see")          \
   X(increment_resets_field_ttl, "HINCRBY undoes a concurrent change of the TTL")                   \

@@ -104,6 +104,27 @@ TEST_F(MergeableWrites, ForwardedPipelineIsBatchedInOrder) {
   EXPECT_EQ(fields(1), (Fields{{"f", "200"}}));
 }
 
+TEST_F(MergeableWrites, FieldTtlDoesNotArriveWithoutItsField) {
+  start({.nodes = {1, 1, 1}});
+  for (const size_t size : {30, 600}) {
+    fill(size);
+    drop_writes_to(3);
+    run(1, set_field("token", "value"));
+    pass_ms(200);
+    drops_ = [](NodeId from, NodeId to, const Message& message) {
+      return to == 3 && from == 1 && std::holds_alternative<Replicate>(message);
+    };
+    const auto at_ms = static_cast<int64_t>(world_.now.cluster_ms + 600'000);
+    run(2, modify(Modification::kElements,
+                  types::encode_request(
+                      {.what = What::kExpireFields, .integer = at_ms, .arguments = {"token"}})));
+    pass_ms(500);
+    run(3, remove_field("token"));
+    converge();
+    EXPECT_FALSE(fields(1).contains("token")) << size;
+  }
+}
+
 TEST_F(MergeableWrites, RemovalWaitsForTheOverwriteThatAReplicaMissed) {
   start({.nodes = {3, 1}});
   fill(30);

@@ -77,6 +77,12 @@ class TokenClient final : public WorkloadClient {
   }
 
   void write(types::ElementRequest request, std::function<void(const Reply&)> on_applied) {
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(cluster_.queue().now_us(),
+                           "token " + field_ + ": request " +
+                               std::to_string(static_cast<int>(request.what)) + ", time " +
+                               std::to_string(request.integer));
+    }
     Request asked = on_elements(workload_, 0, std::move(request));
     asked.is_mergeable = true;
     ask(workload_, std::move(asked), [this, on_applied](const Call& call, const Reply& reply) {

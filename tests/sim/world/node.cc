@@ -712,7 +712,9 @@ void SimNode::install_in_shard(uint8_t shard,
     }
     config.paging.chunk_bytes = plan.splits_strings ? 5 : config.paging.chunk_bytes;
     // These limits multiply the round trips of a reconciliation, which is too slow for a timed WAN.
-    if (pages_early && plan.seed % 5 < 3 && !(plan.has_sites() && plan.is_fault_free)) {
+    // On a slow one, copying a large key would take longer than the cluster has to heal.
+    if (pages_early && plan.seed % 5 < 3 &&
+        !(plan.has_sites() && (plan.is_fault_free || plan.sites.delay_us > 60'000))) {
       config.difference_limits = {
           .ranges_max = 8, .elements_max = 6, .bytes_max = 256, .listed_max = 2, .parts = 2};
     }
