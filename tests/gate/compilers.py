@@ -25,7 +25,8 @@ SYSTEM_HEADERS = ["-idirafter", "/usr/include", "-idirafter", f"/usr/include/{sy
 def server_sources(build):
     """Yields the path and the compiler options of each translation unit of the server."""
     for entry in json.loads((build / "compile_commands.json").read_text()):
-        if SERVER_OBJECT.search(entry["command"]):
+        # Generated sources hold only data, and do not exist before a build.
+        if SERVER_OBJECT.search(entry["command"]) and pathlib.Path(entry["file"]).exists():
             words = shlex.split(entry["command"])
             options = [word for word in words if KEPT_OPTION.match(word)]
             options += [word + following for word, following in zip(words, words[1:]) if word == "-isystem"]

@@ -1,7 +1,12 @@
 #include "replication/coordinator/write/staged_write.h"
 
 #include <algorithm>
+#include <set>
+#include <string_view>
 #include <utility>
+#include <vector>
+
+#include "replication/causal/field_ttl.h"
 
 namespace kindred::coordinator {
 
@@ -17,6 +22,44 @@ types::OtherSites other_sites_of(const core::Topology& topology, const Coordinat
   return std::ranges::all_of(topology.owners(op.key.partition()), is_reachable)
              ? types::OtherSites::kReachable
              : types::OtherSites::kUnreachable;
+}
+
+/// Adds to a delta the versions by other writers of the hash fields whose TTLs it sets. A replica
+/// that held only the TTL record could remove it with HDEL, and the field would then never expire.
+void add_fields_of_ttls(const types::StagedKey& key, ActorId actor, State* delta) {
+  std::set<std::string_view> fields;
+  for (const Sibling& record : delta->siblings) {
+    if (is_ttl_record(record)) {
+      fields.insert(field_name_of(record));
+    }
+  }
+  if (fields.empty()) {
+    return;
+  }
+  std::vector<Sibling> versions;
+  const auto take = [&](const Sibling& version) {
+    if (version.type == kTypeHash && version.dot.actor != actor && !is_ttl_record(version) &&
+        fields.contains(field_name_of(version))) {
+      versions.push_back(version);
+    }
+  };
+  if (key.is_large()) {
+    for (const std::string_view name : fields) {
+      key.collection()->visit_versions(name, take);
+    }
+  } else {
+    std::ranges::for_each(key.head().siblings, take);
+  }
+  std::vector<Dot> dots(delta->context.dots().begin(), delta->context.dots().end());
+  for (Sibling& version : versions) {
+    dots.push_back(delta->siblings.emplace_back(std::move(version)).dot);
+  }
+  types::sort_by_dot({delta->siblings.data(), delta->siblings.size()});
+  std::ranges::sort(dots);  // Adding them in any other order would take quadratic time.
+  delta->context = {};
+  for (const Dot& dot : dots) {
+    delta->context.add_dot(dot);
+  }
 }
 
 }  // namespace
@@ -86,6 +129,9 @@ void StagedWrite::close() {
   if (!dot().is_zero()) {
     effect_ = prefers_delta() ? key_.effect_since(base_, staging_.actor)
                               : types::StagedEffect{key_.full_state(), {}};
+    if (!effect_.through.is_zero()) {
+      add_fields_of_ttls(key_, staging_.actor, &effect_.state);
+    }
   }
 }
 

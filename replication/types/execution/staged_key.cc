@@ -3,10 +3,8 @@
 #include <algorithm>
 #include <limits>
 #include <optional>
-#include <set>
 #include <utility>
 
-#include "replication/causal/field_ttl.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/difference.h"
 #include "replication/types/execution/fingerprint.h"
@@ -108,45 +106,6 @@ std::optional<Difference> changed_elements(const StagedKey& before, const Staged
     return std::nullopt;
   }
   return found;
-}
-
-bool retires_field(const Sibling& record) {
-  ResolvedField field;
-  field.add(record);
-  return field.ttl().value_or(FieldTtl{}).expire_at_ms == kRetiredFieldMs;
-}
-
-/// Adds to a delta the versions by other writers of the hash fields whose TTLs it sets. A replica
-/// that held only the TTL record could remove it with HDEL, and the field would then never expire.
-void add_fields_of_ttls(const StagedKey& key, ActorId actor, State* delta) {
-  std::set<std::string_view> fields;
-  for (const Sibling& record : delta->siblings) {
-    // A retired record replaces one that has already brought its field along.
-    if (is_ttl_record(record) && !retires_field(record)) {
-      fields.insert(field_name_of(record));
-    }
-  }
-  if (fields.empty()) {
-    return;
-  }
-  std::vector<Sibling> versions;
-  const auto take = [&](const Sibling& version) {
-    if (version.type == kTypeHash && version.dot.actor != actor && !is_ttl_record(version) &&
-        fields.contains(field_name_of(version))) {
-      versions.push_back(version);
-    }
-  };
-  if (key.is_large()) {
-    for (const std::string_view name : fields) {
-      key.collection()->visit_versions(name, take);
-    }
-  } else {
-    std::ranges::for_each(key.head().siblings, take);
-  }
-  for (Sibling& version : versions) {
-    delta->context.add_dot(delta->siblings.emplace_back(std::move(version)).dot);
-  }
-  sort_by_dot({delta->siblings.data(), delta->siblings.size()});
 }
 
 /// Returns whether `after` is just `before` with one writer's version vector entry advanced to
@@ -405,7 +364,6 @@ StagedEffect StagedKey::effect_since(const StagedKey& base, ActorId actor) const
   for (Sibling& added : changed->added) {
     delta.context.add_dot(delta.siblings.emplace_back(std::move(added)).dot);
   }
-  add_fields_of_ttls(*this, actor, &delta);
   delta.context.add_dot(through);
   delta.floor = head().floor;
   result.through = through;
