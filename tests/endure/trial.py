@@ -11,6 +11,7 @@ from harness.wait import wait_for_time
 
 FAULTS = {"restart": ("stop", "start"), "kill": ("kill", "start"), "halt": ("pause", "resume")}
 QUIET_S = 6
+SHOWN_ERRORS_MAX = 10  # for each kind
 DOWNTIME_S = (3, 8, 0.5, 4)
 
 
@@ -109,6 +110,8 @@ class Trial:
     def _record(self, node, asked, failure):
         if failure:
             self._failures[failure.kind] += 1
+            if failure.kind not in (*NOT_APPLIED, *MAYBE_APPLIED) and self._failures[failure.kind] <= SHOWN_ERRORS_MAX:
+                self._log(f"unexpected error from {node.name} after {time.monotonic() - asked:.1f} s: {failure}")
         if self._running_since.get(node, math.inf) <= asked < self._began + self._seconds:
             minute = (asked - self._began) // 60
             self._asked[minute] += 1
