@@ -24,12 +24,12 @@ constexpr uint64_t kBusyGraceUs = 4'500'000;
 
 }  // namespace
 
-void note_interruption(core::ShardCore& core, ExecuteRequest& request, Epoch epoch, Now now) {
+void note_interruption(core::ShardCore& core, ExecuteRequest& request, AttemptStart start,
+                       Now now) {
   // A move or a flush ends several terms in quick succession. No request is the cause of that, so
-  // only those that have already taken long are charged for it.
-  if (epoch == core.topology.cluster().epoch ||
-      now.cluster_ms >
-          stamp_unix_ms(request.id.sequence) + core.topology.request_timeout_us() / 1000) {
+  // only a long attempt is charged, during which its leader may have failed as well.
+  if (start.epoch == core.topology.cluster().epoch ||
+      now.mono_us > start.mono_us + core.topology.request_timeout_us()) {
     request.interruptions += request.is_exhausted() ? 0 : 1;
   }
   core.metrics.leader_reexecutions += request.is_exhausted() ? 0 : 1;
@@ -115,9 +115,9 @@ void Forwarder::send(uint16_t group, Queue& queue, Request& request,
   request.abandon_attempt();
   if (request.begun_in != route.term && std::exchange(request.begun_in, 0) != 0 &&
       message.step == nullptr && message.purpose == ExecuteRequest::Purpose::kExecute) {
-    note_interruption(core_, message, request.epoch, now);
+    note_interruption(core_, message, request.latest_attempt, now);
   }
-  request.epoch = core_.topology.cluster().epoch;
+  request.latest_attempt = {core_.topology.cluster().epoch, now.mono_us};
   core_.metrics.leader_retries += message.is_in_doubt ? 1 : 0;
   core_.metrics.forwarded_requests += route.leader != core_.self ? 1 : 0;
   message.term = route.term;

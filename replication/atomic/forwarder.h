@@ -14,9 +14,14 @@ namespace kindred::atomic {
 /// may assign. The assigned timestamp is at most this far below the fence (docs/design/leader.md).
 inline constexpr Stamp kFenceWindow = stamp_at_ms(100);
 
-/// Records that a leader change has interrupted an execution of `request`, which began under the
-/// cluster configuration `epoch`.
-void note_interruption(core::ShardCore& core, ExecuteRequest& request, Epoch epoch, Now now);
+/// The cluster configuration and the monotonic time at which an attempt of a request began.
+struct AttemptStart {
+  Epoch epoch = 0;
+  uint64_t mono_us = 0;
+};
+
+/// Records that a leader change has interrupted an attempt of `request`.
+void note_interruption(core::ShardCore& core, ExecuteRequest& request, AttemptStart start, Now now);
 
 /// Sends this node's requests to their groups' leaders, and retries them by id when a leader
 /// changes or a message is lost.
@@ -76,7 +81,7 @@ class Forwarder {
     uint64_t progress_us = 0;  // When the request was submitted or its leader reported progress.
     uint64_t poll_at_us = 0;
     Term begun_in = 0;  // The latest term in which an abandoned attempt may have begun, or 0.
-    Epoch epoch = 0;    // The cluster configuration under which the latest attempt was sent.
+    AttemptStart latest_attempt = {};
     bool is_poll_unanswered = false;
     /// True if the leader rejected the request because the one that must precede it had not
     /// arrived.

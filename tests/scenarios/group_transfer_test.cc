@@ -142,6 +142,21 @@ TEST_F(GroupTransfer, TheTargetDoesNotRepeatASetThatTheSourceHasRead) {
   EXPECT_EQ(read(2), "11");
 }
 
+/// Otherwise, an entry that the source commits later could hide the SET.
+TEST_F(GroupTransfer, ASetWaitsForTheFirstLeaderOfANewGroup) {
+  regroup(1);
+  finish_transfers();
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<VoteRequest>(message) != nullptr;
+  };
+  regroup(kApart);
+  const ClientToken write = submit(2, set("10"));
+  pass_ms(100);
+  EXPECT_FALSE(is_answered(write));
+  heal();
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+}
+
 TEST_F(GroupTransfer, TheTargetWaitsForTheRelease) {
   begin_stalled_transfer();
   const ClientToken token = submit(2, increment());

@@ -404,8 +404,18 @@ TEST_F(Interruptions, LeaderChangesOfAParticipantCount) {
   EXPECT_EQ(read_all(), "nil nil nil");
 }
 
-TEST_F(Interruptions, BurstOfConfigurationChangesIsNotChargedToAShortRequest) {
+TEST_F(Interruptions, ConfigurationChangesAreChargedToLongAttempts) {
   const ClientToken token = submit_suspended({increment()});
+  for (int changes = 0; changes < 3; ++changes) {
+    pass_ms(3000);
+    advance_epoch();
+  }
+  EXPECT_EQ(await(token).code, OutcomeCode::kInterrupted);
+}
+
+TEST_F(Interruptions, BurstOfConfigurationChangesDoesNotFailARequestThatHasWaited) {
+  const ClientToken token = submit_suspended({increment()});
+  pass_ms(3000);
   for (int changes = 0; changes < 5; ++changes) {
     advance_epoch();
     pass_ms(50);

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "replication/atomic/forwarder.h"
-
 namespace kindred::atomic {
 
 namespace {
@@ -19,7 +17,7 @@ ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
     : term_(term),
       request_(request),
       age_(term.age_for(request, now)),
-      epoch_(term.core.topology.cluster().epoch) {
+      start_{term.core.topology.cluster().epoch, now.mono_us} {
   attempt_.emplace(term, request, std::move(procedure), age_, /*was_wounded=*/false);
 }
 
@@ -29,7 +27,7 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
     if (now.mono_us < restart_at_us_) {
       return std::nullopt;
     }
-    epoch_ = term_.core.topology.cluster().epoch;
+    start_ = {term_.core.topology.cluster().epoch, now.mono_us};
     const Operation& operation = request_.operation->operation;
     attempt_.emplace(term_, request_, term_.core.ports.make_procedure(operation), age_,
                      was_wounded_);
@@ -48,7 +46,7 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
   }
   if (progress == Progress::kFailed && attempt_->has_begun() && attempt_->remote() != nullptr &&
       attempt_->remote()->has_lost_locks()) {
-    note_interruption(term_.core, request_, epoch_, now);
+    note_interruption(term_.core, request_, start_, now);
     if (request_.is_exhausted()) {
       return failure(OutcomeCode::kInterrupted);
     }

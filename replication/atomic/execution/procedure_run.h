@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "replication/atomic/execution/procedure_attempt.h"
+#include "replication/atomic/forwarder.h"
 
 namespace kindred::atomic {
 
@@ -30,7 +31,7 @@ class ProcedureRun {
   TermState& term_;
   ExecuteRequest& request_;
   const LockAge age_;
-  Epoch epoch_;  // The cluster configuration under which the current attempt began.
+  AttemptStart start_;
   std::optional<ProcedureAttempt> attempt_;
   uint64_t restart_at_us_ = 0;
   uint64_t first_failure_us_ = 0;

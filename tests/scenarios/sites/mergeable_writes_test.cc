@@ -115,10 +115,10 @@ TEST_F(MergeableWrites, FieldTtlDoesNotArriveWithoutItsField) {
       return to == 3 && from == 1 && std::holds_alternative<Replicate>(message);
     };
     const auto at_ms = static_cast<int64_t>(world_.now.cluster_ms + 600'000);
-    run(2, modify(Modification::kElements,
-                  types::encode_request(
-                      {.what = What::kExpireFields, .integer = at_ms, .arguments = {"token"}})));
-    pass_ms(500);
+    const std::string expire = types::encode_request(
+        {.what = What::kExpireFields, .integer = at_ms, .arguments = {"token"}});
+    const Dot ttl = run(2, modify(Modification::kElements, expire)).dot;
+    ASSERT_TRUE(run_until([&] { return stored(3).context.covers(ttl); }));
     run(3, remove_field("token"));
     converge();
     EXPECT_FALSE(fields(1).contains("token")) << size;
