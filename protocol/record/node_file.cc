@@ -196,10 +196,14 @@ void write_log_groups(ByteWriter& writer, const membership::LogGroups& groups) {
   }
 }
 
+bool has_colocation_fields(const membership::ClusterConfig& cluster) {
+  return cluster.key_migrations != 0 || !cluster.colocations.empty() ||
+         !cluster.other_colocations.empty();
+}
+
 /// Writes nothing for a cluster that has never migrated keys or proposed an automatic rule.
 void write_colocations(ByteWriter& writer, const membership::ClusterConfig& cluster) {
-  if (cluster.key_migrations == 0 && cluster.colocations.empty() &&
-      cluster.other_colocations.empty()) {
+  if (!has_colocation_fields(cluster)) {
     return;
   }
   writer.u32(cluster.key_migrations);
@@ -480,6 +484,9 @@ void read_colocations(ByteReader& reader, membership::ClusterConfig* cluster) {
       rule.pattern = read_text(reader);
       rule.slot = reader.u16();
     }
+  }
+  if (!has_colocation_fields(*cluster)) {
+    reader.fail();  // A configuration has only one encoding.
   }
 }
 
