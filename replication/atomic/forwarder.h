@@ -14,13 +14,14 @@ namespace kindred::atomic {
 /// may assign. The assigned timestamp is at most this far below the fence (docs/design/leader.md).
 inline constexpr Stamp kFenceWindow = stamp_at_ms(100);
 
-/// The cluster configuration and the monotonic time at which an attempt of a request began.
+/// Records when a request was last sent or restarted, and under which cluster configuration.
 struct AttemptStart {
   Epoch epoch = 0;
   uint64_t mono_us = 0;
 };
 
-/// Records that a leader change has interrupted an attempt of `request`.
+/// Records that `request` must be executed again because a leader has changed. If that happens too
+/// often, the request fails; see ExecuteRequest::is_exhausted().
 void note_interruption(core::ShardCore& core, ExecuteRequest& request, AttemptStart start, Now now);
 
 /// Sends this node's requests to their groups' leaders, and retries them by id when a leader

@@ -71,9 +71,11 @@ class GroupLog {
   bool has_applied_release() const;
   /// Returns true once all of the group's sources have released its partitions.
   bool are_sources_released() const;
-  /// Returns true if a committed atomic command has read the SET, in this log or in a source.
+  /// Returns true if a committed command, such as INCR, has read the value that the SET wrote. It
+  /// also asks the groups from which this one has just taken over partitions.
   bool has_observed(const Dot& set) const;
-  /// Returns the timestamp up to which has_observed() may wrongly return false.
+  /// This replica does not remember every read. For a SET with a timestamp up to the one returned,
+  /// has_observed() may therefore be false although a command has read its value.
   Stamp set_horizon() const;
   /// Returns true if this replica may lack writes of a source whose transfer ended in the epoch
   /// `adopted`. It then opens a gap with its next promise.
@@ -238,7 +240,8 @@ class GroupLog {
   /// ended.
   membership::LogGroups::Entry first_config_;
   std::optional<uint64_t> grouping_;
-  Stamp skipped_sets_ = 0;  // The highest SET that the entries skipped here may have read.
+  /// Log entries that this replica never received may have read SETs up to this timestamp.
+  Stamp skipped_sets_ = 0;
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;
   bool is_disk_stalled_ = false;

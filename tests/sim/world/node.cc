@@ -712,7 +712,7 @@ void SimNode::install_in_shard(uint8_t shard,
     }
     config.paging.chunk_bytes = plan.splits_strings ? 5 : config.paging.chunk_bytes;
     // These limits multiply the round trips of a reconciliation, which is too slow for a timed WAN.
-    // On a slow one, copying a large key would take longer than the cluster has to heal.
+    // Over a slow WAN, copying a large key would also outlast the time allowed for recovery.
     if (pages_early && plan.seed % 5 < 3 &&
         !(plan.has_sites() && (plan.is_fault_free || plan.sites.delay_us > 60'000))) {
       config.difference_limits = {
