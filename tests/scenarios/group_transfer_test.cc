@@ -142,6 +142,20 @@ TEST_F(GroupTransfer, TheTargetDoesNotRepeatASetThatTheSourceHasRead) {
   EXPECT_EQ(read(2), "11");
 }
 
+/// Node 1 leads the target, and cannot tell whether the entries that it has skipped read the SET.
+TEST_F(GroupTransfer, ALeaderThatSkippedEntriesOfTheSourceDoesNotRepeatASet) {
+  take_down(1);
+  run(2, increment(kOther));
+  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
+  const ClientToken write = submit(2, set("10"));
+  EXPECT_EQ(run(4, increment()).integer, 11);
+  regroup(1);
+  pass_ms(100);  // The source is released before node 1 returns.
+  heal();
+  EXPECT_EQ(await(write).code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(read(2), "11");
+}
+
 /// Otherwise, an entry that the source commits later could hide the SET.
 TEST_F(GroupTransfer, ASetWaitsForTheFirstLeaderOfANewGroup) {
   regroup(1);
