@@ -83,8 +83,9 @@ void ConfigProposer::receive(const Prepared& prepared) {
   }
   is_own_sent_ = is_own_sent_ || attempt_->cluster_config() == own_proposal_;
   if (!acceptor_.accept(attempt_->instance(), attempt_->ballot(), attempt_->cluster_config())) {
-    abandon();  // This node has since promised a higher ballot.
-    return;
+    // This node has since promised a higher ballot. Try again later, because its proposer may fail.
+    propose_from_us_ = resend_us_;
+    return abandon();
   }
   send_proposal();
   callbacks_.persist_vote(Accepted{self_.sender(), attempt_->instance(), attempt_->ballot()});

@@ -389,9 +389,6 @@ void Client::read(uint32_t key, bool is_get) {
   const QuorumSpec quorum = operation.quorum;
   cluster_.ask(
       node, std::move(request), [this, check, quorum, asked_us, turn, node](Reply&& reply) {
-        // A read of a key that has just expired goes to the leader. Its timeout then restarts if
-        // the key changes its group.
-        reply.may_be_extended |= cluster_.membership_checker().epochs_since(asked_us) != 0;
         cluster_.check_answer_time(reply, asked_us, cluster_.plan().request_timeout_ms);
         check_served(check.key, reply, quorum, asked_us, cluster_.plan().request_timeout_ms);
         if (turn != turn_) {

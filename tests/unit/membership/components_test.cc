@@ -66,21 +66,49 @@ TEST_F(MembershipComponents, ChangeQueueCompletesAChangeOnlyWhenItsOwnProposalWi
   EXPECT_EQ(committed_epoch, 3U);
 }
 
-TEST_F(MembershipComponents, ProposerSendsPrepareOnlyAfterItsOwnPromiseIsSynced) {
-  std::vector<MembershipMessage> votes;
-  ConfigProposer::Callbacks callbacks;
-  callbacks.is_running = [] { return true; };
-  callbacks.compose = [this](LocalTime) {
-    return std::make_shared<ClusterConfig>(next_config(self_.config()));
-  };
-  callbacks.persist_vote = [&](MembershipMessage vote) { votes.push_back(std::move(vote)); };
-  Acceptor acceptor;
-  ConfigProposer proposer(self_, acceptor, ports_, callbacks);
-  proposer.propose({});
+/// Provides a proposer that always has a change to propose.
+class ConfigProposerTest : public MembershipComponents {
+ protected:
+  ConfigProposer::Callbacks callbacks() {
+    ConfigProposer::Callbacks callbacks;
+    callbacks.is_running = [] { return true; };
+    callbacks.compose = [this](LocalTime) {
+      return std::make_shared<ClusterConfig>(next_config(self_.config()));
+    };
+    callbacks.persist_vote = [this](MembershipMessage vote) { votes_.push_back(std::move(vote)); };
+    return callbacks;
+  }
+
+  std::vector<MembershipMessage> votes_;
+  Acceptor acceptor_;
+  ConfigProposer proposer_{self_, acceptor_, ports_, callbacks()};
+};
+
+TEST_F(ConfigProposerTest, SendsPrepareOnlyAfterItsOwnPromiseIsSynced) {
+  proposer_.propose({});
   EXPECT_TRUE(ports_.sent.empty());
-  ASSERT_EQ(votes.size(), 1U);
-  proposer.receive(std::get<Prepared>(votes[0]));
+  ASSERT_EQ(votes_.size(), 1U);
+  proposer_.receive(std::get<Prepared>(votes_[0]));
   EXPECT_EQ(ports_.sent.size(), 2U);
+}
+
+TEST_F(ConfigProposerTest, TriesAgainIfARivalThatHasItsPromiseFails) {
+  proposer_.propose({});
+  Prepared promise = std::get<Prepared>(votes_.at(0));
+  proposer_.receive(promise);
+  const Member& other = self_.config().members.back();
+  const Ballot rival{promise.ballot.number + 1, other.id};
+  ASSERT_TRUE(acceptor_.prepare(promise.instance, rival));
+  promise.sender.node = other.id;
+  promise.sender.directory = other.directory;
+  proposer_.receive(promise);
+
+  LocalTime later;
+  later.mono_us = proposer_.next_deadline_us();
+  ASSERT_NE(later.mono_us, Liveness::kNever);
+  proposer_.tick(later);
+  ASSERT_EQ(votes_.size(), 2U);
+  EXPECT_GT(std::get<Prepared>(votes_[1]).ballot, rival);
 }
 
 TEST_F(MembershipComponents, RecordStoreRunsAnActionOnlyAfterItsSyncAndWhileRunning) {
