@@ -288,10 +288,10 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
   const uint64_t extensions = kExtensionsMax * (1 + queued);
   const uint64_t for_distance_us = kRoundTripsPerTimeout * farthest_us_;
   const uint64_t extension_us = plan_.request_timeout_ms * 1000ULL + for_distance_us;
-  // A read of a key that has just expired goes to the leader. Its timeout then restarts if the key
-  // changes its group.
+  // A plain read goes to the leader too if its key is busy or has just expired. It may then wait
+  // for a prepared transaction, and its timeout restarts if the key changes its group.
   const bool may_be_extended =
-      reply.may_be_extended || membership_checker_.epochs_since(asked_us) != 0;
+      reply.may_be_extended || queued != 0 || membership_checker_.epochs_since(asked_us) != 0;
   const uint64_t bound_us = timeout_ms * 1000ULL + for_distance_us + kAnswerSlackUs +
                             (may_be_extended ? extensions * extension_us : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
