@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "replication/atomic/log/majority.h"
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 #include "replication/core/local_reads.h"
@@ -169,6 +170,11 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending
       return;
     }
     if (!is_decided && !fall_back(core_, *waiting)) {
+      // Like an atomic command, a strict request waits for an election while a majority is up.
+      if (atomic::is_majority_up(core_, waiting->key.partition()) &&
+          core_.storage.accepts_writes()) {
+        return request_router_.delay(*waiting, now);
+      }
       waiting->stage = Stage::kDelayed;
       return request_router_.on_due(*waiting, now);
     }

@@ -216,6 +216,7 @@
   X(request_outlives_grouping, "a leader does not return the requests of an earlier grouping")     \
   X(source_history_ignored, "a group repeats a SET that its source has read")                      \
   X(skipped_sets_ignored, "a group repeats a SET that a skipped entry of its source has read")     \
+  X(strict_request_gives_up, "a strict GET or SET fails early during a slow election")             \
   X(unadmitted_replica_answers, "a new data directory answers before its readmission")             \
   X(readmission_keeps_epochs, "replicas do not reject a replaced data directory")                  \
   X(replaced_directory_continues, "a replaced directory installs its successor's configuration")   \

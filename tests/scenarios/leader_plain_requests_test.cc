@@ -127,6 +127,23 @@ TEST_F(PlainRequests, SetIsNotHiddenByAPendingEntry) {
   expect_serial_with_set(increment_without_commit());
 }
 
+TEST_F(PlainRequests, StrictRequestsBehindAnEntryOutlastASlowElection) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<VoteRequest>(message) != nullptr ||
+           (leader_body<AppendRequest>(message) != nullptr && !carries_entries(message));
+  };
+  run(1, increment());  // The followers do not learn that it has committed.
+  take_down(1);
+  const ClientToken reading = submit(2, get());
+  pass_ms(700);
+  const ClientToken write = submit(2, set("10"));
+  pass_ms(100);
+  world_.drops = nullptr;
+  EXPECT_EQ(await(reading).code, OutcomeCode::kOk);
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3), "10");
+}
+
 TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
   const ClientToken token = increment_without_commit();
   world_.drops = [](NodeId from, NodeId to, const Message& message) {
