@@ -18,6 +18,15 @@ class PlainRequests : public LeaderCluster {
     world_.now.cluster_ms -= 500;
     return token;
   }
+  /// The leader fails before the followers learn that an INCR has committed. Elections stall.
+  void lose_leader_after_increment() {
+    world_.drops = [](NodeId, NodeId, const Message& message) {
+      return leader_body<VoteRequest>(message) != nullptr ||
+             (leader_body<AppendRequest>(message) != nullptr && !carries_entries(message));
+    };
+    run(1, increment());
+    take_down(1);
+  }
   /// Runs SET 10 at node 3, heals the network and checks that the two commands have a serial order.
   void expect_serial_with_set(ClientToken incremented) {
     const ClientToken write = submit(3, set("10"));
@@ -128,12 +137,7 @@ TEST_F(PlainRequests, SetIsNotHiddenByAPendingEntry) {
 }
 
 TEST_F(PlainRequests, StrictRequestsBehindAnEntryOutlastASlowElection) {
-  world_.drops = [](NodeId, NodeId, const Message& message) {
-    return leader_body<VoteRequest>(message) != nullptr ||
-           (leader_body<AppendRequest>(message) != nullptr && !carries_entries(message));
-  };
-  run(1, increment());  // The followers do not learn that it has committed.
-  take_down(1);
+  lose_leader_after_increment();
   const ClientToken reading = submit(2, get());
   pass_ms(700);
   const ClientToken write = submit(2, set("10"));
@@ -142,6 +146,17 @@ TEST_F(PlainRequests, StrictRequestsBehindAnEntryOutlastASlowElection) {
   EXPECT_EQ(await(reading).code, OutcomeCode::kOk);
   EXPECT_EQ(await(write).code, OutcomeCode::kOk);
   EXPECT_EQ(read(3), "10");
+}
+
+TEST_F(PlainRequests, StrictRequestsBehindAnEntryFailAtOnceWithoutAMajority) {
+  lose_leader_after_increment();
+  const ClientToken write = submit(2, set("10"));
+  pass_ms(20);
+  ASSERT_FALSE(is_answered(write));
+  take_down(3);
+  pass_ms(100);
+  ASSERT_TRUE(is_answered(write));
+  EXPECT_EQ(await(write).code, OutcomeCode::kNoReplicas);
 }
 
 TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
