@@ -142,7 +142,8 @@ TEST_F(GroupTransfer, TheTargetDoesNotRepeatASetThatTheSourceHasRead) {
   EXPECT_EQ(read(2), "11");
 }
 
-/// Node 1 leads the target, and cannot tell whether the entries that it has skipped read the SET.
+/// Node 1 is down while an INCR reads the SET's value, and then leads the key's new group. It never
+/// receives the INCR's log entry, so it must not apply the SET again, which would undo the INCR.
 TEST_F(GroupTransfer, ALeaderThatSkippedEntriesOfTheSourceDoesNotRepeatASet) {
   take_down(1);
   run(2, increment(kOther));
