@@ -159,11 +159,17 @@ struct ChannelPositions {
 
 // A function that executes a command.
 using CommandHandler = void (*)(Call& call);
+// A function that executes a command on one key, at the node that holds the key.
+class KeyCall;
+using KeyHandler = void (*)(KeyCall& call);
+// Sends a command to its KeyHandler and forwards the reply. The server defines it.
+void run_on_key(Call& call);
 
 struct CommandSpec {
   std::string_view name;  // The lower-case name. Subcommands use the form "config|get".
   CommandId id = CommandId::kAutomatic;
   CommandHandler run = nullptr;  // Null for a command that requires a subcommand.
+  KeyHandler on_key = nullptr;   // If it is set, `run` defaults to run_on_key().
   /// True if the command waits until all earlier commands on the connection have completed.
   bool waits_for_all = false;
   /// True if the command fails with -LOADING until the node has joined a cluster. This is

@@ -78,6 +78,9 @@ void fill_defaults(CommandSpec& spec, std::string_view default_group) {
   if (spec.group.empty()) {
     spec.group = default_group;
   }
+  if (spec.run == nullptr && spec.on_key != nullptr) {
+    spec.run = run_on_key;
+  }
   if (spec.run == nullptr) {
     spec.complexity = "Depends on the subcommand";
     return;

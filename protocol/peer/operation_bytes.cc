@@ -83,7 +83,8 @@ char* store_operation(char* to, const Operation& operation) {
 bool load_operation(record::ByteReader& body, const KeyPartitions& partitions,
                     Operation* operation) {
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
-  operation->modification = read_enum(body, Modification::kNone, Modification::kEvict);
+  operation->modification =
+      read_enum(body, Modification::kNone, Modification::kRemoveExpiredFields);
   operation->flags = body.u16();
   operation->tag = body.u32();
   operation->quorum.r = body.u8();
@@ -122,6 +123,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
                                              (outcome.applied ? outcome_flag::kApplied : 0) |
                                              (outcome.is_answered ? outcome_flag::kAnswered : 0) |
                                              outcome.effects << effect::kShift));
+  to = record::store_varint(to, outcome.events);
   to = record::store_le(to, outcome.integer);
   to = record::store_dot(to, outcome.dot);
   to = record::store_le(to, outcome.epoch);
@@ -148,6 +150,7 @@ bool load_outcome(record::ByteReader& body, Outcome* outcome) {
   outcome->has_value = (flags & outcome_flag::kHasValue) != 0;
   outcome->applied = (flags & outcome_flag::kApplied) != 0;
   outcome->is_answered = (flags & outcome_flag::kAnswered) != 0;
+  outcome->events = body.varint();
   outcome->integer = static_cast<int64_t>(body.u64());
   outcome->dot = record::load_dot(body);
   outcome->epoch = body.u64();

@@ -7,7 +7,7 @@
 
 #include "protocol/rdb/fields.h"
 #include "replication/causal/state.h"
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 
 namespace kindred::rdb {
 
@@ -16,8 +16,7 @@ struct Contents {
   uint8_t type = kTypeString;
   std::string_view string;  // A string that was stored verbatim. It points into the payload.
   std::string unpacked;     // A string that was compressed or encoded as an integer.
-  types::ItemWriter
-      items;  // A collection's items, in the format of `StringQuery::What::kContents`.
+  types::ItemWriter items;  // A collection's items, in the format of types::contents_of().
 };
 
 /// Limits the decoded size of a payload, because a small payload can expand enormously.

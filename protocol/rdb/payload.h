@@ -11,7 +11,7 @@
 namespace kindred::rdb {
 
 /// Builds a DUMP payload: the value, the RDB version and a checksum. `contents` has the format of
-/// `StringQuery::What::kContents`.
+/// types::contents_of().
 [[nodiscard]] std::string encode_payload(uint8_t type, std::string_view contents);
 
 /// Appends the footer, which holds the RDB version and checksum, to an encoded value.

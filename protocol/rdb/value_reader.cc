@@ -10,7 +10,7 @@
 #include "protocol/rdb/stream_reader.h"
 #include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::rdb {

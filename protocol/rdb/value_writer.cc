@@ -6,8 +6,8 @@
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/stream_writer.h"
 #include "replication/types/data_type.h"
-#include "replication/types/element_request.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/items.h"
 
 namespace kindred::rdb {
 

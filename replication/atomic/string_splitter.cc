@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/types/execution/large_strings.h"
-#include "replication/types/string/string_read.h"
 
 namespace kindred::atomic {
 
@@ -13,17 +12,14 @@ namespace {
 /// No further split starts while this much is being split.
 constexpr size_t kSplittingBytesMax = size_t{8} << 20;
 
-bool is_partial_read(uint16_t flags, std::string_view query) {
-  types::StringQuery decoded;
+bool is_partial_read(uint16_t flags) {
   return (flags & op_flag::kWithoutValues) != 0 ||
-         ((flags & op_flag::kWantAnswer) != 0 && types::decode_string_query(query, &decoded) &&
-          decoded.what != types::StringQuery::What::kContents);
+         (flags & (op_flag::kWantAnswer | op_flag::kWantContents)) == op_flag::kWantAnswer;
 }
 
 }  // namespace
 
-void StringSplitter::note_read(const KeyRef& key, uint16_t flags, std::string_view query,
-                               const State& state) {
+void StringSplitter::note_read(const KeyRef& key, uint16_t flags, const State& state) {
   const types::PagingLimits& limits = core_.config.paging;
   if (state.siblings.empty() || state.siblings.front().value.size() < limits.chunk_bytes) {
     return;
@@ -35,7 +31,7 @@ void StringSplitter::note_read(const KeyRef& key, uint16_t flags, std::string_vi
     return;
   }
   uint8_t& reads = reads_[digest_of(version->dot) % reads_.size()];
-  if (!is_partial_read(flags, query)) {
+  if (!is_partial_read(flags)) {
     reads = 0;
   } else if (reads + 1 < kReadsBeforeSplit) {
     ++reads;

@@ -23,7 +23,7 @@ class StringSplitter {
       : core_(core), forwarder_(forwarder) {}
 
   /// Counts a read that had to load `state`. `flags` and `query` are those of its Operation.
-  void note_read(const KeyRef& key, uint16_t flags, std::string_view query, const State& state);
+  void note_read(const KeyRef& key, uint16_t flags, const State& state);
   /// Sends the requests that note_read() has prepared.
   void tick(Now now);
   bool needs_tick() const { return !due_.empty(); }

@@ -7,6 +7,7 @@
 #include "replication/ports/messages.h"
 #include "replication/ring/slot.h"
 #include "replication/types/collections/difference.h"
+#include "replication/types/command.h"
 
 namespace kindred::core {
 
@@ -50,6 +51,7 @@ struct ShardConfig {
   /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
   uint32_t clock_error_ms = 10;
   types::PagingLimits paging;
+  types::Interpreter interpreter = nullptr;  // Runs the commands that operations carry.
   /// The work on collections that may run on the event loop in one piece (see pages::WorkScope).
   size_t loop_work_max = pages::kEventLoopWorkMax;
   /// A write of more than twice this size is logged in pieces of at least this size.

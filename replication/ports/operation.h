@@ -104,7 +104,7 @@ enum class Modification : uint8_t {
   /// A script, EXEC or multi-key command. ShardPorts::make_procedure() decodes the operation's
   /// value.
   kProcedure,
-  kElements,  // A write to a collection. The operation's value comes from encode_request().
+  kCommand,  // A write to a collection. The operation's value is an encoded types::Command.
   /// Used with kPut to migrate a key. The operation's value is the record from the key's old
   /// location.
   kMigrate,
@@ -113,6 +113,9 @@ enum class Modification : uint8_t {
   /// Deletes a key to free memory, provided that its digest still equals the operation's `integer`.
   /// With op_flag::kMergeable it needs no leader.
   kEvict,
+  /// Removes some of the hash fields that expired by the operation's `expire_at_ms`. Nodes send it
+  /// by themselves. The outcome's `integer` has types::field_removal bits.
+  kRemoveExpiredFields,
 };
 
 /// Bits of Operation::flags.
@@ -135,21 +138,26 @@ inline constexpr uint16_t kWantResolved = 512;
 // with Outcome::is_answered set. WATCH uses it together with kWantState and kWithoutValues. It
 // shares a bit with kKeepExpiry, which applies only to writes.
 inline constexpr uint16_t kWantFingerprint = 8;
-// Makes a read evaluate the query in Operation::value (see encode_string_query()) and return its
-// result instead of the key's values.
+// Makes a read run the types::Command in Operation::value, and return its
+// reply instead of the key's values.
 inline constexpr uint16_t kWantAnswer = 1024;
+// With kWantAnswer, says that the command returns the entire value. It shares a bit with kIfAbsent.
+inline constexpr uint16_t kWantContents = 1;
+// Makes kRemoveExpiredFields only announce the expiry, and keep the fields' versions. It shares a
+// bit with kIfAbsent.
+inline constexpr uint16_t kOnlyRetire = 1;
 // Makes a read return the state without its values, which is enough for EXISTS and TTL.
 inline constexpr uint16_t kWithoutValues = 2048;
 // Makes a pop find nothing if other clients are already blocked on the key, so that it cannot
 // overtake them.
 inline constexpr uint16_t kBehindOthers = 4096;
-// Marks a procedure that consists of reads and mergeable writes of the operation's key, so that it
-// needs no leader. It shares a bit with kIfAbsent, which does not apply to procedures.
+// Marks a command or procedure that consists of reads and mergeable writes of the operation's key,
+// so that it needs no leader. It shares a bit with kIfAbsent, which applies to neither.
 inline constexpr uint16_t kMergeable = 1;
-// Marks such a procedure whose first command adds data, so that it needs none of the key's existing
+// Marks such an operation if it begins by adding data, so that it needs none of the key's existing
 // data. It shares a bit with kIfPresent.
 inline constexpr uint16_t kAddsFirst = 2;
-// Marks a pop that has ElementRequest::priority_keys. It shares a bit with kReturnOld.
+// Marks a pop that has types::Command::priority_keys. It shares a bit with kReturnOld.
 inline constexpr uint16_t kHasPriorityKeys = 4;
 // Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
 inline constexpr uint16_t kWholePartition = 2;
@@ -168,10 +176,8 @@ inline constexpr uint16_t kWantEffects = 32768;
 /// The bits of Outcome::effects. They report side effects that keyspace events need but the reply
 /// does not show.
 namespace effect {
-inline constexpr uint8_t kCreated = 1;  // The write created the key.
-inline constexpr uint8_t kRemoved = 2;  // The write removed the key.
-/// XADD trimmed the stream, or a group read or claim created a consumer.
-inline constexpr uint8_t kSecondaryChange = 4;
+inline constexpr uint8_t kCreated = 1;    // The write created the key.
+inline constexpr uint8_t kRemoved = 2;    // The write removed the key.
 inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
 /// How far the bits above are shifted left in the flags of an encoded Outcome.
 inline constexpr unsigned kShift = 4;
@@ -237,7 +243,7 @@ struct Operation {
   /// `integer`.
   uint64_t blocked_since() const {
     const bool may_take =
-        modification == Modification::kElements || modification == Modification::kProcedure;
+        modification == Modification::kCommand || modification == Modification::kProcedure;
     return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
   }
   void set_blocked_since(uint64_t blocked_since) {
@@ -317,13 +323,17 @@ struct Outcome {
   bool has_sloppy_quorum = false;
   bool has_value = false;  // False if the reply is nil and `value` is unused.
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
-  /// True if `integer` or `value` holds the result of a kWantAnswer query.
+  /// True if `value` holds the reply to a read with kWantAnswer.
   bool is_answered = false;
   /// True if a DPUT or DDEL has its quorum, but its group's leader may not have it yet.
   bool needs_confirmation = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
-  int64_t integer = 0;  // The numeric result of a command such as DEL, INCR, APPEND or WAIT.
-  Dot dot;              // The id of the version that was written, or zero if nothing was written.
+  /// With kWantEffects, the keyspace events that a types::Command has reported, one bit for each.
+  uint64_t events = 0;
+  /// The numeric result of a command such as DEL, INCR, APPEND or WAIT. After a types::Command, it
+  /// is the memory in bytes that the write takes besides its arguments.
+  int64_t integer = 0;
+  Dot dot;  // The id of the version that was written, or zero if nothing was written.
   /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
   Value value;
   uint64_t epoch = 0;

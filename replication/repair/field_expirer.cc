@@ -7,8 +7,8 @@
 
 #include "replication/atomic/commit/participant.h"
 #include "replication/causal/field_ttl.h"
-#include "replication/types/element_request.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/items.h"
 
 namespace kindred::repair {
 
@@ -143,12 +143,10 @@ void FieldExpirer::on_fetched(uint64_t key_hash, const replica::CaughtUp& result
 void FieldExpirer::submit(const Attempt& attempt, Now now) {
   Operation removal;
   removal.kind = OpKind::kModify;
-  removal.modification = Modification::kElements;
+  removal.modification = Modification::kRemoveExpiredFields;
   removal.key = core_.topology.with_partition(attempt.key.ref());
-  removal.value = Value::taken(
-      types::encode_request({.what = types::ElementRequest::What::kRemoveExpiredFields,
-                             .integer = static_cast<int64_t>(attempt.until_ms),
-                             .cursor = attempt.may_remove ? 0 : types::field_flag::kOnlyRetire}));
+  removal.expire_at_ms = attempt.until_ms;
+  removal.flags = attempt.may_remove ? uint16_t{0} : op_flag::kOnlyRetire;
   atomic::Forwarder::Submission submission;
   submission.group = core_.topology.log_group(removal.key.partition);
   submission.message.operation = std::make_shared<const OwnedOperation>(removal);

@@ -5,7 +5,6 @@
 
 #include "replication/base/assert.h"
 #include "replication/pages/varints.h"
-#include "replication/types/outcomes.h"
 #include "replication/types/type_table.h"
 
 namespace kindred::types {
@@ -50,42 +49,23 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
     case Modification::kExpire:
     case Modification::kPersist:
       return LeaderlessMode::kUses;
+    case Modification::kCommand:
     case Modification::kEvict:
     case Modification::kProcedure:
       return !operation.has_flag(op_flag::kMergeable)  ? LeaderlessMode::kRefused
              : operation.has_flag(op_flag::kAddsFirst) ? LeaderlessMode::kAdds
                                                        : LeaderlessMode::kUses;
-    default: {
-      const auto write = element_write_of(operation);
-      return write ? data_type(write->type).leaderless_mode(*write) : LeaderlessMode::kRefused;
-    }
-  }
-}
-
-Outcome DataType::read(const ElementRequest&, const State&, uint64_t, const MutationLimits&) const {
-  return malformed_request();
-}
-
-Outcome DataType::write(const ElementRequest&, State*, uint64_t, const MutationLimits&) const {
-  return malformed_request();
-}
-
-LeaderlessMode DataType::leaderless_mode(const ElementWriteHead& request) const {
-  switch (request.what) {
-    case ElementRequest::What::kPut:
-    case ElementRequest::What::kPutVersion:
-      return LeaderlessMode::kAdds;
-    case ElementRequest::What::kRemove:
-    case ElementRequest::What::kRemoveVersion:
-      return LeaderlessMode::kUses;
     default:
       return LeaderlessMode::kRefused;
   }
 }
 
-std::string_view DataType::event_name(const ElementRequest& request) const {
-  const auto found = std::ranges::find(traits_.event_names, request.what, &EventName::first);
-  return found == traits_.event_names.end() ? std::string_view() : found->second;
+std::vector<Element> DataType::ordered_elements(const State& state, uint64_t now_ms) const {
+  std::vector<Element> all = elements(state, now_ms);
+  if (!std::ranges::is_sorted(all, {}, &Element::position)) {
+    std::ranges::stable_sort(all, {}, &Element::position);
+  }
+  return all;
 }
 
 std::string DataType::name_key(std::string_view name) const {

@@ -8,31 +8,25 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/function_ref.h"
 #include "replication/causal/state.h"
 #include "replication/keyspace/event_class.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 
 namespace kindred::types {
 
 class Collection;
-class CollectionSubset;
 
 /// The maximum number of elements in a collection. It is limited because an entire collection must
 /// sometimes be sent to another node.
 inline constexpr size_t kElementsMax = size_t{1} << 24;
 
-/// A kind of write and the keyspace event that it emits.
-using EventName = std::pair<ElementRequest::What, std::string_view>;
-
 /// The fixed properties of a data type.
 struct TypeTraits {
   uint8_t tag = kTypeString;  // The value of Sibling::type.
   std::string_view name;      // The name that TYPE returns and SCAN's TYPE option accepts.
-  uint32_t events = event_class::kGeneric;  // The type's class in notify-keyspace-events.
-  std::span<const EventName> event_names = {};
   /// Whether a name identifies each element. This is false for lists, which may have duplicates.
   bool has_names = true;
   /// Whether each element has a value besides its name, as a hash field does.
@@ -63,8 +57,7 @@ enum class LeaderlessMode : uint8_t {
 
 /// The interface through which generic code handles a key of any type. Each type has one stateless
 /// instance, which data_type() finds by its tag and any thread may use. The defaults here describe
-/// an opaque value without commands. New types derive from CollectionType instead, which implements
-/// the common commands. See docs/design/types.md.
+/// an opaque value. New types derive from CollectionType instead. See docs/design/types.md.
 class DataType {
  public:
   constexpr explicit DataType(const TypeTraits& traits) : traits_(traits) {}
@@ -92,23 +85,12 @@ class DataType {
   /// Returns the string that GET shows. It is called only if `appears_as_string` is set.
   virtual Value as_string(const State&, uint64_t /*now_ms*/) const { return {}; }
 
-  // Commands. Requests may come from a peer, so implementations must validate their arguments.
+  /// Returns elements() in the order in which Redis returns a small collection. The default is the
+  /// order of insertion.
+  virtual std::vector<Element> ordered_elements(const State& state, uint64_t now_ms) const;
 
-  /// Returns whether this kind of request may name the type. decode_request() rejects the others.
-  virtual bool accepts(ElementRequest::What) const { return false; }
-  /// Executes a read request on a key that is missing or has this type.
-  [[nodiscard]] virtual Outcome read(const ElementRequest& request, const State& state,
-                                     uint64_t now_ms, const MutationLimits& limits) const;
-  /// Executes a write request on a key that is missing or has this type (kReplace: any type). It
-  /// must set Outcome::applied if it changes `state`, and change nothing if it fails. The caller
-  /// assigns dots (unique write ids) to the new elements.
-  [[nodiscard]] virtual Outcome write(const ElementRequest& request, State* state, uint64_t now_ms,
-                                      const MutationLimits& limits) const;
-  virtual LeaderlessMode leaderless_mode(const ElementWriteHead& request) const;
-  /// Adjusts a write that is about to run on a state that was read from less than a quorum.
-  virtual void adapt_to_partial_read(ElementRequest*) const {}
-  /// Returns the keyspace event of a write, or an empty string if the request does not imply one.
-  virtual std::string_view event_name(const ElementRequest& request) const;
+  // Compatibility with Redis.
+
   /// Returns the OBJECT ENCODING that Redis 7.4 would report with its default settings.
   virtual std::string_view object_encoding(const State&, uint64_t /*now_ms*/) const {
     return traits_.encoding;
@@ -120,14 +102,11 @@ class DataType {
 
   // Large collections (docs/design/large-collections.md).
 
-  /// Answers a read directly from the indexes, or returns nullopt to use select() and read().
-  virtual std::optional<Outcome> read_indexed(const ElementRequest&, const Collection&,
-                                              uint64_t /*now_ms*/) const {
-    return std::nullopt;
+  /// Visits all elements in order, straight from the indexes. Returns false without visiting any if
+  /// that needs the full state.
+  virtual bool visit_indexed(const Collection&, FunctionRef<void(const Element&)>) const {
+    return false;
   }
-  /// Selects the elements that read() or write() needs for a request. Returns false to pass them
-  /// the entire collection, which is always correct but takes O(N).
-  virtual bool select(const ElementRequest&, CollectionSubset*) const { return false; }
   /// Returns the sort key of an element in Collection::primary(). All versions of an element have
   /// the same key, and different elements rarely do. Keys are stored, so they must never change.
   virtual std::string primary_key(const Sibling& element) const {
@@ -153,7 +132,7 @@ class DataType {
 };
 
 /// Returns the type with this tag. A tag that this release does not know yields a type named
-/// "unknown", which accepts no requests.
+/// "unknown".
 [[nodiscard]] const DataType& data_type(uint8_t tag);
 
 /// Returns whether and how an operation of any kind can do without the partition's leader.

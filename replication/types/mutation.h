@@ -59,7 +59,8 @@ struct MutationLimits {
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
   OmittedElements omitted = {};
   OtherSites other_sites = OtherSites::kNone;
-  bool is_hint = false;  // True if the state consists only of a fallback node's hints.
+  bool is_partial = false;  // True if the state was read from less than a quorum.
+  bool is_hint = false;     // True if the state consists only of a fallback node's hints.
 };
 
 /// Returns whether the operation replies with the current value or computes the new one from it.

@@ -3,7 +3,8 @@
 #include "replication/types/packing.h"
 
 // An encoded outcome is a byte of flags, a byte that lists the sections present, and those sections
-// in the order of their bits. A section whose fields have their default values is omitted.
+// in the order of their bits. A section whose fields have their default values is omitted. The
+// events, if any, come last.
 namespace kindred::types {
 
 namespace {
@@ -127,6 +128,9 @@ std::string encode_outcome(const Outcome& outcome) {
     sections |= outcome_section::kValue;
     put_bytes(&out, outcome.value.bytes());
   }
+  if (outcome.events != 0) {
+    put(&out, outcome.events);
+  }
   out[1] = static_cast<char>(sections);
   return out;
 }
@@ -168,6 +172,10 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
   }
   if (has(outcome_section::kValue)) {
     outcome->value = Value::copied(decoder.take_bytes());
+  }
+  if (!decoder.at_end()) {
+    decoder.read(&outcome->events);
+    decoder.expect(outcome->events != 0);
   }
   return decoder.ok() && decoder.at_end();
 }

@@ -11,12 +11,6 @@ namespace kindred::types {
 
 // Helpers with which the data types build their results.
 
-/// Returns the error for a request that no command handler builds, such as one with too few
-/// arguments. Only a faulty peer sends such requests.
-[[nodiscard]] inline Outcome malformed_request() {
-  return failure(OutcomeCode::kStorageFailed);
-}
-
 [[nodiscard]] inline Outcome count_outcome(size_t count) {
   Outcome outcome;
   outcome.integer = static_cast<int64_t>(count);
@@ -27,23 +21,6 @@ namespace kindred::types {
 [[nodiscard]] inline Outcome write_outcome(size_t count, bool applied = true) {
   Outcome outcome = count_outcome(count);
   outcome.applied = applied;
-  return outcome;
-}
-
-[[nodiscard]] inline Outcome value_outcome(Value value) {
-  Outcome outcome;
-  outcome.has_value = true;
-  outcome.value = std::move(value);
-  return outcome;
-}
-[[nodiscard]] inline Outcome value_outcome(std::string_view bytes) {
-  return value_outcome(Value::copied(bytes));
-}
-
-/// Returns the answer to StringQuery::What::kSize.
-[[nodiscard]] inline Outcome size_outcome(size_t elements, uint64_t bytes) {
-  Outcome outcome = value_outcome(std::to_string(bytes));
-  outcome.integer = static_cast<int64_t>(elements);
   return outcome;
 }
 

@@ -15,8 +15,6 @@ std::span<const CommandSpec> dump_commands();
 std::span<const CommandSpec> exec_commands();
 std::span<const CommandSpec> functions_commands();
 std::span<const CommandSpec> geo_commands();
-std::span<const CommandSpec> geo_search_commands();
-std::span<const CommandSpec> hash_ttls_commands();
 std::span<const CommandSpec> hashes_commands();
 std::span<const CommandSpec> hyperloglogs_commands();
 std::span<const CommandSpec> introspection_commands();
@@ -24,7 +22,6 @@ std::span<const CommandSpec> keys_commands();
 std::span<const CommandSpec> keyspaces_commands();
 std::span<const CommandSpec> latency_commands();
 std::span<const CommandSpec> lcs_commands();
-std::span<const CommandSpec> list_pops_commands();
 std::span<const CommandSpec> lists_commands();
 std::span<const CommandSpec> memory_commands();
 std::span<const CommandSpec> monitor_commands();
@@ -36,12 +33,9 @@ std::span<const CommandSpec> scan_commands();
 std::span<const CommandSpec> scripts_commands();
 std::span<const CommandSpec> sentinel_commands();
 std::span<const CommandSpec> server_commands();
-std::span<const CommandSpec> set_algebra_commands();
 std::span<const CommandSpec> sets_commands();
 std::span<const CommandSpec> slowlog_commands();
 std::span<const CommandSpec> sort_commands();
-std::span<const CommandSpec> sorted_algebra_commands();
-std::span<const CommandSpec> sorted_pops_commands();
 std::span<const CommandSpec> sorted_sets_commands();
 std::span<const CommandSpec> stream_groups_commands();
 std::span<const CommandSpec> stream_info_commands();
@@ -66,8 +60,6 @@ std::span<const CommandFamily> command_families() {
       {"transactions", exec_commands()},
       {"scripting", functions_commands()},
       {"geo", geo_commands()},
-      {"geo", geo_search_commands()},
-      {"hash", hash_ttls_commands()},
       {"hash", hashes_commands()},
       {"hyperloglog", hyperloglogs_commands()},
       {"server", introspection_commands()},
@@ -75,7 +67,6 @@ std::span<const CommandFamily> command_families() {
       {"keyspace", keyspaces_commands()},
       {"server", latency_commands()},
       {"string", lcs_commands()},
-      {"list", list_pops_commands()},
       {"list", lists_commands()},
       {"server", memory_commands()},
       {"server", monitor_commands()},
@@ -87,12 +78,9 @@ std::span<const CommandFamily> command_families() {
       {"scripting", scripts_commands()},
       {"sentinel", sentinel_commands()},
       {"server", server_commands()},
-      {"set", set_algebra_commands()},
       {"set", sets_commands()},
       {"server", slowlog_commands()},
       {"generic", sort_commands()},
-      {"sorted-set", sorted_algebra_commands()},
-      {"sorted-set", sorted_pops_commands()},
       {"sorted-set", sorted_sets_commands()},
       {"stream", stream_groups_commands()},
       {"stream", stream_info_commands()},

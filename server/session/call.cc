@@ -38,7 +38,7 @@ KeyRef Call::key(size_t index) {
   if (first_key_ != nullptr && index == known) {
     return *first_key_;
   }
-  return session_.key(args_[index]);
+  return session_.key(arg(index));
 }
 
 resp::ReplyWriter& Call::reply() {

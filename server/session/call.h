@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "replication/types/string/string_change.h"
+#include "server/session/arguments.h"
 #include "server/session/hub.h"
 #include "server/session/request_memory.h"
 #include "server/session/session.h"
@@ -15,17 +16,18 @@
 namespace kindred::session {
 
 /// The context in which a command's code runs. It gives access to the arguments, the session and
-/// the reply. A Call lives on the stack for the duration of one callback.
+/// the reply. A Call lives on the stack for the duration of one callback, and has no arguments
+/// in completion callbacks.
 ///
 /// A command handler does one of three things: it replies at once, it submits one operation
 /// together with a function that writes the reply (a renderer), or it starts a Task. If
 /// stall_until_first() returns true, the handler must return without side effects, because it is
 /// called again later.
-class Call {
+class Call final : public Arguments {
  public:
   Call(Session& session, uint32_t sequence, std::span<const std::string_view> args,
        const KeyRef* first_key)
-      : session_(session), sequence_(sequence), args_(args), first_key_(first_key) {}
+      : Arguments(args), session_(session), sequence_(sequence), first_key_(first_key) {}
   ~Call();
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
@@ -34,7 +36,7 @@ class Call {
   SessionHub& hub() { return session_.hub_; }
   NodeService& service() { return session_.hub_.service(); }
   ReplySlot& slot() { return session_.slots().at(sequence_); }
-  const commands::CommandSpec& spec() { return *slot().spec; }
+  const commands::CommandSpec& spec() override { return *slot().spec; }
   /// Returns the cluster time in Unix milliseconds. The time stands still while a script,
   /// transaction or multi-key command runs atomically, so that no key expires halfway through.
   uint64_t now_ms() {
@@ -42,10 +44,6 @@ class Call {
                                                  : service().cluster_now_ms();
   }
 
-  /// Returns the command name followed by its arguments. The span is empty in completion callbacks.
-  std::span<const std::string_view> args() const { return args_; }
-  std::string_view arg(size_t index) const { return args_[index]; }
-  size_t arg_count() const { return args_.size(); }
   /// Returns the id of the database that the session has selected.
   DatabaseId database_id() { return hub().gateway().layout().id_of(session_.database()); }
   /// Returns the key named by argument `index`.
@@ -53,8 +51,9 @@ class Call {
 
   /// Returns the writer for the reply. The reply is finished when this Call is destroyed.
   resp::ReplyWriter& reply();
-  /// Writes an error reply. `text` starts with the error prefix, without the leading '-'.
-  void error(std::string_view text);
+  void error(std::string_view text) override;
+  /// Leaves it to the destructor of `other`, a Call of the same command, to finish the reply.
+  void pass_reply_to(Call& other) { other.open_ |= std::exchange(open_, false); }
   /// Completes the command without sending a reply, as for CLIENT REPLY OFF and SHUTDOWN.
   void no_reply();
   /// If the outcome is a failure, writes the matching error reply and returns true.
@@ -141,7 +140,6 @@ class Call {
 
   Session& session_;
   uint32_t sequence_;
-  std::span<const std::string_view> args_;
   const KeyRef* first_key_;
   bool open_ = false;
   bool stalled_ = false;

@@ -30,14 +30,14 @@ bool adds_unconditionally(std::span<const std::string_view> args) {
   return !has_any_option(args.subspan(first, 1), {"nx", "xx", "gt", "lt", "incr"});
 }
 
-/// Returns whether an HSETEX has no option that makes the write depend on the current contents.
-/// Options can precede or follow the FIELDS clause.
-bool sets_fields_unconditionally(std::span<const std::string_view> args) {
+/// Returns whether an HSETEX has none of these options, which can precede or follow its fields.
+bool sets_fields_without(std::span<const std::string_view> args,
+                         std::initializer_list<std::string_view> options) {
   for (size_t i = 2; i < args.size(); ++i) {
     if (resp::equals_ignoring_case(args[i], "fields") && i + 1 < args.size()) {
       const auto pairs = static_cast<size_t>(resp::parse_int64(args[++i]).value_or(0));
       i += 2 * std::min(pairs, args.size());
-    } else if (has_any_option(args.subspan(i, 1), {"nx", "xx", "fnx", "fxx", "keepttl"})) {
+    } else if (has_any_option(args.subspan(i, 1), options)) {
       return false;
     }
   }
@@ -94,7 +94,7 @@ bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::
     case commands::CommandId::kGeoadd:
       return adds_unconditionally(args);
     case commands::CommandId::kHsetex:
-      return sets_fields_unconditionally(args);
+      return sets_fields_without(args, {"nx", "xx", "fnx", "fxx"});
     case commands::CommandId::kSetex:
     case commands::CommandId::kPsetex:
     case commands::CommandId::kMset:
@@ -124,6 +124,12 @@ bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::
     default:
       return is_on_versions(spec) && spec.has(commands::CommandFlag::kWrite);
   }
+}
+
+bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+  return spec.has(commands::CommandFlag::kDenyoom) && !spec.name.starts_with("hexpire") &&
+         !spec.name.starts_with("hpexpire") &&
+         (spec.id != commands::CommandId::kHsetex || sets_fields_without(args, {"keepttl"}));
 }
 
 bool is_on_keys(const commands::CommandSpec& spec) {

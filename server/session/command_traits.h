@@ -27,9 +27,11 @@ bool is_pure_read(const commands::CommandSpec& spec, std::span<const std::string
 /// Returns whether the command may block with these arguments, such as BLPOP or XREAD with BLOCK.
 bool may_block(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 /// Returns whether the command is a write that replicas can merge later, such as SET or SADD. Such
-/// a write may run while a majority of the replicas is unreachable. Keep this consistent with
-/// types::leaderless_mode().
+/// a write may run while a majority of the replicas is unreachable.
 bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args);
+
+/// Returns whether a mergeable write adds data regardless of the key's current contents.
+bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 
 /// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.
 bool is_on_keys(const commands::CommandSpec& spec);

@@ -7,6 +7,7 @@
 #include "protocol/rdb/payload.h"
 #include "protocol/resp/number.h"
 #include "replication/causal/field_ttl.h"
+#include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
@@ -98,10 +99,8 @@ Command collection_command(std::string_view name, const Sibling& shown, State st
                            const RecreateOptions& options) {
   const types::DataType& type = types::data_type(shown.type);
   std::vector<Command> steps = take_field_siblings(type, &state, options.now_ms);
-  const types::ElementRequest all = types::contents_request(shown.type);
-  // A HyperLogLog appears as a string.
-  const Value contents =
-      shown.type == kTypeString ? shown.value : type.read(all, state, options.now_ms, {}).value;
+  types::Key key(state, options.now_ms);
+  const Value contents = types::contents_of(key);
   return payload_command(name, rdb::encode_payload(shown.type, contents.bytes()),
                          shown.expire_at_ms, std::move(steps), options);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/common/key_call.h"
 #include "server/config/cluster_directives.h"
 #include "server/config/resources.h"
 
@@ -96,6 +97,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.durability = effective_durability(config.durability, engine);
   shard.engine_can_sync = engine.can_sync;
   shard.request_timeout_ms = config.request_timeout_ms;
+  shard.interpreter = commands::interpret;
   shard.siblings_max = config.max_siblings;
   shard.value_bytes_max = config.proto_max_bulk_len_bytes;
   const config::MemoryPlan memory = config::memory_plan(config);

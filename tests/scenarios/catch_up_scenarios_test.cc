@@ -5,15 +5,15 @@
 #include <vector>
 
 #include "protocol/peer/message_bytes.h"
-#include "replication/types/element_request.h"
 #include "replication/types/execution/fingerprint.h"
+#include "tests/calls/typed_call.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred::catch_up_test {
 
 namespace {
 
-using What = types::ElementRequest::What;
+using What = calls::What;
 
 constexpr int64_t kMembers = 5000;
 constexpr size_t kMemberBytes = 100;
@@ -30,7 +30,7 @@ class CatchUp : public testing::Test {
     core::ShardConfig config;
     config.loop_work_max = 1'000'000;  // Only tests that make pages cold get deferred updates.
     for (NodeId node = 1; node <= 4; ++node) {
-      shard(node).set_config(config);
+      world_.peer(node).configure(config);
     }
     world_.settle();
     EXPECT_EQ(run(1, on_members(What::kPut, 0, kMembers)), kMembers);
@@ -43,13 +43,8 @@ class CatchUp : public testing::Test {
     for (int64_t i = 0; i < count && what != What::kCount; ++i) {
       names.push_back(member(first + i));
     }
-    const types::ElementRequest request{
-        .what = what, .type = type, .arguments = {names.begin(), names.end()}};
-    Operation operation = modify(request.writes() ? Modification::kElements : Modification::kNone);
-    operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
-    operation.flags = request.writes() ? 0 : op_flag::kWantAnswer;
-    operation.value = Value::copied(types::encode_request(request));
-    return operation;
+    return calls::operation_for(
+        key_, {.what = what, .type = type, .arguments = {names.begin(), names.end()}});
   }
   Operation modify(Modification modification) {
     Operation operation;
@@ -224,7 +219,7 @@ TEST_F(CatchUp, IsolatedReplicaHintsOnlyTheChanges) {
   core::ShardConfig sloppy;
   sloppy.quorum.sloppy = SloppyQuorum::kYes;
   for (NodeId node = 1; node <= 4; ++node) {
-    shard(node).set_config(sloppy);
+    world_.peer(node).configure(sloppy);
   }
   set_reachable(2, false);
   set_reachable(3, false);
@@ -597,7 +592,7 @@ TEST_F(DamagedPages, NodeThatRestartsOftenStillScrubsEverything) {
   damage(3, 100);
   for (uint32_t life = 0; life < exchange_test::kPartitions; ++life) {
     world_.restart(3);
-    shard(3).set_config(config);
+    world_.peer(3).configure(config);
     world_.pass_ms(100);
     world_.now.cluster_ms += 1100;  // This is time for one replica.
     world_.pass_ms(700);

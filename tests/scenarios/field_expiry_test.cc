@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 #include "tests/scenarios/leader_cluster.h"
 
 namespace kindred::leader_test {
@@ -10,7 +10,7 @@ namespace {
 
 class FieldExpiry : public LeaderCluster {
  protected:
-  using What = types::ElementRequest::What;
+  using What = calls::What;
   static constexpr uint64_t kTtlMs = 5000;
 
   FieldExpiry() { subscribe(); }
@@ -22,22 +22,20 @@ class FieldExpiry : public LeaderCluster {
   }
   void add_expiring(int fields) {
     std::deque<std::string> names;
-    types::ElementRequest request{.what = What::kSetFields,
-                                  .integer = static_cast<int64_t>(world_.now.cluster_ms + kTtlMs)};
+    calls::TypedCall request{.what = What::kSetFields,
+                             .integer = static_cast<int64_t>(world_.now.cluster_ms + kTtlMs)};
     for (int number = 0; number < fields; ++number) {
       request.arguments.insert(request.arguments.end(), 2,
                                names.emplace_back(std::to_string(number)));
     }
-    run(1, modify(Modification::kElements, types::encode_request(request)));
+    run(1, typed(request));
     pass_ms(100);
   }
   /// Removes the TTL of the first field on node 3 alone, which is then down.
   void persist_in_isolation() {
     take_down(3);
-    Operation persist = modify(
-        Modification::kElements,
-        types::encode_request(
-            {.what = What::kExpireFields, .integer = types::kNoFieldTtl, .arguments = {"0"}}));
+    Operation persist =
+        typed({.what = What::kExpireFields, .integer = types::kNoFieldTtl, .arguments = {"0"}});
     persist.quorum.r = persist.quorum.w = 1;
     ASSERT_TRUE(run(3, persist).applied);
   }

@@ -311,7 +311,7 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
   for (auto& one : world.peers) {
     ShardConfig config;
     config.tombstone_grace_ms = 50;
-    one->shard().set_config(config);
+    one->configure(config);
   }
   reaping_test::reap(world);
   EXPECT_TRUE(holders(world, key).empty());

@@ -340,14 +340,12 @@ TEST_F(PlainRequests, ReadReportsTheTimeAtWhichItFoundTheKey) {
 }
 
 TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
-  using What = types::ElementRequest::What;
-  const auto change = [this](size_t key, const types::ElementRequest& request) {
-    Operation operation = modify(Modification::kElements, types::encode_request(request), key);
-    operation.flags = request.priority_keys.empty() ? 0 : op_flag::kHasPriorityKeys;
-    return run(2, operation);
+  using What = calls::What;
+  const auto change = [this](size_t key, const calls::TypedCall& request) {
+    return run(2, typed(request, key));
   };
-  const types::ElementRequest pop{.what = What::kPop, .type = kTypeList, .integer = 1};
-  types::ElementRequest pop_second = pop;
+  const calls::TypedCall pop{.what = What::kPop, .type = kTypeList, .integer = 1};
+  calls::TypedCall pop_second = pop;
   pop_second.priority_keys = {get().key};
   for (const size_t key : {size_t{0}, kOther}) {
     change(key, {.what = What::kPush, .type = kTypeList, .arguments = {"job"}});

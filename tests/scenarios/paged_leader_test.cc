@@ -9,7 +9,7 @@ namespace {
 
 class ColdKeys : public TransactionCluster {
  protected:
-  using What = types::ElementRequest::What;
+  using What = calls::What;
   static constexpr int kFields = 300;
 
   ColdKeys() {
@@ -24,19 +24,15 @@ class ColdKeys : public TransactionCluster {
 
   Operation put_fields(int first, int count, size_t key = 0) const {
     std::deque<std::string> names;
-    types::ElementRequest request{.what = What::kPut};
+    calls::TypedCall request{.what = What::kPut};
     for (int number = first; number < first + count; ++number) {
       request.arguments.push_back(names.emplace_back(std::to_string(number)));
       request.arguments.push_back("old");
     }
-    return modify(Modification::kElements, types::encode_request(request), key);
+    return typed(request, key);
   }
   Operation find_field(std::string_view name, size_t key = 0) const {
-    Operation operation = get(key);
-    operation.flags = op_flag::kWantAnswer;
-    operation.value =
-        Value::taken(types::encode_request({.what = What::kFind, .arguments = {name}}));
-    return operation;
+    return typed({.what = What::kFind, .arguments = {name}}, key);
   }
   static bool shows(const Outcome& found, std::string_view value) {
     return found.code == OutcomeCode::kOk && found.value.bytes().ends_with(value);

@@ -15,7 +15,7 @@ class CacheReaping : public testing::Test {
     config.cache = {.maxmemory = 1 << 30, .policy = EvictionPolicy::kAllkeysLru};
     config.background_bytes_per_s = 1;
     for (auto& one : world_.peers) {
-      one->shard().set_config(config);
+      one->configure(config);
     }
   }
 

@@ -86,7 +86,7 @@ TEST(ReapProgress, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   World world(35, 3);
   core::ShardConfig unsynced;
   unsynced.durability = Durability::kMemory;
-  world.peer(3).shard().set_config(unsynced);
+  world.peer(3).configure(unsynced);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);

@@ -44,7 +44,7 @@ void configure(World& world, uint64_t grace_ms, bool sloppy, uint8_t write = 2) 
     config.tombstone_grace_ms = grace_ms;
     config.quorum.sloppy = sloppy ? SloppyQuorum::kYes : SloppyQuorum::kNo;
     config.quorum.write = write;
-    one->shard().set_config(config);
+    one->configure(config);
   }
 }
 Operation set_of(const KeyRef& key, std::string_view value) {
@@ -281,7 +281,7 @@ void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_b
   for (auto& one : world.peers) {
     core::ShardConfig config;
     config.hint_bytes_max = hint_bytes_max;
-    one->shard().set_config(config);
+    one->configure(config);
   }
   world.now.cluster_ms += 1000;  // The write must be later than the round.
   world.peer(2).shard().submit(1, set_of(fresh, "acknowledged"), world.now);

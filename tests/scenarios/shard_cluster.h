@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/types/element_request.h"
+#include "tests/calls/typed_call.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred::leader_test {
@@ -81,11 +81,11 @@ class ShardCluster : public testing::Test {
     operation.integer = 1;
     return operation;
   }
+  Operation typed(const calls::TypedCall& call, size_t key = 0) const {
+    return calls::operation_for(keys_[key], call);
+  }
   Operation set_field(std::string_view name, std::string_view value, size_t key = 0) const {
-    return modify(Modification::kElements,
-                  types::encode_request(
-                      {.what = types::ElementRequest::What::kPut, .arguments = {name, value}}),
-                  key);
+    return typed({.what = calls::What::kPut, .arguments = {name, value}}, key);
   }
   Operation procedure(std::vector<Operation> operations, size_t home_key = 0) {
     procedures_.push_back(std::move(operations));
@@ -155,7 +155,7 @@ class ShardCluster : public testing::Test {
 
   void configure(const core::ShardConfig& config) {
     for (NodeId node = 1; node <= node_count(); ++node) {
-      shard(node).set_config(config);
+      world_.peer(node).configure(config);
     }
   }
   /// Installs the configuration on all nodes with a new epoch for every partition.

@@ -39,7 +39,7 @@ uint64_t work_bytes(const Operation& operation, const types::StagedKey& key) {
     return kElementWeight * operation.value.size() +
            (has_elements(key.head()) ? key.value_bytes() : 0);
   }
-  const uint64_t weight = operation.modification == Modification::kElements ? kElementWeight : 1;
+  const uint64_t weight = operation.modification == Modification::kCommand ? kElementWeight : 1;
   return weight * operation.value.size() +
          (key.is_large() ? 0 : std::max(key.value_bytes(), padded_length(operation)));
 }
@@ -55,8 +55,7 @@ bool is_large_operation(const core::ShardCore& core, const Operation& operation,
 std::optional<Outcome> try_operation(TermState& term, const Operation& operation,
                                      const types::StagingContext& staging, types::StagedKey* key) {
   if (operation.kind == OpKind::kRead) {
-    term.context.splitter.note_read(operation.key, operation.flags, operation.value.bytes(),
-                                    key->head());
+    term.context.splitter.note_read(operation.key, operation.flags, key->head());
   }
   std::optional<Outcome> outcome;
   const auto work = [&] {
@@ -116,7 +115,7 @@ BackgroundOperation::BackgroundOperation(TermState& term, const Operation& opera
     job->has_failed = !ok;
     context.wake(group);
   };
-  if (key.is_large() || operation.modification == Modification::kElements ||
+  if (key.is_large() || operation.modification == Modification::kCommand ||
       !is_large_operation(term.core, operation, key)) {
     term.core.page_work.run_later(job_->name.ref(), key.shared_collection(), work, then);
     return;

@@ -7,7 +7,7 @@
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 #include "replication/ports/log_fields.h"
-#include "replication/types/hash/field_commands.h"
+#include "replication/types/hash/hash.h"
 #include "replication/types/outcome_bytes.h"
 
 namespace kindred::atomic {
@@ -26,7 +26,7 @@ size_t reply_bytes_of(const Outcome& outcome) {
 /// Returns false for small writes to a collection, which cannot exceed the size limits.
 bool may_be_oversized(const Operation& operation) {
   return operation.value.size() >= kLargeValueBytes ||
-         operation.modification != Modification::kElements;
+         operation.modification != Modification::kCommand;
 }
 
 /// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
@@ -47,7 +47,8 @@ bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, S
 /// Copying its result would supersede what the same writer has since written at the new location.
 bool expires_fields_of_closed_key(const Operation& operation,
                                   const membership::ClusterConfig& cluster) {
-  return cluster.key_migration.is_under_way() && types::removes_expired_fields(operation) &&
+  return cluster.key_migration.is_under_way() &&
+         operation.modification == Modification::kRemoveExpiredFields &&
          keys_closed_for_migration(cluster)(operation.key);
 }
 
@@ -391,16 +392,16 @@ bool Executor::run_operation(Request& request, Now now) {
                                                       : order_plain_write(request, key, now);
 }
 
-/// Returns true if a pop must not run, because one of its ElementRequest::priority_keys may have
+/// Returns true if a pop must not run, because one of its Command::priority_keys may have
 /// elements. It then sets `outcome`, unless the request has to wait for one of those keys.
 bool Executor::has_priority_keys(const Operation& operation, Now now,
                                  std::optional<Outcome>* outcome) {
-  if (operation.modification != Modification::kElements ||
+  if (operation.modification != Modification::kCommand ||
       !operation.has_flag(op_flag::kHasPriorityKeys)) {
     return false;
   }
-  types::ElementRequest pop;
-  if (!types::decode_request(operation.value.bytes(), &pop)) {
+  types::Command pop;
+  if (!types::decode_command(operation.value.bytes(), &pop)) {
     return false;  // Executing it reports the error.
   }
   std::vector<WorkingKey*> keys;
@@ -429,7 +430,7 @@ bool Executor::has_priority_keys(const Operation& operation, Now now,
     const State summary = key->current.is_large() ? key->current.collection()->summary() : State();
     const Sibling* found =
         types::winner(key->current.is_large() ? summary : key->current.head(), now_ms);
-    if (found != nullptr && found->type == pop.type) {
+    if (found != nullptr && found->type == pop.popped_type) {
       outcome->emplace().is_answered = true;
       return true;
     }
@@ -524,7 +525,7 @@ void Executor::open_key(Request& request, WorkingKey& key, Now now) {
 bool Executor::finish_background(Request& request, Now now) {
   const Operation& operation = request.operation();
   if (!request.background->is_done()) {
-    if (operation.modification == Modification::kElements &&
+    if (operation.modification == Modification::kCommand &&
         operation.value.size() >= kLargeRecordBytes) {
       term_.core.large.note_progress(kVeryLargeProgressId);
     }

@@ -34,6 +34,7 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.limits = {core.config.value_bytes_max, core.config.siblings_max};
   staging.keyspace = core.topology.keyspace_of(key.key);
   staging.resolve = &resolve_;
+  staging.interpreter = core.config.interpreter;
   staging.paging = core.config.paging;
   staging.actor = working_set.actor(key);
   staging.merges = core.topology.merges_writes(staging.keyspace);

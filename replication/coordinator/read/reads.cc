@@ -43,11 +43,13 @@ void learn_p99(double* estimate_us, double sample_us) {
 }
 
 /// Computes the reply to a read of a paged collection. May throw pages::PageFault.
-Outcome paged_answer(const core::SharedCollection& paged, const Operation& read, uint64_t now_ms) {
+Outcome paged_answer(const core::SharedCollection& paged, const Operation& read, uint64_t now_ms,
+                     types::Interpreter interpreter) {
   const types::Resolve none;  // A collection has no conflicting strings to resolve.
   types::StagingContext staging;
   staging.time = now_ms;
   staging.resolve = &none;
+  staging.interpreter = interpreter;
   return types::StagedKey(paged).run(read, staging);
 }
 
@@ -63,7 +65,9 @@ void answer_paged_later(core::ShardCore& core, const KeyRef& key,
     pages::PageStatus status = pages::PageStatus::kOk;
   };
   const auto answer = std::make_shared<Answer>(Answer{KeyHolder(key)});
-  const auto work = [=] { answer->outcome = paged_answer(paged, read, now_ms); };
+  const auto work = [=, interpreter = core.config.interpreter] {
+    answer->outcome = paged_answer(paged, read, now_ms, interpreter);
+  };
   const auto done = [=](bool ok, Now now) { then(ok, std::move(answer->outcome), now); };
   if (paged->type() != kTypeChunk ||
       read.has_flag(op_flag::kWantAnswer | op_flag::kWithoutValues) ||
@@ -565,7 +569,7 @@ void Reads::answer(Op& op, Now now) {
   if (op.read.paged != nullptr) {
     return answer_from_paged(op, now);
   }
-  parts_.splitter.note_read(op.key.ref(), op.flags, op.operation.value.bytes(), op.read.merged);
+  parts_.splitter.note_read(op.key.ref(), op.flags, op.read.merged);
   parts_.requests.pipelines().leave(op);
   ReadState& read = op.read;
   const bool waits =
@@ -608,7 +612,8 @@ types::ReadQuery Reads::query_of(const Op& op) const {
           op.key.ref(),
           op.operation.value.bytes(),
           core_.topology.keyspace_of(op.key.ref().key),
-          op.read.time_ms};
+          op.read.time_ms,
+          core_.config.interpreter};
 }
 
 /// Returns false if building the reply would take too long for the event loop.
@@ -720,7 +725,7 @@ void Reads::answer_from_paged(Op& op, Now now) {
     read.value = op.operation.value;
   }
   if (Outcome outcome; read.value.size() < kLargeValueBytes && core_.page_work.try_now([&] {
-        outcome = paged_answer(paged, read, op.read.time_ms);
+        outcome = paged_answer(paged, read, op.read.time_ms, core_.config.interpreter);
       })) {
     return finish_paged(op, std::move(outcome), now);
   }

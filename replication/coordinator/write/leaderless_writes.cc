@@ -6,7 +6,7 @@
 
 #include "replication/coordinator/write/batch_executor.h"
 #include "replication/types/data_type.h"
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 
 namespace kindred::coordinator {
 

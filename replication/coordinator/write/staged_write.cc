@@ -81,6 +81,7 @@ StagedWrite::StagedWrite(core::ShardCore& core, const CoordinatedOp& op, core::L
                      .other_sites = other_sites_of(core.topology, op),
                      .is_hint = is_hint_};
   staging_.resolve = &resolve_;
+  staging_.interpreter = core.config.interpreter;
   staging_.paging = core.config.paging;
   staging_.actor = above.actor;
   staging_.stamp_above = above.stamp;

@@ -13,11 +13,11 @@ namespace {
 constexpr size_t kFewNames = 4;
 
 /// A lookup table for the field or member names that a request lists.
-class Names {
+class NameIndex {
  public:
   static constexpr size_t kNone = SIZE_MAX;
 
-  explicit Names(std::span<const std::string_view> names) {
+  explicit NameIndex(std::span<const std::string_view> names) {
     for (size_t i = 0; i < names.size(); ++i) {
       indexes_.emplace_back(names[i], i);
     }
@@ -82,9 +82,10 @@ Stamp insertion_stamp(const Element& element, const Sibling& stored) {
 }
 
 /// Removes all versions of the `count` names. Returns the position that each had, or nullopt if it
-/// did not exist, indexed as by Names::find().
-std::vector<std::optional<Stamp>> remove_versions(State* state, uint8_t type, const Names& names,
-                                                  size_t count, uint64_t now_ms) {
+/// did not exist, indexed as by NameIndex::find().
+std::vector<std::optional<Stamp>> remove_versions(State* state, uint8_t type,
+                                                  const NameIndex& names, size_t count,
+                                                  uint64_t now_ms) {
   const ExpiryTimes expiry(*state);
   const DataType& codec = data_type(type);
   std::vector<std::optional<Stamp>> positions(count);
@@ -94,7 +95,7 @@ std::vector<std::optional<Stamp>> remove_versions(State* state, uint8_t type, co
     }
     const Element element = codec.decode(sibling);
     const size_t index = names.find(element.name);
-    if (index == Names::kNone) {
+    if (index == NameIndex::kNone) {
       return false;
     }
     if (expiry.is_alive(sibling, now_ms)) {
@@ -200,14 +201,14 @@ std::optional<Element> Elements::find(std::string_view name) const {
 }
 
 std::vector<std::optional<Element>> Elements::find(std::span<const std::string_view> names) const {
-  const Names wanted(names);
+  const NameIndex wanted(names);
   std::vector<std::optional<Element>> found(names.size());
   const DataType& codec = data_type(type_);
   for (size_t i = state_.siblings.size(); i > 0; --i) {
     const Sibling& sibling = state_.siblings[i - 1];
     const Element element = codec.decode(sibling);
-    const size_t index = is_living(sibling) ? wanted.find(element.name) : Names::kNone;
-    if (index != Names::kNone && !found[index]) {
+    const size_t index = is_living(sibling) ? wanted.find(element.name) : NameIndex::kNone;
+    if (index != NameIndex::kNone && !found[index]) {
       found[index] = element;
     }
   }
@@ -243,7 +244,7 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
   if (maybe_repeated.empty()) [[likely]] {
     return elements;
   }
-  const Names indexes(maybe_repeated);  // The last occurrence of a name is its newest version.
+  const NameIndex indexes(maybe_repeated);  // The last occurrence of a name is its newest version.
   size_t index = 0;
   std::erase_if(elements, [&](const Element& element) {
     return !filter.is_unique(element.name) && indexes.find(element.name) != index++;
@@ -253,7 +254,7 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
 
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms) {
-  const auto positions = remove_versions(state, type, Names(names), names.size(), now_ms);
+  const auto positions = remove_versions(state, type, NameIndex(names), names.size(), now_ms);
   return static_cast<size_t>(
       std::ranges::count_if(positions, [](const auto& position) { return position.has_value(); }));
 }
@@ -265,7 +266,7 @@ size_t put_elements(State* state, uint8_t type, std::span<const Element> element
   for (const Element& element : elements) {
     names.push_back(element.name);
   }
-  const Names indexes(names);
+  const NameIndex indexes(names);
   const auto positions = remove_versions(state, type, indexes, names.size(), now_ms);
   std::vector<bool> is_written(names.size());
   size_t added = 0;

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 
-#include "replication/types/element_request.h"
-#include "replication/types/execution/read_answer.h"
+#include "replication/types/key.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/string/chunked_string.h"
 #include "replication/types/string/string_edit.h"
-#include "replication/types/string/string_read.h"
 
 namespace kindred::types {
 
@@ -41,8 +39,8 @@ uint64_t bytes_needed_by(const Operation& operation, const StagingContext& conte
       operation.modification == Modification::kIncrementByFloat) {
     return kLongerThanAnyNumber;
   }
-  if (const auto write = element_write_of(operation)) {
-    return write->type == kTypeHyperLogLog ? kChunkedBytesMax : 0;
+  if (context.edit != nullptr) {
+    return context.edit->type == kTypeHyperLogLog ? kChunkedBytesMax : 0;
   }
   const bool rewrites =
       is_ttl_change(operation) && !allows_chunks(context.keyspace, /*merges=*/false);
@@ -230,18 +228,8 @@ std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flag
   const std::optional<ChunkedString> string =
       chunks.is_fully_expired(now_ms) ? std::nullopt : ChunkedString::open(chunks);
   if (string) {
-    const bool is_partial = (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0;
+    const bool is_partial = (flags & op_flag::kWithoutValues) != 0;
     outcome.state.siblings.push_back(string->version(is_partial ? 0 : kChunkedBytesMax));
-  }
-  StringQuery decoded;
-  if (string && (flags & op_flag::kWantAnswer) != 0 && decode_string_query(query, &decoded)) {
-    const auto read = [&string](uint64_t offset, uint64_t count) {
-      return Value::taken(string->read(offset, count));
-    };
-    evaluate_string_query(decoded, StringSource{string->size(), read}, &outcome);
-    outcome.is_answered = true;
-  } else if ((flags & op_flag::kWantAnswer) != 0) {
-    answer_read(flags, query, now_ms, &outcome);
   }
   return outcome;
 }

@@ -22,8 +22,8 @@ namespace kindred::types {
                                                         const StagingContext& context,
                                                         StagedKey* key);
 
-/// Implements read_collection() for a collection of type kTypeChunk. The outcome's state holds an
-/// ordinary string.
+/// Answers a read without a command on a collection of type kTypeChunk. The outcome's state holds
+/// an ordinary string.
 [[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
                                                        std::string_view query, uint64_t now_ms);
 

@@ -1,111 +1,94 @@
 #include "replication/types/execution/read_answer.h"
 
-#include <optional>
 #include <utility>
 
-#include "replication/types/collections/elements.h"
-#include "replication/types/data_type.h"
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/execution/large_strings.h"
+#include "replication/types/key.h"
 #include "replication/types/outcomes.h"
-#include "replication/types/string/string_read.h"
 
 namespace kindred::types {
-
 namespace {
 
-/// Moves `answer` into `outcome`, but keeps the state and quorum information of the read.
-void take_answer(Outcome answer, Outcome* outcome) {
-  answer.state = std::move(outcome->state);
-  answer.strict = outcome->strict;
-  answer.epoch = outcome->epoch;
-  *outcome = std::move(answer);
-}
-
-void answer_request(std::string_view bytes, const Sibling* shown, uint64_t now_ms,
-                    Outcome* outcome) {
-  ElementRequest request;
-  if (!decode_request(bytes, &request) || request.writes()) {
-    outcome->code = OutcomeCode::kStorageFailed;
-  } else if (shown != nullptr && shown->type != request.type) {
-    outcome->code = OutcomeCode::kWrongType;
-  } else {
-    take_answer(data_type(request.type).read(request, outcome->state, now_ms, MutationLimits{}),
-                outcome);
+/// Executes DGET on a large collection; see read_collection(). Without loading all elements, the
+/// context token for the client can be built only from the key's version vector. This therefore
+/// returns nullopt if the vector is too long for a token or does not cover all known writes.
+std::optional<Outcome> read_versions(const Collection& all, std::string_view query,
+                                     uint64_t now_ms) {
+  Command request;
+  const CausalContext& known = all.head().context;
+  if (!decode_command(query, &request) || all.has_passed_expiry(now_ms) ||
+      all.size() == all.expiry_markers().size() || !known.dots().empty() ||
+      known.vector().size() > kClientContextEntriesMax) {
+    return std::nullopt;
   }
+  CollectionSubset subset(all, now_ms);
+  subset.add_names({request.args.data(), request.args.size()});
+  std::optional<Outcome> outcome = count_outcome(all.count_at(now_ms));
   outcome->is_answered = true;
-}
-
-void answer_string_query(std::string_view bytes, const Sibling* shown, uint64_t now_ms,
-                         Outcome* outcome) {
-  StringQuery query;
-  if (!decode_string_query(bytes, &query)) {
-    return;
+  if (uint64_t seed = 0; all.has_field_ttls() && outcome->integer > 0) {
+    // The newest element may have expired, so another one has to show the type.
+    subset.add_element(random_element(all, now_ms, &seed));
   }
-  const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (shown != nullptr && query.what == StringQuery::What::kSize) {
-    const State& state = outcome->state;
-    const size_t count = is_collection ? data_type(shown->type).count(state, now_ms) : 1;
-    take_answer(size_outcome(count, value_bytes(state)), outcome);
-  } else if (is_collection && query.what == StringQuery::What::kEncoding) {
-    outcome->has_value = true;
-    outcome->value = Value::copied(data_type(shown->type).object_encoding(outcome->state, now_ms));
-  } else if (is_collection && query.what == StringQuery::What::kContents) {
-    const ElementRequest request = contents_request(shown->type);
-    take_answer(data_type(request.type).read(request, outcome->state, now_ms, MutationLimits{}),
-                outcome);
-    outcome->integer = shown->type;
-  } else {
-    evaluate_string_query(query, shown, outcome);
+  outcome->state = subset.state();
+  const Dot newest = all.primary().root().newest;
+  if (!all.has_field_ttls() && outcome->state.find(newest) == nullptr) {
+    Siblings& siblings = outcome->state.siblings;
+    all.primary().visit_dots(newest, newest, [&siblings](const Sibling& element) {
+      siblings.push_back(element);
+      return false;
+    });
+    sort_by_dot({siblings.data(), siblings.size()});
   }
-  outcome->is_answered = true;
+  return outcome;
 }
 
 }  // namespace
 
-bool answer_elements(uint16_t flags, std::string_view query, const State& state,
-                     const OmittedElements& omitted, const Sibling* shown, uint64_t now_ms,
-                     Outcome* outcome) {
-  ElementRequest request;
-  const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (!is_collection || (flags & op_flag::kWantAnswer) == 0 || !decode_request(query, &request) ||
-      request.writes()) {
-    return false;
-  }
-  if (shown->type == request.type) {
-    *outcome =
-        data_type(request.type).read(request, state, now_ms, MutationLimits{.omitted = omitted});
-  } else {
-    outcome->code = OutcomeCode::kWrongType;
-  }
-  outcome->is_answered = true;
-  Sibling shown_alone = *shown;
-  shown_alone.value = Value{};
-  outcome->state.siblings.assign(1, shown_alone);
-  return true;
-}
-
-void answer_read(uint16_t flags, std::string_view query, uint64_t now_ms, Outcome* outcome) {
+void answer_read(const ReadQuery& query, Outcome* outcome) {
   State& state = outcome->state;
-  const std::optional<Sibling> collection = collection_of(state, now_ms);
-  const Sibling* shown = collection ? &*collection : winner(state, now_ms);
-  if ((flags & op_flag::kWantAnswer) != 0) {
-    if (is_element_request(query)) {
-      answer_request(query, shown, now_ms, outcome);
-    } else {
-      answer_string_query(query, shown, now_ms, outcome);
-    }
+  if ((query.flags & op_flag::kWantAnswer) != 0) {
+    Key(state, query.now_ms).run(query.interpreter, query.bytes, outcome);
   }
-  if (collection) {
+  if (const std::optional<Sibling> collection = collection_of(state, query.now_ms)) {
     State shown_alone;  // Swapping with a new state frees the elements' memory.
     shown_alone.siblings.push_back(*collection);
     std::swap(state.siblings, shown_alone.siblings);
   } else if (has_elements(state)) {
     drop_elements(&state);
   }
-  if ((flags & op_flag::kWithoutValues) != 0 || outcome->is_answered) {
+  if ((query.flags & (op_flag::kWithoutValues | op_flag::kWantAnswer)) != 0) {
     for (Sibling& sibling : state.siblings) {
       sibling.value = Value{};
     }
   }
+}
+
+Outcome answer_in_place(const ReadQuery& query, Key& key, const State& head) {
+  Outcome outcome;
+  outcome.state.context = head.context;
+  outcome.state.floor = head.floor;
+  if (const Sibling* shown = key.shown()) {
+    outcome.state.siblings.push_back(*shown);
+    if ((query.flags & (op_flag::kWithoutValues | op_flag::kWantAnswer)) != 0) {
+      outcome.state.siblings.back().value = Value{};
+    }
+  }
+  if ((query.flags & op_flag::kWantAnswer) != 0) {
+    key.run(query.interpreter, query.bytes, &outcome);
+  }
+  return outcome;
+}
+
+std::optional<Outcome> read_collection(const Collection& all, const ReadQuery& query) {
+  if ((query.flags & op_flag::kWantAnswer) == 0 && all.type() == kTypeChunk) {
+    return read_large_string(all, query.flags, query.bytes, query.now_ms);
+  }
+  if ((query.flags & (op_flag::kWantAnswer | op_flag::kWantState)) == op_flag::kWantState) {
+    return read_versions(all, query.bytes, query.now_ms);
+  }
+  Key key(all, query.now_ms);
+  return answer_in_place(query, key, all.head());
 }
 
 }  // namespace kindred::types

@@ -55,7 +55,7 @@ ReadConflict build_read_reply(const ReadQuery& query, const Resolve& resolvers, 
     }
   } else if ((is_live_collection && !wants_state) ||
              (query.flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != 0) {
-    answer_read(query.flags, query.bytes, query.now_ms, outcome);
+    answer_read(query, outcome);
   }
   return conflict;
 }

@@ -6,19 +6,10 @@
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
+#include "replication/types/execution/read_answer.h"
 #include "replication/types/execution/resolution.h"
 
 namespace kindred::types {
-
-/// The parameters needed to build a read's reply from the key's state. It owns none of the data.
-struct ReadQuery {
-  OpKind kind = OpKind::kRead;
-  uint16_t flags = 0;
-  KeyRef key;
-  std::string_view bytes;  // The encoded query from Operation::value.
-  const Keyspace* keyspace = nullptr;
-  uint64_t now_ms = 0;
-};
 
 enum class ReadConflict : uint8_t {
   kNone,

@@ -11,7 +11,8 @@
 #include "replication/types/execution/large_strings.h"
 #include "replication/types/execution/read_answer.h"
 #include "replication/types/execution/read_reply.h"
-#include "replication/types/hash/field_commands.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/key.h"
 #include "replication/types/outcomes.h"
 #include "replication/types/string/chunks.h"
 
@@ -19,41 +20,28 @@ namespace kindred::types {
 
 namespace {
 
-/// Answers a read of a collection without copying its elements. Returns false if the key is not a
-/// collection or the read needs its full state.
-bool read_elements_in_place(const Operation& operation, const State& state, uint64_t now_ms,
-                            Outcome* outcome) {
-  std::optional<Sibling> shown =
-      operation.has_flag(op_flag::kWantState) ? std::nullopt : collection_of(state, now_ms);
-  if (!shown) {
-    return false;
-  }
-  if (operation.has_flag(op_flag::kWantAnswer)) {
-    return answer_elements(operation.flags, operation.value.bytes(), state, OmittedElements(),
-                           &*shown, now_ms, outcome);
-  }
-  if (operation.has_flag(op_flag::kWithoutValues)) {
-    shown->value = Value{};
-  }
-  outcome->state.siblings.push_back(std::move(*shown));
-  return true;
+ReadQuery query_of(const Operation& read, const StagingContext& context) {
+  return {OpKind::kRead,    read.flags,          read.key,           read.value.bytes(),
+          context.keyspace, context.time.now_ms, context.interpreter};
 }
 
 Outcome read_staged_state(const Operation& operation, const State& state,
                           const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
   Outcome outcome;
-  if (shows_chunks(state, now_ms) || !read_elements_in_place(operation, state, now_ms, &outcome)) {
+  if (!operation.has_flag(op_flag::kWantState) && is_collection(state, now_ms) &&
+      !shows_chunks(state, now_ms)) {
+    Key key(state, now_ms);
+    outcome = answer_in_place(query_of(operation, context), key, state);
+  } else {
     outcome.state.siblings = state.siblings;
     outcome.state.floor = state.floor;  // It identifies the header of a split string.
     if (!needs_no_reply_processing(operation.flags, state)) {
-      build_read_reply({OpKind::kRead, operation.flags, operation.key, operation.value.bytes(),
-                        context.keyspace, now_ms},
-                       *context.resolve, &outcome);
+      build_read_reply(query_of(operation, context), *context.resolve, &outcome);
     }
+    outcome.state.context = state.context;
+    outcome.state.floor = state.floor;
   }
-  outcome.state.context = state.context;
-  outcome.state.floor = state.floor;
   outcome.state.own();
   return outcome;
 }
@@ -69,8 +57,7 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
     outcome.integer = static_cast<int64_t>(version_fingerprint(all, context.time.now_ms));
     return outcome;
   }
-  std::optional<Outcome> answer =
-      read_collection(all, operation.flags, operation.value.bytes(), context.time.now_ms);
+  std::optional<Outcome> answer = read_collection(all, query_of(operation, context));
   return answer ? std::move(*answer) : read_staged_state(operation, all.full_state(), context);
 }
 
@@ -198,8 +185,8 @@ Mutation compute_on_siblings(const Operation& operation, const State& state,
 }
 
 Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
-                              const MutationLimits& limits) {
-  Outcome outcome = workspace.run(operation, limits);
+                              const StagingContext& context) {
+  Outcome outcome = workspace.run(operation, context.limits, context.edit);
   outcome.value.own();
   Mutation mutation = workspace.result();
   mutation.outcome = std::move(outcome);
@@ -223,12 +210,12 @@ Mutation compute_write(const Operation& operation, const State& state,
     return compute_set(operation, omitted.any_alive() || state.has_live_sibling(time.now_ms),
                        context);
   }
-  if (removes_expired_fields(operation)) {
+  if (operation.modification == Modification::kRemoveExpiredFields) {
     return remove_expired_fields(operation, state, omitted, time.now_ms);
   }
   const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
-  const bool is_simple = operation.modification == Modification::kElements ||
-                         omitted.siblings > 0 || state.siblings.empty() ||
+  const bool is_simple = operation.modification == Modification::kCommand || omitted.siblings > 0 ||
+                         state.siblings.empty() ||
                          (is_one_string && state.siblings.front().is_register &&
                           !(context.merges && changes_ttl(operation))) ||
                          is_collection(state, time.earliest_now_ms);
@@ -248,7 +235,7 @@ Mutation compute_write(const Operation& operation, const State& state,
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
                       time, default_ttl_ms(context), coverage_for(operation, context), omitted,
                       context.merges);
-  return compute_in_workspace(workspace, operation, context.limits);
+  return compute_in_workspace(workspace, operation, context);
 }
 
 /// Like compute_write(), but moves the elements of a live collection instead of copying them. They
@@ -256,15 +243,14 @@ Mutation compute_write(const Operation& operation, const State& state,
 Mutation compute_by_moving(const Operation& operation, State* state, const OmittedElements& omitted,
                            const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
-  if ((operation.modification != Modification::kElements && !changes_ttl(operation)) ||
-      removes_expired_fields(operation) ||
+  if ((operation.modification != Modification::kCommand && !changes_ttl(operation)) ||
       (omitted.siblings == 0 && !is_collection(*state, now_ms)) ||
       ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
     return compute_write(operation, *state, omitted, context);
   }
   Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
                       coverage_for(operation, context), omitted, context.merges);
-  Mutation mutation = compute_in_workspace(workspace, operation, context.limits);
+  Mutation mutation = compute_in_workspace(workspace, operation, context);
   if (mutation.effect == Mutation::Effect::kNothing) {
     state->siblings = workspace.release();
   }
@@ -302,6 +288,16 @@ bool is_retyped(const Collection& all, const Mutation& mutation) {
   return std::ranges::any_of(mutation.elements.left, [&all](const Sibling& sibling) {
     return sibling.type != all.type() && sibling.type != kTypeExpiryMarker;
   });
+}
+
+/// Selects the elements that a write needs, or returns false if it needs them all. DEL, SET,
+/// EXPIRE, a replacement and a WRONGTYPE error need none.
+bool select_for(const Operation& operation, const ElementEdit* edit, CollectionSubset& subset) {
+  const uint8_t type = subset.source().type();
+  if (operation.modification == Modification::kRemoveExpiredFields && type == kTypeHash) {
+    select_expired_fields(operation, subset);
+  }
+  return edit == nullptr || edit->type != type || edit->select(subset);
 }
 
 /// Copies the result of a command back into the large collection `all`. `read` holds the elements
@@ -424,20 +420,28 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   if (operation.modification == Modification::kEvict) {
     return evict(operation, context);
   }
-  if (const auto request = element_write_of(operation)) {
-    // A packed key is changed in place and cannot be interrupted, so the work is counted first.
-    constexpr size_t kWorkPerElement = 4;
-    const bool repeats_values = request->what == ElementRequest::What::kGetAndExpireFields;
-    pages::charge_work(
-        kWorkPerElement * (request->arguments + head().siblings.size()),
-        operation.value.size() +
-            (repeats_values ? request->arguments * kindred::value_bytes(head()) : 0));
+  if (operation.modification == Modification::kCommand && context.edit == nullptr) {
+    return run_command(operation, context);
   }
   if (std::optional<Outcome> outcome = write_large_string(operation, context, this)) {
     return std::move(*outcome);
   }
-  Outcome outcome = is_large() ? write_large(operation, context) : write_small(operation, context);
-  set_field_reply_context(operation, &outcome);
+  return is_large() ? write_large(operation, context) : write_small(operation, context);
+}
+
+/// The command's handler calls Key::write(), which comes back to write() with an edit.
+Outcome StagedKey::run_command(const Operation& operation, const StagingContext& context) {
+  // A packed key is changed in place and cannot be interrupted, so the work is counted first.
+  pages::charge_work(kWorkPerWrittenElement * (argument_count(operation) + head().siblings.size()),
+                     operation.value.size());
+  Outcome outcome;
+  Key(this, operation, context).run(context.interpreter, operation.value.bytes(), &outcome);
+  if (operation.is_versioned()) {
+    // The client's next context covers the versions that it had already seen, and this write.
+    outcome.context = outcome.dot.is_zero()
+                          ? operation.context
+                          : context_of_put(operation.context, State{}, outcome.dot);
+  }
   return outcome;
 }
 
@@ -474,13 +478,13 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
 
 Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
   const bool has_ended = large_->has_passed_expiry(context.time.now_ms);
-  CollectionSubset subset(
-      *large_, removes_expired_fields(operation) ? kRetiredFieldMs : context.time.now_ms);
-  const bool is_subset = !has_ended && subset.add(operation);
+  const bool sees_expired = operation.modification == Modification::kRemoveExpiredFields;
+  CollectionSubset subset(*large_, sees_expired ? kRetiredFieldMs : context.time.now_ms);
+  const bool is_subset = !has_ended && select_for(operation, context.edit, subset);
   const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
   // A summary omits the expired elements, which a write without a quorum has to keep.
   const bool keeps_expired = coverage_for(operation, context) == ReadCoverage::kPart &&
-                             operation.modification == Modification::kElements;
+                             operation.modification == Modification::kCommand;
   State part = is_subset ? subset.state()
                : !keeps_expired && large_->is_fully_expired(context.time.now_ms)
                    ? large_->summary()

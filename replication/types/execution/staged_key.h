@@ -7,6 +7,7 @@
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/collection.h"
+#include "replication/types/command.h"
 #include "replication/types/execution/resolution.h"
 #include "replication/types/execution/workspace.h"
 
@@ -18,6 +19,9 @@ struct StagingContext {
   MutationLimits limits;
   const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
   const Resolve* resolve = nullptr;    // Must not be null.
+  Interpreter interpreter = nullptr;   // Must not be null if the operation has a Command.
+  /// The edit that the operation's command is making, or null if the command has yet to run.
+  const ElementEdit* edit = nullptr;
   PagingLimits paging;
   /// The writer id for new versions. Their timestamps are chosen above `stamp_above` and above
   /// every timestamp already in the key.
@@ -85,6 +89,7 @@ class StagedKey {
 
  private:
   Outcome write(const Operation& operation, const StagingContext& context);
+  Outcome run_command(const Operation& operation, const StagingContext& context);
   Outcome write_small(const Operation& operation, const StagingContext& context);
   Outcome write_large(const Operation& operation, const StagingContext& context);
   Outcome evict(const Operation& operation, const StagingContext& context);

@@ -3,10 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/execution/read_answer.h"
-#include "replication/types/outcomes.h"
+#include "replication/types/data_type.h"
+#include "replication/types/key.h"
 
 namespace kindred::types {
 
@@ -74,10 +73,11 @@ void Workspace::update_expiry(uint64_t expiry_ms) {
   set_collection_expiry(&state_, expiry_ms, time_.now_ms);
 }
 
-Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
+Outcome Workspace::run(const Operation& action, const MutationLimits& limits,
+                       const ElementEdit* edit) {
   const bool wants_effects = action.has_flag(op_flag::kWantEffects);
   const bool existed = wants_effects && value() != nullptr;
-  Outcome outcome = compute(action, limits);
+  Outcome outcome = edit != nullptr ? run_edit(*edit, limits) : compute(action, limits);
   if (!wants_effects) {
     outcome.effects = 0;
   } else if (existed != (value() != nullptr)) {
@@ -87,22 +87,6 @@ Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
 }
 
 Outcome Workspace::compute(const Operation& action, const MutationLimits& limits) {
-  if (action.kind == OpKind::kRead) {
-    Outcome outcome;
-    const Sibling* shown = value();
-    if (answer_elements(action.flags, action.value.bytes(), state_, omitted_, shown, time_.now_ms,
-                        &outcome)) {
-      return outcome;
-    }
-    if (shown != nullptr) {
-      outcome.state = state_;
-    }
-    answer_read(action.flags, action.value.bytes(), time_.now_ms, &outcome);
-    return outcome;
-  }
-  if (action.modification == Modification::kElements) {
-    return run_elements(action, limits);
-  }
   Operation operation = action;
   if (action.kind == OpKind::kSet) {
     operation.modification = Modification::kSet;
@@ -154,12 +138,7 @@ void Workspace::begin_collection(uint8_t type) {
   }
 }
 
-/// Modifies the elements in place, because a batch may have many requests for one large collection.
-Outcome Workspace::run_elements(const Operation& action, const MutationLimits& limits) {
-  ElementRequest request;
-  if (!decode_request(action.value.bytes(), &request) || !request.writes()) {
-    return malformed_request();
-  }
+Outcome Workspace::run_edit(const ElementEdit& edit, const MutationLimits& limits) {
   begin_write();
   // For a large collection the type is already known, so this dummy value supplies it to the checks
   // below without a scan of the elements.
@@ -167,20 +146,14 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   large.type = omitted_.type;
   const Sibling* old = omitted_.any_alive() ? &large : value();
   const bool exists = old != nullptr;
-  const bool replaces = request.what == ElementRequest::What::kReplace;
-  if (request.type == kTypeString) {
-    request.type = exists ? old->type : kTypeHash;
-  }
-  const DataType& type = data_type(request.type);
-  const uint8_t expected = type.traits().appears_as_string ? kTypeString : request.type;
-  if (exists && !replaces && (old->type != expected || request.type == kTypeString)) {
+  const bool replaces = edit.replaces;
+  const uint8_t expected =
+      data_type(edit.type).traits().appears_as_string ? kTypeString : edit.type;
+  if (exists && !replaces && old->type != expected) {
     return failure(OutcomeCode::kWrongType);
   }
-  if (exists && replaces && action.has_flag(op_flag::kIfAbsent)) {
-    return {};
-  }
   if (!exists) {
-    begin_collection(request.type);
+    begin_collection(edit.type);
   }
   const size_t versions_before = state_.siblings.size();
   const OmittedElements omitted = omitted_;
@@ -190,13 +163,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   MutationLimits limits_here = limits;
   limits_here.omitted = exists ? omitted_ : OmittedElements();
-  if (coverage_ == ReadCoverage::kPart) {
-    type.adapt_to_partial_read(&request);
-  }
-  const bool is_versioned_write = ElementRequest::is_versioned_write(request.what);
-  Outcome outcome = is_versioned_write ? replace_versions(request, action.context, &state_,
-                                                          time_.now_ms, limits_here)
-                                       : type.write(request, &state_, time_.now_ms, limits_here);
+  limits_here.is_partial = coverage_ == ReadCoverage::kPart;
+  Outcome outcome;
+  outcome.applied = edit.apply(&state_, limits_here);
   // A removal that found only expired versions reports no change, but must still be stored.
   if (!outcome.applied && state_.siblings.size() == versions_before) {
     omitted_ = omitted;
@@ -205,24 +174,15 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   has_changed_ = is_collection_update_ = true;
   replaces_ = replaces_ || replaces;
-  const bool is_left = has_collection();
-  if (request.what == ElementRequest::What::kRemove) {
-    outcome.has_value = !is_left;
-  }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
-  if (!is_left) {
+  if (!has_collection()) {
     end_collection();
   } else if (replaces) {
-    update_expiry(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
+    update_expiry(edit.expire_at_ms != 0 ? edit.expire_at_ms : given_ms);
   } else if (!exists && given_ms != 0) {
     update_expiry(given_ms);
   }
   return outcome;
-}
-
-size_t Workspace::copied_bytes() const {
-  return state_.siblings.size() == 1 ? state_.siblings.front().value.size()
-                                     : state_.siblings.size() * sizeof(Sibling);
 }
 
 /// Applies a mutation to the working state. On a collection, DEL removes only the elements that

@@ -11,6 +11,8 @@
 
 namespace kindred::types {
 
+struct ElementEdit;
+
 /// The times against which a read-modify-write checks expiry.
 struct MutationTime {
   /// Assumes that there is no clock skew.
@@ -45,14 +47,12 @@ class Workspace {
   Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms, ReadCoverage coverage,
             const OmittedElements& omitted, bool merges);
 
-  /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
-  /// and key migrations are not supported.
-  Outcome run(const Operation& action, const MutationLimits& limits);
+  /// Executes a string command, DEL or TTL change, or else the `edit` of a Command.
+  Outcome run(const Operation& action, const MutationLimits& limits,
+              const ElementEdit* edit = nullptr);
 
   /// Returns the key's current value, or null if it does not exist. Valid until the next call.
   const Sibling* value() const { return value_at(time_.now_ms); }
-  /// Estimates how many bytes a command that changes part of the value, such as APPEND, would copy.
-  size_t copied_bytes() const;
   /// Returns the combined mutation of all requests. Call it once, after the last request.
   Mutation result();
   /// Gives back the elements that were moved into the constructor. Call this only if result() had
@@ -68,7 +68,7 @@ class Workspace {
   /// cannot have missed a TTL change.
   void begin_write();
   void update_expiry(uint64_t expiry_ms);
-  Outcome run_elements(const Operation& action, const MutationLimits& limits);
+  Outcome run_edit(const ElementEdit& edit, const MutationLimits& limits);
   void begin_collection(uint8_t type);
   bool may_revive() const;
   void apply(const Mutation& mutation, bool is_collection);

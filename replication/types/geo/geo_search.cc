@@ -5,15 +5,11 @@
 
 #include "replication/pages/page_access.h"
 #include "replication/types/collections/collection_subset.h"
-#include "replication/types/outcomes.h"
-#include "replication/types/packing.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::types {
 
 namespace {
-
-enum SearchFlag : uint8_t { kAroundMember = 1, kIsCircle = 2, kIsAny = 4 };
 
 constexpr double kMapHalfM = 20037726.37;  // Half the length of the equator, in metres.
 
@@ -186,39 +182,6 @@ GeoPoint centroid_of(const std::vector<GeoPoint>& points) {
   return {std::atan2(y, x) / kRadiansPerDegree, std::clamp(latitude, -kLatitudeMax, kLatitudeMax)};
 }
 
-std::string encode_search(const GeoSearch& search) {
-  std::string bytes = pack_fields(static_cast<uint8_t>((search.member ? kAroundMember : 0) |
-                                                       (search.radius ? kIsCircle : 0) |
-                                                       (search.is_any ? kIsAny : 0)));
-  put(&bytes, search.order, search.count, search.center.longitude, search.center.latitude,
-      search.radius.value_or(0), search.width, search.height, search.unit_m);
-  put_bytes(&bytes, search.member.value_or(std::string_view()));
-  for (const GeoPoint& vertex : search.polygon) {
-    put(&bytes, vertex.longitude, vertex.latitude);
-  }
-  return bytes;
-}
-
-bool decode_search(std::string_view bytes, GeoSearch* search) {
-  PackedDecoder decoder(bytes);
-  const auto flags = decoder.take<uint8_t>();
-  decoder.read(&search->order, &search->count);
-  search->is_any = (flags & kIsAny) != 0;
-  decoder.read(&search->center.longitude, &search->center.latitude);
-  const auto radius = decoder.take<double>();
-  search->radius = (flags & kIsCircle) != 0 ? std::optional(radius) : std::nullopt;
-  decoder.read(&search->width, &search->height, &search->unit_m);
-  const std::string_view member = decoder.take_bytes();
-  search->member = (flags & kAroundMember) != 0 ? std::optional(member) : std::nullopt;
-  search->polygon.clear();
-  while (!decoder.at_end()) {
-    search->polygon.push_back({decoder.take<double>(), decoder.take<double>()});
-    decoder.expect(is_on_map(search->polygon.back()));
-  }
-  return decoder.ok() && flags < 8 && search->count >= 0 &&
-         search->order <= GeoSearch::Order::kFarthest && is_on_map(search->center);
-}
-
 std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& center,
                                        const std::vector<Element>& members) {
   const SearchedCells cells(search, center);
@@ -254,40 +217,9 @@ std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& 
   return matches;
 }
 
-Outcome run_geo_search(const ElementRequest& request, const State& state, uint64_t now_ms) {
-  GeoSearch search;
-  if (request.arguments.size() != 1 || !decode_search(request.arguments.front(), &search)) {
-    return malformed_request();
-  }
-  const Elements elements(state, kTypeSortedSet, now_ms);
-  const std::vector<Element> members = elements.all();
-  Outcome outcome;
-  outcome.has_value = true;
-  if (search.member && !members.empty()) {
-    const auto around = elements.find(*search.member);
-    if (!around) {
-      outcome.integer = kNoSuchMember;
-      return outcome;
-    }
-    search.center = geo_point(score_of(around->value));
-  }
-  const std::vector<GeoMatch> matches = find_geo_matches(search, search.center, members);
-  ItemWriter items;
-  for (const GeoMatch& match : matches) {
-    items.add(match.element.name);
-    items.add(match.element.value);
-    items.add(score_bytes(match.distance_m / search.unit_m));
-  }
-  outcome.integer = static_cast<int64_t>(matches.size());
-  outcome.value = Value::copied(items.bytes());
-  return outcome;
-}
+namespace {
 
-bool select_geo_matches(const ElementRequest& request, CollectionSubset* subset) {
-  GeoSearch search;
-  if (request.arguments.size() != 1 || !decode_search(request.arguments.front(), &search)) {
-    return false;
-  }
+bool select_geo_matches(GeoSearch search, CollectionSubset* subset) {
   const pages::ElementTree& by_score = subset->source().secondary();
   if (search.member) {
     const auto score = find_score(subset->source(), *search.member);
@@ -314,6 +246,24 @@ bool select_geo_matches(const ElementRequest& request, CollectionSubset* subset)
                      return left > 0;
                    });
   }
+  return true;
+}
+
+}  // namespace
+
+bool search_area(Key& key, GeoSearch search, FunctionRef<void(const GeoMatch&)> visit) {
+  const KeyPart part = key.read(
+      kTypeSortedSet, [&](CollectionSubset& some) { return select_geo_matches(search, &some); });
+  const Elements elements(part.state(), kTypeSortedSet, key.now_ms());
+  const std::vector<Element> members = elements.all();
+  if (search.member && !members.empty()) {
+    const auto around = elements.find(*search.member);
+    if (!around) {
+      return false;
+    }
+    search.center = geo_point(score_of(around->value));
+  }
+  std::ranges::for_each(find_geo_matches(search, search.center, members), visit);
   return true;
 }
 

@@ -9,12 +9,10 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
 #include "replication/types/geo/geo_hash.h"
+#include "replication/types/key.h"
 
 namespace kindred::types {
-
-class CollectionSubset;
 
 /// The parameters of GEOSEARCH and GEORADIUS.
 struct GeoSearch {
@@ -38,11 +36,6 @@ struct GeoSearch {
 /// Returns the mean direction of the points from the centre of the Earth.
 [[nodiscard]] GeoPoint centroid_of(const std::vector<GeoPoint>& points);
 
-/// These convert a search to and from a request argument. Decoding returns false for malformed
-/// input. The decoded `member` points into `bytes`.
-[[nodiscard]] std::string encode_search(const GeoSearch& search);
-[[nodiscard]] bool decode_search(std::string_view bytes, GeoSearch* search);
-
 struct GeoMatch {
   Element element;  // The member and its score.
   double distance_m = 0;
@@ -54,14 +47,9 @@ struct GeoMatch {
                                                      const GeoPoint& center,
                                                      const std::vector<Element>& members);
 
-/// The result of a search whose centre member does not exist. Otherwise `run_geo_search()` returns
-/// the number of matches, and for each its name, score and distance (encoded by score_bytes()).
-inline constexpr int64_t kNoSuchMember = -1;
-[[nodiscard]] Outcome run_geo_search(const ElementRequest& request, const State& state,
-                                     uint64_t now_ms);
-
-/// Selects the members of a large sorted set that run_geo_search() needs. It reads only the grid
-/// cells around the search area. Returns false if the request is malformed.
-[[nodiscard]] bool select_geo_matches(const ElementRequest& request, CollectionSubset* subset);
+/// Visits the matches of a search in a sorted set. Of a large one, it reads only the grid cells
+/// around the search area. Returns false if the key exists but lacks the member at the centre.
+[[nodiscard]] bool search_area(Key& key, GeoSearch search,
+                               FunctionRef<void(const GeoMatch&)> visit);
 
 }  // namespace kindred::types

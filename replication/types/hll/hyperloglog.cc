@@ -8,7 +8,8 @@
 #include <numbers>
 
 #include "replication/causal/write.h"
-#include "replication/types/outcomes.h"
+#include "replication/types/data_type.h"
+#include "replication/types/type_table.h"
 
 namespace kindred::types {
 
@@ -136,8 +137,7 @@ class IsLiveHyperLogLog {
 
 /// Stores a PFADD without rewriting the key's oldest versions, because their registers would then
 /// survive a concurrent DEL at another site. Returns false if it is time to combine all versions.
-bool add_as_own_version(const ElementRequest& request, State* state, uint64_t now_ms,
-                        OtherSites other_sites) {
+bool add_as_own_version(Names elements, State* state, uint64_t now_ms, OtherSites other_sites) {
   constexpr size_t kKeptVersions = 8;
   constexpr uint64_t kKeptMs = 60'000;
   const IsLiveHyperLogLog is_counted(*state, now_ms);
@@ -158,7 +158,7 @@ bool add_as_own_version(const ElementRequest& request, State* state, uint64_t no
       stamp_unix_ms(last_kept.stamp) + kKeptMs < now_ms) {
     return false;
   }
-  for (const std::string_view argument : request.arguments) {
+  for (const std::string_view argument : elements) {
     added.add(argument);
   }
   erase_siblings(*state, [&](const Sibling& sibling) {
@@ -166,12 +166,6 @@ bool add_as_own_version(const ElementRequest& request, State* state, uint64_t no
   });
   state->siblings.push_back(new_element(kTypeHyperLogLog, {added.payload(), {}}));
   return true;
-}
-
-Outcome hyperloglog_error(HyperLogLogError error) {
-  Outcome outcome;
-  outcome.integer = error;
-  return outcome;
 }
 
 }  // namespace
@@ -330,8 +324,11 @@ Value merged_hyperloglog(const State& state, uint64_t now_ms) {
   return Value::copied(all.payload());
 }
 
-Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t now_ms,
-                          OtherSites other_sites) {
+namespace {
+
+/// Adds the elements, or merges `source` if there is one.
+int64_t edit_hyperloglog(Names elements, std::optional<std::string_view> source, State* state,
+                         uint64_t now_ms, OtherSites other_sites) {
   const IsLiveHyperLogLog is_counted(*state, now_ms);
   HyperLogLog log;
   bool is_changed = true;  // Creating the key counts as a change, even without elements.
@@ -341,27 +338,26 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
       continue;
     }
     if (!log.merge(sibling.value.bytes())) {
-      return hyperloglog_error(kCorrupted);
+      return kCorrupted;
     }
     is_changed = false;
     string_expiry_ms = sibling.type == kTypeString ? sibling.expire_at_ms : 0;
   }
   if (is_changed && state->has_live_sibling(now_ms)) {
-    return hyperloglog_error(kNoHyperLogLog);
+    return kNoHyperLogLog;
   }
-  for (const std::string_view argument : request.arguments) {
-    if (request.what == ElementRequest::What::kAddHashed) {
-      is_changed = log.add(argument) || is_changed;
-    } else if (!log.merge(argument)) {
-      return hyperloglog_error(kCorrupted);
-    }
+  for (const std::string_view element : elements) {
+    is_changed = log.add(element) || is_changed;
   }
-  if (request.what == ElementRequest::What::kAddHashed && !is_changed) {
-    return {};
+  if (source && !log.merge(*source)) {
+    return kCorrupted;
   }
-  if (other_sites != OtherSites::kNone && request.what == ElementRequest::What::kAddHashed &&
-      strings_in(*state) == 0 && add_as_own_version(request, state, now_ms, other_sites)) {
-    return write_outcome(1);
+  if (!source && !is_changed) {
+    return 0;
+  }
+  if (other_sites != OtherSites::kNone && !source && strings_in(*state) == 0 &&
+      add_as_own_version(elements, state, now_ms, other_sites)) {
+    return 1;
   }
   const std::string payload = log.payload();
   erase_siblings(*state, is_counted);
@@ -369,7 +365,43 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
     set_collection_expiry(state, string_expiry_ms, now_ms);
   }
   state->siblings.push_back(new_element(kTypeHyperLogLog, {payload, {}}));
-  return write_outcome(1);
+  return 1;
+}
+
+int64_t write_hyperloglog(Key& key, Names elements, std::optional<std::string_view> source) {
+  int64_t result = 0;
+  key.write({kTypeHyperLogLog, kSelectAll, [&](State* state, const MutationLimits& limits) {
+               result = edit_hyperloglog(elements, source, state, key.now_ms(), limits.other_sites);
+               return result > 0;
+             }});
+  return result;
+}
+
+/// A HyperLogLog is stored as one element without a name. Concurrent versions are therefore all
+/// kept, and reads combine them.
+class HyperLogLogType final : public DataType {
+ public:
+  HyperLogLogType()
+      : DataType({.tag = kTypeHyperLogLog, .name = "string", .appears_as_string = true}) {}
+
+  Value as_string(const State& state, uint64_t now_ms) const override {
+    return merged_hyperloglog(state, now_ms);
+  }
+};
+
+}  // namespace
+
+int64_t add_to_hyperloglog(Key& key, Names elements) {
+  return write_hyperloglog(key, elements, std::nullopt);
+}
+
+int64_t merge_into_hyperloglog(Key& key, std::string_view payload) {
+  return write_hyperloglog(key, {}, payload);
+}
+
+const DataType& hyperloglog_type() {
+  static const HyperLogLogType type;
+  return type;
 }
 
 }  // namespace kindred::types

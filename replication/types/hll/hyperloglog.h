@@ -9,8 +9,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
-#include "replication/types/mutation.h"
+#include "replication/types/key.h"
 
 namespace kindred::types {
 
@@ -60,9 +59,9 @@ class HyperLogLog {
 /// `state` must have at least one unexpired version of type kTypeHyperLogLog.
 [[nodiscard]] Value merged_hyperloglog(const State& state, uint64_t now_ms);
 
-/// Executes PFADD or PFMERGE. The key must be missing or appear to clients as a string.
-[[nodiscard]] Outcome write_hyperloglog(const ElementRequest& request, State* state,
-                                        uint64_t now_ms,
-                                        OtherSites other_sites = OtherSites::kNone);
+/// These execute PFADD, and PFMERGE with an encoded source. They return 1 if the key changed, 0 if
+/// not, or a `HyperLogLogError`.
+[[nodiscard]] int64_t add_to_hyperloglog(Key& key, Names elements);
+[[nodiscard]] int64_t merge_into_hyperloglog(Key& key, std::string_view payload);
 
 }  // namespace kindred::types

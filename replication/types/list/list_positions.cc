@@ -98,16 +98,7 @@ void add_hidden(const State& state, std::vector<uint32_t>* selected) {
 }
 
 Sibling replacement_element(const Sibling& old, std::string_view bytes) {
-  for (const ListEnd end : {ListEnd::kFirst, ListEnd::kLast}) {
-    if (old.dot.is_zero() && is_pushed(old, end)) {
-      return pushed_element(end, bytes);
-    }
-  }
   return positioned_element(list_position_of(old), bytes);
-}
-
-bool is_pushed(const Sibling& sibling, ListEnd end) {
-  return kind_of(sibling) == (end == ListEnd::kFirst ? kPushedFirst : kPushedLast);
 }
 
 std::string_view bytes_of_element(const Sibling& sibling) {
@@ -166,14 +157,9 @@ std::optional<IndexRange> insertion_window(size_t at, size_t length,
     window.count = std::min(length, at + reach) - window.first;
     const Sibling low = element_at(window.first);
     const Sibling high = element_at(window.first + window.count - 1);
-    // An element that was pushed earlier in the same batch has no final position yet.
-    const auto is_final = [](const Sibling& one) {
-      return !one.dot.is_zero() || has_explicit_position(one);
-    };
-    if (is_final(low) && is_final(high) &&
-        position_between(list_position_of(low), list_position_of(high), ListEnd::kFirst).size() +
-                spare <=
-            kPositionBytesMax) {
+    if (position_between(list_position_of(low), list_position_of(high), ListEnd::kFirst).size() +
+            spare <=
+        kPositionBytesMax) {
       return window;
     }
   }

@@ -31,9 +31,6 @@ inline constexpr size_t kPositionBytesMax = 255;
 
 /// Returns a list element's value as clients see it, without the header that determines its order.
 [[nodiscard]] std::string_view bytes_of_element(const Sibling& sibling);
-/// Returns whether the element was pushed to `end`, as opposed to being pushed to the other end or
-/// stored with an explicit sort key.
-[[nodiscard]] bool is_pushed(const Sibling& sibling, ListEnd end);
 /// Returns the byte string by which a list element is sorted. A newly pushed element that has no
 /// write id yet sorts before (LPUSH) or after (RPUSH) all others.
 [[nodiscard]] std::string list_position_of(const Sibling& sibling);

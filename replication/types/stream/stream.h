@@ -11,7 +11,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 #include "replication/types/mutation.h"
 
 // A stream is stored as a collection with one element for each entry, group, consumer and pending
@@ -35,7 +35,7 @@ inline constexpr StreamId kHighestStreamId{UINT64_MAX, UINT64_MAX};
 [[nodiscard]] std::optional<StreamId> id_before(const StreamId& id);
 /// Formats an id as Redis does, for example "1526919030474-55".
 [[nodiscard]] std::string text_of(const StreamId& id);
-/// Returns the binary form used in requests and replies, as a view into `id`.
+/// Returns the binary form, as a view into `id`.
 [[nodiscard]] std::string_view bytes_of(const StreamId& id);
 [[nodiscard]] std::optional<StreamId> id_from(std::string_view bytes);
 

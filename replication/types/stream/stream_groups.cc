@@ -2,436 +2,488 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
-#include <string>
-#include <utility>
 
 #include "replication/types/integers.h"
-#include "replication/types/outcomes.h"
-#include "replication/types/stream/stream_outcomes.h"
 
 namespace kindred::types {
-
 namespace {
 
-using What = ElementRequest::What;
-
-/// An attempt that finds no entries updates the consumer's seen time only if that is this old. The
-/// update is a replicated write and wakes all blocked consumers, so these update it rarely.
+/// An attempt that finds no entries updates the consumer's seen time only if that is this old.
 constexpr uint64_t kSeenIntervalMs = 50;
 constexpr uint64_t kBlockingSeenIntervalMs = 5000;
 
-/// Executes one write request on a consumer group.
-class GroupWrite {
- public:
-  GroupWrite(const ElementRequest& request, State* state, uint64_t now_ms,
-             const MutationLimits& limits)
-      : request_(request),
-        state_(state),
-        now_ms_(now_ms),
-        limits_(limits),
-        stream_(read_stream(*state, now_ms, StreamReader::Parts::kAll, limits.omitted.count)),
-        name_(argument(1)) {
+using Delivered = const std::optional<StreamId>&;
+
+bool is_idle_for(int64_t least_ms, const PendingEntry& pending, uint64_t now_ms) {
+  return least_ms <= 0 || pending.idle_ms(now_ms) >= least_ms;
+}
+
+// The following functions select elements of a large stream.
+
+void select_entry_of(const Sibling& pending, CollectionSubset& subset) {
+  subset.add_name(entry_name(pending_of(element_of(pending)).value_or(PendingEntry{}).id));
+}
+
+void select_owned(IndexRange ranks, size_t wanted, CollectionSubset& subset) {
+  subset.add_ranks(subset.source().secondary(), ranks.first, std::min(ranks.count, wanted));
+}
+
+/// Selects the first `wanted` pending entries of each of the group's consumers.
+void select_owned_by_each(std::string_view group, size_t wanted, CollectionSubset& subset) {
+  const StreamIndex index(subset.source());
+  const IndexRange all = index.owned(group);
+  for (size_t rank = all.first; rank < all.first + all.count;) {
+    const Sibling first = subset.source().secondary().at(rank);
+    const IndexRange ranks =
+        index.owned(group, pending_of(element_of(first)).value_or(PendingEntry{}).consumer);
+    select_owned(ranks, wanted, subset);
+    rank += std::max<size_t>(ranks.count, 1);
+  }
+}
+
+void select_members_of(std::string_view group, CollectionSubset& subset) {
+  const StreamIndex index(subset.source());
+  index.consumers(group).add_to(&subset);
+  index.pending(group).add_to(&subset);
+}
+
+void select_undelivered(std::string_view group, const StreamId& from, size_t count,
+                        CollectionSubset& subset) {
+  const StreamIndex index(subset.source());
+  const VisibleElements entries = index.entries(from).take(count);
+  if (entries.empty()) {
+    return;
+  }
+  entries.add_to(&subset);
+  index.entries().take(1).add_to(&subset);  // The entries-read counter depends on the first id.
+  // If XGROUP SETID has moved the group back, there may be pending entries to replace.
+  if (!index.pending(group, from).empty()) {
+    entries.visit([&](const Sibling& entry) {
+      subset.add_name(pending_name(group, entry_id(element_of(entry)).value_or(StreamId{})));
+      return true;
+    });
+  }
+}
+
+}  // namespace
+
+bool ConsumerGroup::write(SelectMore select, FunctionRef<bool()> change, bool needs_group) {
+  const auto select_group = [&](CollectionSubset& some) {
+    select_metadata(some);
+    std::optional<StreamId> delivered;
+    some.source().visit_versions(group_name(name_), [&](const Sibling& version) {
+      delivered = delivered.value_or(last_delivered(element_of(version)));
+      some.add_element(version);
+    });
+    if (delivered || !needs_group) {
+      some.add_name(consumer_name(name_, consumer_));
+      select(some, delivered);
+    }
+    return true;
+  };
+  const auto apply = [&](State* state, const MutationLimits& limits) {
+    stream_ = read_stream(*state, key_.now_ms(), StreamReader::Parts::kAll, limits.omitted.count);
     if (const StreamGroup* group = stream_.find_group(name_); group != nullptr) {
       group_ = *group;
+    } else if (needs_group) {
+      error_ = stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey;
+      return false;
     }
-  }
+    if (!change()) {
+      return false;
+    }
+    if (delivered_bytes() > key_.memory_bytes_max()) {
+      key_.fail(OutcomeCode::kRequestTooLarge);
+      return false;
+    }
+    for (const PendingEntry& pending : delivered_) {
+      change_.put_pending(name_, pending);
+    }
+    return apply_stream_change(key_, change_, state, limits);
+  };
+  return key_.write({kTypeStream, select_group, apply});
+}
 
-  Outcome create() {
-    if (!stream_.exists && !has_flag(stream_flag::kMakesStream)) {
-      return stream_error_outcome(StreamError::kNoKey);
+void ConsumerGroup::store_last_id(std::optional<StreamId> id, int64_t entries_read) {
+  group_.last_id = id.value_or(stream_.metadata.last_id);
+  group_.entries_read =
+      std::min(entries_read, static_cast<int64_t>(stream_.metadata.entries_added));
+  change_.put_group(name_, group_);
+}
+
+void ConsumerGroup::create(std::optional<StreamId> id, int64_t entries_read, bool makes_stream) {
+  // An earlier group with this name may have left consumers and pending entries behind.
+  const auto select = [&](CollectionSubset& some, Delivered delivered) {
+    if (!delivered) {
+      select_members_of(name_, some);
     }
-    if (group_.exists) {
-      return stream_error_outcome(StreamError::kGroupExists);
+  };
+  const auto change = [&] {
+    if (group_.exists || (!stream_.exists && !makes_stream)) {
+      error_ = group_.exists ? StreamError::kGroupExists : StreamError::kNoKey;
+      return false;
     }
     if (!stream_.exists) {
       change_.put_metadata(stream_.metadata);
     }
-    change_.remove_group(name_);  // Clears any leftovers of an earlier group with this name.
-    return store_last_id();
-  }
-
-  Outcome set_id() { return is_missing() ? missing() : store_last_id(); }
-
-  Outcome destroy() {
-    if (is_missing()) {
-      return stream_.exists ? Outcome{} : missing();
-    }
     change_.remove_group(name_);
-    return done(count_outcome(1));
-  }
+    store_last_id(id, entries_read);
+    return true;
+  };
+  write(select, change, /*needs_group=*/false);
+}
 
-  Outcome create_consumer() {
-    if (is_missing()) {
-      return missing();
-    }
-    if (group_.consumers.contains(consumer())) {
-      return {};
-    }
-    touch_consumer(/*is_active=*/false);
-    return done(count_outcome(1));
-  }
+void ConsumerGroup::set_id(std::optional<StreamId> id, int64_t entries_read) {
+  write([](CollectionSubset&, Delivered) {},
+        [&] {
+          store_last_id(id, entries_read);
+          return true;
+        });
+}
 
-  Outcome delete_consumer() {
-    if (is_missing()) {
-      return missing();
-    }
-    if (!group_.consumers.contains(consumer())) {
-      return {};
-    }
-    change_.remove_consumer(name_, consumer());
-    size_t pending = 0;
+bool ConsumerGroup::destroy() {
+  return write([&](CollectionSubset& some, Delivered) { select_members_of(name_, some); },
+               [&] {
+                 change_.remove_group(name_);
+                 return true;
+               });
+}
+
+bool ConsumerGroup::create_consumer() {
+  return write([](CollectionSubset&, Delivered) {},
+               [&] {
+                 touch_consumer(/*is_active=*/false);
+                 return has_new_consumer_;
+               });
+}
+
+std::optional<size_t> ConsumerGroup::delete_consumer() {
+  const auto select = [&](CollectionSubset& some, Delivered) {
+    select_owned(StreamIndex(some.source()).owned(name_, consumer_), SIZE_MAX, some);
+  };
+  size_t pending = 0;
+  const auto change = [&] {
+    change_.remove_consumer(name_, consumer_);
     for (const PendingEntry& entry : group_.pending) {
-      if (entry.consumer == consumer()) {
+      if (entry.consumer == consumer_) {
         change_.remove_pending(name_, entry.id);
         ++pending;
       }
     }
-    return done(count_outcome(pending));
-  }
+    return group_.consumers.contains(consumer_);
+  };
+  return write(select, change) ? std::optional(pending) : std::nullopt;
+}
 
-  Outcome acknowledge() {
-    auto ids = ids_of(request_, 2);
-    if (!ids) {
-      return malformed_request();
+size_t ConsumerGroup::acknowledge(std::vector<StreamId> ids) {
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  const auto select = [&](CollectionSubset& some, Delivered) {
+    for (const StreamId& id : ids) {
+      some.add_name(pending_name(name_, id));
     }
-    std::sort(ids->begin(), ids->end());
-    ids->erase(std::unique(ids->begin(), ids->end()), ids->end());
-    size_t acknowledged = 0;
-    for (const StreamId& id : *ids) {
+  };
+  size_t acknowledged = 0;
+  write(select, [&] {
+    for (const StreamId& id : ids) {
       if (group_.find_pending(id) != nullptr) {
         change_.remove_pending(name_, id);
         ++acknowledged;
       }
     }
-    return acknowledged == 0 ? Outcome{} : done(count_outcome(acknowledged));
-  }
+    return acknowledged > 0;
+  });
+  return acknowledged;
+}
 
-  /// Executes XREADGROUP. `has_value` is false if there are no new entries.
-  Outcome read() {
-    if (is_missing()) {
-      return missing();
+void ConsumerGroup::read_new(size_t count, bool makes_pending, Attempt attempt,
+                             EntryVisitor visit) {
+  const auto select = [&](CollectionSubset& some, Delivered delivered) {
+    if (const auto from = id_after(*delivered)) {
+      select_undelivered(name_, *from, count, some);
     }
-    if (request_.arguments.size() > 3) {
-      const auto after = id_from(argument(3));
-      return after ? redeliver(*after) : malformed_request();
-    }
+  };
+  write(select, [&] {
     const auto from = id_after(group_.last_id);
-    size_t index = from ? stream_.index_of(*from) : stream_.entries.size();
-    if (index == stream_.entries.size()) {
-      return finish_attempt(/*has_received=*/false, {});
+    const auto undelivered =
+        std::span(stream_.entries).subspan(from ? stream_.index_of(*from) : stream_.entries.size());
+    if (undelivered.empty()) {
+      return record_attempt(/*has_received=*/false, attempt);
     }
-    ItemWriter items;
-    for (size_t left = entries_wanted(request_); index < stream_.entries.size() && left > 0;
-         ++index, --left) {
-      const StreamEntry& entry = stream_.entries[index];
+    for (const StreamEntry& entry : undelivered.first(std::min(count, undelivered.size()))) {
       note_read(entry.id);
-      encode_stream_entry(entry, &items);
-      if (!has_flag(stream_flag::kNotPending)) {
-        delivered_.push_back({entry.id, consumer(), now_ms_, 1});
+      visit(entry);
+      if (makes_pending) {
+        delivered_.push_back({entry.id, consumer_, key_.now_ms(), 1});
       }
     }
     change_.put_group(name_, group_);
-    touch_consumer(/*is_active=*/!has_flag(stream_flag::kNotPending));
-    return done(value_outcome(items.bytes()));
-  }
+    touch_consumer(/*is_active=*/makes_pending);
+    return true;
+  });
+}
 
-  Outcome claim() {
-    StreamClaim claim;
-    const auto ids = ids_of(request_, 4);
-    if (!ids || !decode(argument(3), &claim)) {
-      return malformed_request();
+void ConsumerGroup::read_pending(const StreamId& after, size_t count, EntryVisitor visit) {
+  const auto select = [&](CollectionSubset& some, Delivered) {
+    const auto from = id_after(after);
+    const IndexRange ranks =
+        from ? StreamIndex(some.source()).owned(name_, consumer_, *from) : IndexRange{};
+    select_owned(ranks, count, some);
+    for (const Sibling& pending :
+         some.source().secondary().range(ranks.first, std::min(ranks.count, count))) {
+      select_entry_of(pending, some);
     }
-    if (is_missing()) {
-      return missing();
+  };
+  write(select, [&] {
+    size_t left = count;
+    for (const PendingEntry& existing : group_.pending) {
+      if (existing.id <= after || existing.consumer != consumer_ || left == 0) {
+        continue;
+      }
+      --left;
+      const StreamEntry* entry = stream_.find_entry(existing.id);
+      visit(entry != nullptr ? *entry : StreamEntry{existing.id, {}});
+      if (entry != nullptr) {
+        delivered_.push_back(
+            {existing.id, consumer_, key_.now_ms(), wrapping_add(existing.deliveries, 1)});
+      }
     }
-    if (claim.last_id > group_.last_id) {
+    touch_consumer(/*is_active=*/false);
+    return true;
+  });
+}
+
+void ConsumerGroup::claim(const StreamClaim& claim, std::span<const StreamId> ids,
+                          EntryVisitor visit) {
+  const auto select = [&](CollectionSubset& some, Delivered) {
+    for (const StreamId& id : ids) {
+      some.add_name(entry_name(id));
+      some.add_name(pending_name(name_, id));
+    }
+  };
+  write(select, [&] {
+    bool has_changed = claim.last_id > group_.last_id;
+    if (has_changed) {
       group_.last_id = claim.last_id;
       change_.put_group(name_, group_);
-      has_changed_ = true;
     }
-    ItemWriter items;
     // The entries claimed so far, which are tracked because the request may repeat an id.
     std::map<StreamId, PendingEntry> claimed;
-    for (const StreamId& id : *ids) {
-      const PendingEntry* existing = group_.find_pending(id);
+    uint64_t reply_bytes = 0;
+    for (const StreamId& id : ids) {
       const auto again = claimed.find(id);
+      const PendingEntry* existing =
+          again != claimed.end() ? &again->second : group_.find_pending(id);
       const StreamEntry* entry = stream_.find_entry(id);
-      if (entry == nullptr) {
-        forget(existing);
+      if (entry == nullptr && existing != nullptr) {
+        change_.remove_pending(name_, id);
+        has_changed = true;
+      }
+      if (entry == nullptr ||
+          !(existing != nullptr ? is_idle_for(claim.idle_min_ms, *existing, key_.now_ms())
+                                : claim.is_forced)) {
         continue;
       }
-      PendingEntry pending{id, consumer(), 0, 1};
-      if (again != claimed.end() || existing != nullptr) {
-        pending = again != claimed.end() ? again->second : *existing;
-        if (!is_idle_for(claim.idle_min_ms, pending)) {
-          continue;
-        }
-      } else if (!claim.is_forced) {
-        continue;
+      if (again != claimed.end() && reply_bytes > key_.memory_bytes_max()) {
+        key_.fail(OutcomeCode::kRequestTooLarge);
+        return false;
       }
-      if (again != claimed.end() && items.size() > request_.reply_bytes_max) {
-        return failure(OutcomeCode::kRequestTooLarge);
-      }
+      reply_bytes += sizeof id + (claim.ids_only ? 0 : entry->fields.size());
+      PendingEntry pending = existing != nullptr ? *existing : PendingEntry{id, consumer_, 0, 1};
       take_over(claim, &pending);
       claimed[id] = pending;
-      encode_claimed(claim, *entry, &items);
+      visit(*entry);
     }
     for (const auto& [id, pending] : claimed) {
       delivered_.push_back(pending);
     }
-    return finish_attempt(!claimed.empty(), value_outcome(items.bytes()));
-  }
+    return record_attempt(!claimed.empty(), Attempt::kRecorded) || has_changed;
+  });
+}
 
-  /// Executes XAUTOCLAIM. The outcome's `integer` is the number of claimed entries.
-  Outcome claim_next() {
-    StreamClaim claim;
-    if (!decode(argument(3), &claim) || claim.count <= 0) {
-      return malformed_request();
-    }
-    if (is_missing()) {
-      return missing();
-    }
+StreamId ConsumerGroup::claim_next(const StreamClaim& claim, EntryVisitor visit) {
+  // This selects the pending entries that may be examined, and one more for the next cursor.
+  const auto select = [&](CollectionSubset& some, Delivered) {
+    const size_t examined = std::min(static_cast<size_t>(claim.count), some.source().size()) *
+                            (claim.idle_min_ms > 0 ? StreamClaim::kAttemptsPerEntry : 1);
+    const VisibleElements candidates = StreamIndex(some.source()).pending(name_, claim.from);
+    candidates.take(examined + 1).add_to(&some);
+    candidates.take(examined).visit([&some](const Sibling& pending) {
+      select_entry_of(pending, some);
+      return true;
+    });
+  };
+  StreamId cursor;
+  write(select, [&] {
     auto next = std::ranges::lower_bound(group_.pending, claim.from, {}, &PendingEntry::id);
     int64_t left = claim.count;
-    ItemWriter entries;
-    ItemWriter lost;
-    int64_t claimed_count = 0;
     for (int64_t tries = StreamClaim::kAttemptsPerEntry * claim.count;
          tries > 0 && left > 0 && next != group_.pending.end(); --tries, ++next) {
       const StreamEntry* entry = stream_.find_entry(next->id);
       if (entry == nullptr) {
-        forget(&*next);
-        lost.add(bytes_of(next->id));
+        change_.remove_pending(name_, next->id);
+        visit({next->id, {}});
         --left;
-      } else if (is_idle_for(claim.idle_min_ms, *next)) {
-        PendingEntry pending = *next;
-        take_over(claim, &pending);
-        delivered_.push_back(pending);
-        encode_claimed(claim, *entry, &entries);
-        ++claimed_count;
+      } else if (is_idle_for(claim.idle_min_ms, *next, key_.now_ms())) {
+        take_over(claim, &delivered_.emplace_back(*next));
+        visit(*entry);
         --left;
       }
     }
-    ItemWriter items;
-    items.add(bytes_of(next == group_.pending.end() ? StreamId{} : next->id));
-    Outcome outcome =
-        value_outcome(std::string(items.bytes()).append(entries.bytes()).append(lost.bytes()));
-    outcome.integer = claimed_count;
-    return finish_attempt(claimed_count > 0, std::move(outcome));
-  }
-
- private:
-  std::string_view argument(size_t index) const { return stream_argument(request_, index); }
-  std::string_view consumer() const { return argument(2); }
-  bool has_flag(uint64_t flag) const { return has_stream_flag(request_, flag); }
-  bool is_missing() const { return !group_.exists; }
-  Outcome missing() const {
-    return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
-  }
-  Outcome done(Outcome outcome) {
-    if (delivery_bytes(delivered_.size(), name_, consumer()) > request_.reply_bytes_max) {
-      return failure(OutcomeCode::kRequestTooLarge);
-    }
-    for (const PendingEntry& pending : delivered_) {
-      change_.put_pending(name_, pending);
-    }
-    outcome.effects = has_new_consumer_ ? effect::kSecondaryChange : 0;
-    return apply_stream_change(change_, std::move(outcome), state_, now_ms_, limits_);
-  }
-
-  /// Sets the group's last delivered id and entries-read counter from the request.
-  Outcome store_last_id() {
-    const auto id = id_from(argument(2));
-    if (!id) {
-      return malformed_request();
-    }
-    group_.last_id = has_flag(stream_flag::kOfLastEntry) ? stream_.metadata.last_id : *id;
-    group_.entries_read =
-        std::min(request_.integer, static_cast<int64_t>(stream_.metadata.entries_added));
-    change_.put_group(name_, group_);
-    return done({});
-  }
-
-  void touch_consumer(bool is_active) {
-    has_new_consumer_ = !group_.consumers.contains(consumer());
-    StreamConsumer& times = group_.consumers[consumer()];
-    times.seen_ms = now_ms_;
-    if (is_active) {
-      times.active_ms = now_ms_;
-    }
-    change_.put_consumer(name_, consumer(), times);
-  }
-
-  bool is_idle_for(int64_t least_ms, const PendingEntry& pending) const {
-    return least_ms <= 0 || pending.idle_ms(now_ms_) >= least_ms;
-  }
-
-  void note_read(const StreamId& id) {
-    if (group_.entries_read != StreamGroup::kUnknown && group_.last_id >= stream_.first_id() &&
-        !stream_.has_gap_after(group_.last_id)) {
-      group_.entries_read = wrapping_add(group_.entries_read, 1);
-    } else {
-      group_.entries_read = stream_.entries_up_to(id);
-    }
-    group_.last_id = id;
-  }
-
-  /// Redelivers the consumer's pending entries after an id. Deleted entries have nil fields.
-  Outcome redeliver(const StreamId& after) {
-    ItemWriter items;
-    size_t left = entries_wanted(request_);
-    for (const PendingEntry& existing : group_.pending) {
-      if (existing.id <= after || existing.consumer != consumer() || left == 0) {
-        continue;
-      }
-      --left;
-      if (const StreamEntry* entry = stream_.find_entry(existing.id); entry != nullptr) {
-        encode_stream_entry(*entry, &items);
-        delivered_.push_back(
-            {existing.id, existing.consumer, now_ms_, wrapping_add(existing.deliveries, 1)});
-      } else {
-        items.add(bytes_of(existing.id));
-        items.add_missing();
-      }
-    }
-    touch_consumer(/*is_active=*/false);
-    return done(value_outcome(items.bytes()));
-  }
-
-  void take_over(const StreamClaim& claim, PendingEntry* pending) const {
-    const auto now_ms = static_cast<int64_t>(now_ms_);
-    int64_t delivered_ms = claim.idle_ms ? wrapping_subtract(now_ms, *claim.idle_ms)
-                                         : claim.delivered_ms.value_or(now_ms);
-    if (delivered_ms < 0 || delivered_ms > now_ms) {
-      delivered_ms = now_ms;
-    }
-    pending->consumer = consumer();
-    pending->delivered_ms = static_cast<uint64_t>(delivered_ms);
-    pending->deliveries =
-        claim.deliveries.value_or(wrapping_add(pending->deliveries, claim.ids_only ? 0 : 1));
-  }
-
-  static void encode_claimed(const StreamClaim& claim, const StreamEntry& entry,
-                             ItemWriter* items) {
-    if (claim.ids_only) {
-      items->add(bytes_of(entry.id));
-    } else {
-      encode_stream_entry(entry, items);
-    }
-  }
-
-  /// Drops the pending record of an entry that has been deleted from the stream.
-  void forget(const PendingEntry* existing) {
-    if (existing != nullptr) {
-      change_.remove_pending(name_, existing->id);
-      has_changed_ = true;
-    }
-  }
-
-  bool is_seen_time_stale() const {
-    const auto known = group_.consumers.find(consumer());
-    const uint64_t interval_ms =
-        has_flag(stream_flag::kMayBlock) ? kBlockingSeenIntervalMs : kSeenIntervalMs;
-    return known == group_.consumers.end() || known->second.seen_ms + interval_ms <= now_ms_;
-  }
-
-  Outcome finish_attempt(bool has_received, Outcome outcome) {
-    if (has_received || (has_flag(stream_flag::kRecordsAttempt) && is_seen_time_stale())) {
-      touch_consumer(has_received);
-      has_changed_ = true;
-    }
-    return has_changed_ ? done(std::move(outcome)) : std::move(outcome);
-  }
-
-  const ElementRequest& request_;
-  State* state_;
-  uint64_t now_ms_;
-  const MutationLimits& limits_;
-  Stream stream_;
-  std::string_view name_;
-  bool has_new_consumer_ = false;
-  StreamGroup group_;  // The working copy of the group.
-  StreamChange change_;
-  std::vector<PendingEntry> delivered_;  // done() adds these to `change_`.
-  bool has_changed_ = false;
-};
-
-Outcome pending_summary(std::string_view name, const StreamGroup& group,
-                        const StreamCounts& counts) {
-  ItemWriter items;
-  if (!group.pending.empty()) {
-    std::set<std::string_view> consumers;
-    for (const PendingEntry& pending : group.pending) {
-      consumers.insert(pending.consumer);
-    }
-    items.add(bytes_of(group.pending.front().id));
-    items.add(bytes_of(group.pending.back().id));
-    for (const std::string_view consumer : consumers) {
-      items.add(consumer);
-      items.add(std::to_string(counts.pending(name, consumer)));
-    }
-  }
-  Outcome outcome = value_outcome(items.bytes());
-  outcome.integer = static_cast<int64_t>(counts.pending(name));
-  return outcome;
+    cursor = next == group_.pending.end() ? StreamId{} : next->id;
+    return record_attempt(!delivered_.empty(), Attempt::kRecorded) || left < claim.count;
+  });
+  return cursor;
 }
 
-}  // namespace
-
-Outcome list_pending_entries(const ElementRequest& request, const Stream& stream,
-                             const StreamCounts& counts, uint64_t now_ms) {
-  const StreamGroup* group =
-      request.arguments.size() < 2 ? nullptr : stream.find_group(request.arguments[1]);
-  if (group == nullptr) {
-    return stream_error_outcome(stream.exists ? StreamError::kNoGroup : StreamError::kNoKey);
+void ConsumerGroup::touch_consumer(bool is_active) {
+  has_new_consumer_ = !group_.consumers.contains(consumer_);
+  StreamConsumer& times = group_.consumers[consumer_];
+  times.seen_ms = key_.now_ms();
+  if (is_active) {
+    times.active_ms = key_.now_ms();
   }
-  if (request.arguments.size() == 2) {
-    return pending_summary(request.arguments[1], *group, counts);
-  }
-  PendingRange range;
-  if (!decode(request.arguments[2], &range)) {
-    return malformed_request();
-  }
-  ItemWriter items;
-  int64_t left = range.count;
-  for (const PendingEntry& pending : group->pending) {
-    if (left > 0 && range.matches(pending, now_ms)) {
-      items.add(bytes_of(pending.id));
-      items.add(pending.consumer);
-      items.add(std::to_string(std::max<int64_t>(pending.idle_ms(now_ms), 0)));
-      items.add(std::to_string(pending.deliveries));
-      --left;
-    }
-  }
-  return value_outcome(items.bytes());
+  change_.put_consumer(name_, consumer_, times);
 }
 
-Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t now_ms,
-                        const MutationLimits& limits) {
-  GroupWrite write(request, state, now_ms, limits);
-  switch (request.what) {
-    case What::kCreateGroup:
-      return write.create();
-    case What::kSetGroupId:
-      return write.set_id();
-    case What::kDestroyGroup:
-      return write.destroy();
-    case What::kCreateConsumer:
-      return write.create_consumer();
-    case What::kDeleteConsumer:
-      return write.delete_consumer();
-    case What::kReadGroup:
-      return write.read();
-    case What::kAcknowledge:
-      return write.acknowledge();
-    case What::kClaim:
-      return write.claim();
-    case What::kClaimNext:
-      return write.claim_next();
-    default:
-      return malformed_request();
+/// Returns whether it has changed the consumer.
+bool ConsumerGroup::record_attempt(bool has_received, Attempt attempt) {
+  const auto known = group_.consumers.find(consumer_);
+  const uint64_t interval_ms =
+      attempt == Attempt::kBlocking ? kBlockingSeenIntervalMs : kSeenIntervalMs;
+  const bool is_stale =
+      known == group_.consumers.end() || known->second.seen_ms + interval_ms <= key_.now_ms();
+  if (!has_received && (attempt == Attempt::kUnrecorded || !is_stale)) {
+    return false;
   }
+  touch_consumer(has_received);
+  return true;
+}
+
+void ConsumerGroup::note_read(const StreamId& id) {
+  if (group_.entries_read != StreamGroup::kUnknown && group_.last_id >= stream_.first_id() &&
+      !stream_.has_gap_after(group_.last_id)) {
+    group_.entries_read = wrapping_add(group_.entries_read, 1);
+  } else {
+    group_.entries_read = stream_.entries_up_to(id);
+  }
+  group_.last_id = id;
+}
+
+void ConsumerGroup::take_over(const StreamClaim& claim, PendingEntry* pending) const {
+  const auto now_ms = static_cast<int64_t>(key_.now_ms());
+  int64_t delivered_ms = claim.idle_ms ? wrapping_subtract(now_ms, *claim.idle_ms)
+                                       : claim.delivered_ms.value_or(now_ms);
+  if (delivered_ms < 0 || delivered_ms > now_ms) {
+    delivered_ms = now_ms;
+  }
+  pending->consumer = consumer_;
+  pending->delivered_ms = static_cast<uint64_t>(delivered_ms);
+  pending->deliveries =
+      claim.deliveries.value_or(wrapping_add(pending->deliveries, claim.ids_only ? 0 : 1));
+}
+
+StreamView::StreamView(Key& key, FunctionRef<void(CollectionSubset&, const StreamIndex&)> select)
+    : all_(key.indexes(kTypeStream)),
+      part_(key.read(kTypeStream,
+                     [&](CollectionSubset& some) {
+                       select_metadata(some);
+                       select(some, StreamIndex(some.source()));
+                       return true;
+                     })),
+      stream_(read_stream(part_.state(), key.now_ms(), StreamReader::Parts::kAll,
+                          part_.omitted.count)) {}
+
+StreamView StreamView::of_group(Key& key, std::string_view group) {
+  return {key,
+          [&](CollectionSubset& some, const StreamIndex&) { some.add_name(group_name(group)); }};
+}
+
+StreamView StreamView::of_first_entry(Key& key) {
+  return {key, [](CollectionSubset& some, const StreamIndex& index) {
+            index.entries().take(1).add_to(&some);
+          }};
+}
+
+StreamView StreamView::of_groups(Key& key) {
+  return {key, [](CollectionSubset& some, const StreamIndex& index) {
+            index.entries().take(1).add_to(&some);
+            index.groups().add_to(&some);
+          }};
+}
+
+StreamView StreamView::of_consumers(Key& key, std::string_view group) {
+  return {key, [&](CollectionSubset& some, const StreamIndex& index) {
+            some.add_name(group_name(group));
+            index.consumers(group).add_to(&some);
+          }};
+}
+
+StreamView StreamView::of_all(Key& key, size_t count) {
+  return {key, [&](CollectionSubset& some, const StreamIndex& index) {
+            index.entries().take(count).add_to(&some);
+            index.groups().visit([&](const Sibling& group) {
+              const std::string_view name = element_of(group).name.substr(group_name({}).size());
+              some.add_element(group);
+              index.consumers(name).add_to(&some);
+              select_owned_by_each(name, count, some);
+              return true;
+            });
+          }};
+}
+
+StreamView StreamView::of_pending(Key& key, std::string_view group) {
+  return {key, [&](CollectionSubset& some, const StreamIndex& index) {
+            some.add_name(group_name(group));
+            select_owned_by_each(group, 1, some);
+            index.pending(group).take(1, /*from_end=*/true).add_to(&some);
+          }};
+}
+
+StreamView StreamView::of_pending(Key& key, std::string_view group, const PendingRange& range) {
+  return {key, [&](CollectionSubset& some, const StreamIndex& index) {
+            some.add_name(group_name(group));
+            int64_t left = range.count;
+            const auto select = [&](const Sibling& stored) {
+              if (const auto pending = pending_of(element_of(stored));
+                  pending && range.matches(*pending, key.now_ms())) {
+                some.add_element(stored);
+                --left;
+              }
+              return left > 0;
+            };
+            if (left > 0 && !range.consumer) {
+              index.pending(group, range.from, range.to).visit(select);
+            } else if (IndexRange ranks =
+                           left > 0 ? index.owned(group, *range.consumer, range.from, range.to)
+                                    : IndexRange{};
+                       ranks.count > 0) {
+              some.source().secondary().visit(ranks.first, [&](const Sibling& stored) {
+                return select(stored) && --ranks.count > 0;
+              });
+            }
+          }};
+}
+
+uint64_t StreamView::groups() const {
+  return all_ != nullptr ? StreamIndex(*all_).groups().count() : stream_.groups.size();
+}
+
+uint64_t StreamView::consumers(std::string_view group) const {
+  return all_ != nullptr ? StreamIndex(*all_).consumers(group).count()
+                         : stream_.groups.at(group).consumers.size();
+}
+
+uint64_t StreamView::pending(std::string_view group) const {
+  return all_ != nullptr ? StreamIndex(*all_).owned(group).count
+                         : stream_.groups.at(group).pending.size();
+}
+
+uint64_t StreamView::pending(std::string_view group, std::string_view consumer) const {
+  return all_ != nullptr
+             ? StreamIndex(*all_).owned(group, consumer).count
+             : static_cast<uint64_t>(std::ranges::count(stream_.groups.at(group).pending, consumer,
+                                                        &PendingEntry::consumer));
 }
 
 }  // namespace kindred::types

@@ -44,11 +44,7 @@ Value concatenate_chunks(const ChunkHeader& header, const State& state) {
 
 class ChunkType final : public DataType {
  public:
-  ChunkType()
-      : DataType({.tag = kTypeChunk,
-                  .name = "string",
-                  .events = event_class::kString,
-                  .appears_as_string = true}) {}
+  ChunkType() : DataType({.tag = kTypeChunk, .name = "string", .appears_as_string = true}) {}
 
   bool is_collection() const override { return true; }
 

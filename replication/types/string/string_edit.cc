@@ -25,7 +25,7 @@ StringEdit::StringEdit(const Operation& operation, uint64_t size, uint64_t size_
       writes_ = !patch_.empty();
     } else if constexpr (std::is_same_v<Change, string_change::EditBits>) {
       const bool is_valid = decode_bitfield(change.program, &fields_) && bytes_written(fields_) > 0;
-      code_ = is_valid ? OutcomeCode::kOk : malformed_request().code;
+      code_ = is_valid ? OutcomeCode::kOk : OutcomeCode::kStorageFailed;
     }
   });
   const uint64_t end = writes() ? std::max(offset_ + patch_.size(), bytes_written(fields_)) : 0;
@@ -61,7 +61,9 @@ Outcome StringEdit::apply_fields(ChunkedString* string) const {
       string->write(field.first_byte(), after);
     }
   }
-  Outcome outcome = value_outcome(encode_results(results));
+  Outcome outcome;
+  outcome.has_value = true;
+  outcome.value = Value::copied(encode_results(results));
   outcome.applied = true;
   outcome.effects = is_changed ? 0 : effect::kUnchanged;
   return outcome;

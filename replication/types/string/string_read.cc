@@ -4,18 +4,12 @@
 #include <bit>
 #include <cstring>
 #include <optional>
-#include <vector>
 
-#include "replication/types/hll/hyperloglog.h"
 #include "replication/types/integers.h"
-#include "replication/types/packing.h"
-#include "replication/types/string/bitfield.h"
 
 namespace kindred::types {
-
 namespace {
 
-enum StringQueryFlag : uint8_t { kIsInBits = 1, kIsEndGiven = 2, kIsSetWanted = 4, kAllFlags = 7 };
 /// The longest string for which Redis uses the embstr encoding.
 constexpr size_t kEmbeddedBytesMax = 44;
 
@@ -25,28 +19,18 @@ struct BitSpan {
   uint64_t last = 0;
 };
 
-/// Converts the query's range to bit offsets in a string of this size. Returns nullopt if empty.
-std::optional<BitSpan> span_of(const StringQuery& query, size_t bytes) {
-  const auto units = static_cast<int64_t>(bytes) * (query.is_in_bits ? 8 : 1);
-  const int64_t from = std::max<int64_t>(query.first < 0 ? query.first + units : query.first, 0);
+/// Converts the range to bit offsets in a string of this size. Returns nullopt if empty.
+std::optional<BitSpan> span_of(const BitRange& range, size_t bytes) {
+  const auto units = static_cast<int64_t>(bytes) * (range.is_in_bits ? 8 : 1);
+  const int64_t from = std::max<int64_t>(range.first < 0 ? range.first + units : range.first, 0);
   const int64_t to =
-      std::min(std::max<int64_t>(query.last < 0 ? query.last + units : query.last, 0), units - 1);
+      std::min(std::max<int64_t>(range.last < 0 ? range.last + units : range.last, 0), units - 1);
   if (from > to) {
     return std::nullopt;
   }
   const auto first = static_cast<uint64_t>(from);
   const auto last = static_cast<uint64_t>(to);
-  return query.is_in_bits ? BitSpan{first, last} : BitSpan{first * 8, last * 8 + 7};
-}
-
-/// Returns a substring by the rules of GETRANGE: negative offsets count from the end, and both
-/// offsets are clamped to the string.
-Value slice(const StringSource& string, int64_t first, int64_t last) {
-  const auto span = span_of({.first = first, .last = last}, string.size);
-  if (!span || (first < 0 && last < 0 && first > last)) {
-    return {};
-  }
-  return string.read(span->first / 8, (span->last - span->first + 1) / 8);
+  return range.is_in_bits ? BitSpan{first, last} : BitSpan{first * 8, last * 8 + 7};
 }
 
 /// Divides a range of bits into blocks, and calls `visit(bytes, bits, start)` for each until it
@@ -80,19 +64,6 @@ int64_t count_bits(std::string_view bytes, const BitSpan& span) {
   return count;
 }
 
-int64_t bit_count(const StringSource& string, const StringQuery& query) {
-  const auto span = span_of(query, string.size);
-  if (!span || (query.first < 0 && query.last < 0 && query.first > query.last)) {
-    return 0;
-  }
-  int64_t count = 0;
-  visit_blocks(string, *span, [&count](std::string_view bytes, const BitSpan& bits, uint64_t) {
-    count += count_bits(bytes, bits);
-    return true;
-  });
-  return count;
-}
-
 std::optional<uint64_t> find_bit(std::string_view value, const BitSpan& span, bool set) {
   for (uint64_t bit = span.first; bit <= span.last;) {
     const auto byte = static_cast<uint8_t>(value[bit / 8]);
@@ -108,17 +79,37 @@ std::optional<uint64_t> find_bit(std::string_view value, const BitSpan& span, bo
   return std::nullopt;
 }
 
-/// Executes BITPOS. As in Redis, a search for 0 without an end offset treats the string as padded
-/// with zeros.
-int64_t bit_position(const StringSource& string, const StringQuery& query) {
-  const auto span = span_of(query, string.size);
+}  // namespace
+
+Value slice(const StringSource& string, int64_t first, int64_t last) {
+  const auto span = span_of({.first = first, .last = last}, string.size);
+  if (!span || (first < 0 && last < 0 && first > last)) {
+    return {};
+  }
+  return string.read(span->first / 8, (span->last - span->first + 1) / 8);
+}
+
+int64_t bit_count(const StringSource& string, const BitRange& range) {
+  const auto span = span_of(range, string.size);
+  if (!span || (range.first < 0 && range.last < 0 && range.first > range.last)) {
+    return 0;
+  }
+  int64_t count = 0;
+  visit_blocks(string, *span, [&count](std::string_view bytes, const BitSpan& bits, uint64_t) {
+    count += count_bits(bytes, bits);
+    return true;
+  });
+  return count;
+}
+
+int64_t bit_position(const StringSource& string, const BitRange& range, bool is_set) {
+  const auto span = span_of(range, string.size);
   if (!span) {
     return -1;
   }
-  int64_t position =
-      query.is_set_wanted || query.is_end_given ? -1 : static_cast<int64_t>(string.size) * 8;
+  int64_t position = is_set || range.is_end_given ? -1 : static_cast<int64_t>(string.size) * 8;
   visit_blocks(string, *span, [&](std::string_view bytes, const BitSpan& bits, uint64_t start) {
-    const auto found = find_bit(bytes, bits, query.is_set_wanted);
+    const auto found = find_bit(bytes, bits, is_set);
     position = found ? static_cast<int64_t>(start + *found) : position;
     return !found;
   });
@@ -138,100 +129,6 @@ std::string_view encoding_of(const StringSource& string) {
   }
   int64_t number = 0;
   return parse_integer(string.read(0, string.size).bytes(), &number) ? "int" : "embstr";
-}
-
-void set_reply_value(Outcome* outcome, Value value) {
-  outcome->has_value = true;
-  outcome->value = std::move(value);
-  outcome->value.own();
-}
-
-void read_fields(const StringSource& string, std::string_view program, Outcome* outcome) {
-  std::vector<BitfieldOp> fields;
-  if (!decode_bitfield(program, &fields) || bytes_written(fields) > 0) {
-    outcome->code = OutcomeCode::kStorageFailed;
-    return;
-  }
-  std::vector<BitfieldResult> results;
-  results.reserve(fields.size());
-  for (const BitfieldOp& field : fields) {
-    results.push_back(field_at(string, field));
-  }
-  set_reply_value(outcome, Value::taken(encode_results(results)));
-}
-
-}  // namespace
-
-std::string encode_string_query(const StringQuery& query) {
-  const auto flags = static_cast<uint8_t>((query.is_in_bits ? kIsInBits : 0) |
-                                          (query.is_end_given ? kIsEndGiven : 0) |
-                                          (query.is_set_wanted ? kIsSetWanted : 0));
-  std::string bytes = pack_fields(query.what, flags, query.first, query.last);
-  return bytes.append(query.program);
-}
-
-bool decode_string_query(std::string_view bytes, StringQuery* query) {
-  PackedDecoder decoder(bytes);
-  uint8_t flags = 0;
-  decoder.read(&query->what, &flags, &query->first, &query->last);
-  query->is_in_bits = (flags & kIsInBits) != 0;
-  query->is_end_given = (flags & kIsEndGiven) != 0;
-  query->is_set_wanted = (flags & kIsSetWanted) != 0;
-  query->program = decoder.take_rest();
-  return decoder.ok() && flags <= kAllFlags && query->what >= StringQuery::What::kLength &&
-         query->what <= StringQuery::What::kDistinct;
-}
-
-void evaluate_string_query(const StringQuery& query, const Sibling* found, Outcome* outcome) {
-  if (found != nullptr && found->type != kTypeString) {
-    outcome->code = OutcomeCode::kWrongType;
-    return;
-  }
-  using Kind = StringQuery::What;
-  if (found == nullptr && query.what == Kind::kBitPosition) {
-    outcome->integer = query.is_set_wanted ? -1 : 0;
-    return;
-  }
-  if (found == nullptr && query.what != Kind::kRange && query.what != Kind::kBitfield) {
-    outcome->integer = 0;
-    return;
-  }
-  const std::string_view value = found == nullptr ? std::string_view() : found->value.bytes();
-  const auto read = [value](uint64_t offset, uint64_t count) {
-    return Value::borrowed(value.substr(offset, count));
-  };
-  evaluate_string_query(query, StringSource{value.size(), read}, outcome);
-}
-
-void evaluate_string_query(const StringQuery& query, const StringSource& string, Outcome* outcome) {
-  switch (query.what) {
-    case StringQuery::What::kLength:
-      outcome->integer = static_cast<int64_t>(string.size);
-      return;
-    case StringQuery::What::kRange:
-      return set_reply_value(outcome, slice(string, query.first, query.last));
-    case StringQuery::What::kBit:
-      outcome->integer = *field_at(string, {.offset_bits = static_cast<uint64_t>(query.first)});
-      return;
-    case StringQuery::What::kBitCount:
-      outcome->integer = bit_count(string, query);
-      return;
-    case StringQuery::What::kBitPosition:
-      outcome->integer = bit_position(string, query);
-      return;
-    case StringQuery::What::kBitfield:
-      return read_fields(string, query.program, outcome);
-    case StringQuery::What::kEncoding:
-      return set_reply_value(outcome, Value::borrowed(encoding_of(string)));
-    case StringQuery::What::kContents:
-      return set_reply_value(outcome, string.read(0, string.size));
-    case StringQuery::What::kSize:
-      outcome->integer = 1;
-      return set_reply_value(outcome, Value::taken(std::to_string(string.size)));
-    case StringQuery::What::kDistinct:
-      outcome->integer = count_of_hyperloglog(string.read(0, string.size).bytes());
-      return;
-  }
 }
 
 }  // namespace kindred::types

@@ -5,18 +5,10 @@ namespace kindred::types {
 
 namespace {
 
-using What = ElementRequest::What;
-
-/// A string has no elements, so its commands are not ElementRequests. mutate() executes the writes,
-/// and evaluate_string_query() the reads.
+/// A string has no elements. mutate() executes its writes, and string_read.h has its reads.
 class StringType final : public DataType {
  public:
-  StringType() : DataType({.tag = kTypeString, .name = "string", .events = event_class::kString}) {}
-
-  bool accepts(What what) const override {
-    // DPUT FIELD and DDEL FIELD use this tag to mean whichever type the key has.
-    return ElementRequest::is_versioned_write(what);
-  }
+  StringType() : DataType({.tag = kTypeString, .name = "string"}) {}
 };
 
 }  // namespace

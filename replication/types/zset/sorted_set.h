@@ -8,7 +8,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
+#include "replication/types/collections/named_elements.h"
 
 namespace kindred::types {
 
@@ -51,21 +51,7 @@ struct SortedRange {
   int64_t count = -1;   // The LIMIT count. A negative count means no limit.
 };
 
-/// These convert a range to and from a request argument. Decoding returns false for malformed
-/// input. The decoded names point into `bytes`.
-[[nodiscard]] std::string encode_range(const SortedRange& range);
-[[nodiscard]] bool decode_range(std::string_view bytes, SortedRange* range);
-
-/// Returns whether a member lies within the range's bounds. A range by rank accepts every member.
-[[nodiscard]] bool is_in_range(const SortedRange& range, const Element& element);
-
-/// Returns all live members, sorted by score and then by name.
-[[nodiscard]] std::vector<Element> sorted_members(const State& state, uint64_t now_ms);
-/// Returns the members of `sorted` that the range selects, in the range's direction.
-[[nodiscard]] std::vector<Element> members_in(const SortedRange& range,
-                                              std::vector<Element> sorted);
-
-/// The options of ZADD, stored in the `cursor` field of a kAddScored request.
+/// The options of ZADD.
 namespace score_flag {
 inline constexpr uint64_t kIfAbsent = 1;       // NX
 inline constexpr uint64_t kIfPresent = 2;      // XX
@@ -73,13 +59,39 @@ inline constexpr uint64_t kIfGreater = 4;      // GT
 inline constexpr uint64_t kIfLess = 8;         // LT
 inline constexpr uint64_t kCountChanged = 16;  // CH
 inline constexpr uint64_t kIncrement = 32;     // INCR, which returns the new score.
-/// Rewrites members even if their score is unchanged. This is set for a ZADD without a quorum. An
-/// unreachable replica may have removed the member, and only a newly written version survives the
-/// later merge with that replica.
-inline constexpr uint64_t kUnchangedToo = 64;
 }  // namespace score_flag
 
-/// Executes ZADD or ZINCRBY. The arguments are score-member pairs.
-[[nodiscard]] Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms);
+struct ScoredMember {
+  std::string_view name;
+  double score = 0;
+};
+
+/// Typed access to a sorted set. The value of each element is its score_bytes(). The methods follow
+/// the rules of Key.
+class SortedSet : public NamedElements {
+ public:
+  explicit SortedSet(Key& key) : NamedElements(key, kTypeSortedSet) {}
+
+  struct Rank {
+    size_t rank = 0;
+    double score = 0;
+  };
+  std::optional<Rank> rank(std::string_view name, bool is_reversed);
+  /// Visits the members that the range selects, in the range's direction.
+  void visit_range(const SortedRange& range, ElementVisitor visit);
+  size_t count_range(const SortedRange& range);
+  /// Like visit_range(), but also removes the members. Returns their number.
+  size_t take_range(const SortedRange& range, ElementVisitor visit);
+
+  struct Added {
+    size_t added = 0;
+    size_t changed = 0;          // This includes the added members.
+    std::optional<double> last;  // The score of the last member that met the conditions.
+    bool is_written = false;
+    bool is_nan = false;  // An increment gave NaN, and nothing was written.
+  };
+  /// Executes ZADD or ZINCRBY with these score_flag bits.
+  Added add(std::span<const ScoredMember> members, uint64_t flags);
+};
 
 }  // namespace kindred::types

@@ -8,6 +8,7 @@
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
+#include "server/commands/common/steps.h"
 #include "server/commands/handlers.h"
 #include "server/io/allocator.h"
 
@@ -81,10 +82,9 @@ void render_memory(Call& call, Outcome& outcome) {
   if (found_sibling(outcome, call.now_ms()) == nullptr) {
     return call.reply().null();
   }
-  const auto values = static_cast<size_t>(outcome.integer);
-  const size_t overhead = kKeyOverheadBytes + call.slot().key.size() + values * sizeof(Sibling);
-  call.reply().integer(static_cast<int64_t>(overhead) +
-                       resp::parse_int64(outcome.value.bytes()).value_or(0));
+  const MeasuredKey size = measured_key(outcome);
+  call.reply().integer(static_cast<int64_t>(kKeyOverheadBytes + call.slot().key.size() +
+                                            size.elements * sizeof(Sibling) + size.bytes));
 }
 
 void run_memory_stats(Call& call) {
@@ -129,7 +129,7 @@ void run_memory_usage(Call& call) {
     }
   }
   call.slot().key = call.arg(2);
-  Operation read = query_operation(call.key(2), types::StringQuery::What::kSize);
+  Operation read = measure_operation(call, call.key(2));
   read.flags |=
       op_flag::kWantState;  // Concurrent versions must be measured before they are resolved.
   call.submit(read, render_memory);

@@ -1,62 +1,87 @@
 #pragma once
 
 #include <optional>
-#include <string>
 #include <string_view>
-#include <vector>
 
-#include "replication/types/element_request.h"
-#include "server/session/call.h"
+#include "replication/types/collections/named_elements.h"
+#include "server/commands/common/key_call.h"
 
 namespace kindred::commands {
+
+// Replies and handlers that the commands of hashes, sets, sorted sets and lists share.
 
 /// Redis's error for a count of INT64_MIN, which cannot be negated.
 inline constexpr std::string_view kCountOutOfRange =
     "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
 
-/// Submits a request that reads or changes the collection at argument `key_index`. `render` writes
-/// the reply.
-void submit_request(Call& call, types::ElementRequest request, session::OutcomeRenderer render,
-                    size_t key_index = 1);
+/// The form in which a reply lists elements.
+struct ElementFormat {
+  enum class Shape : uint8_t {
+    kOne,  // One element without an array, or null.
+    kArray,
+    kSet,
+    kMap,
+    kPairs,  // Like kArray, but RESP3 puts each name and its value in a nested array.
+  };
+  Shape shape = Shape::kArray;
+  bool has_names = true;
+  bool has_values = false;
+  bool has_scores = false;  // Whether the values are scores.
 
-/// Replies with `error`, or with WRONGTYPE if the key has another type than `type`. It serves the
-/// commands for which Redis checks the key before the other arguments.
-void reject_after_type_check(Call& call, uint8_t type, std::string_view error);
-
-/// Builds the operation for a collection request. The request is encoded into `bytes`, which must
-/// stay valid until the operation is submitted.
-[[nodiscard]] Operation request_operation(const KeyRef& key, const types::ElementRequest& request,
-                                          std::string* bytes);
-
-/// Builds a request from the command's arguments, starting at index `first`.
-[[nodiscard]] types::ElementRequest request_of(Call& call, uint8_t type,
-                                               types::ElementRequest::What what, size_t first = 2);
-
-// The following functions turn an operation's outcome into a reply. The hash, set, sorted set, list
-// and stream commands share them.
-void render_exists(Call& call, Outcome& outcome);  // Replies 1 if the item exists, else 0.
-void render_one(Call& call, Outcome& outcome);     // Replies with the only item, or null.
-void render_items(Call& call, Outcome& outcome);   // Replies with an array of all items.
-void render_items_as_set(Call& call, Outcome& outcome);
-
-/// These write all items of an outcome. Any thread may call them.
-void write_item_array(const Outcome& outcome, resp::ReplyWriter& reply);
-void write_item_set(const Outcome& outcome, resp::ReplyWriter& reply);
-
-/// Returns views of the outcome's items. A missing item becomes an empty string.
-[[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);
-
-struct RandomRenderers {
-  session::OutcomeRenderer one;          // Used if no count was given.
-  session::OutcomeRenderer names;        // Used if only a count was given.
-  session::OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
+  void write_header(size_t count, resp::ReplyWriter& reply) const;
+  void write(const types::Element& element, resp::ReplyWriter& reply) const;
+  /// Writes an entire reply from the items of a collection of this type.
+  void write_items(uint8_t type, std::string_view items, resp::ReplyWriter& reply) const;
 };
-/// Implements HRANDFIELD and ZRANDMEMBER. `values_word` is the lowercase option that also requests
-/// the values.
-void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
-                         const RandomRenderers& renderers);
 
-// Implements HSCAN, SSCAN and ZSCAN.
-void run_element_scan(Call& call, uint8_t type);
+inline constexpr ElementFormat kOneName = {ElementFormat::Shape::kOne};
+inline constexpr ElementFormat kNameArray = {ElementFormat::Shape::kArray};
+inline constexpr ElementFormat kNameSet = {ElementFormat::Shape::kSet};
+inline constexpr ElementFormat kScoredMembers = {ElementFormat::Shape::kPairs, true, true, true};
+
+/// A types::ElementVisitor that writes the elements as a reply. Its destructor completes the reply.
+class ElementReply {
+ public:
+  ElementReply(KeyCall& call, const ElementFormat& format)
+      : call_(call), format_(format), header_(call.leave_gap()) {}
+  ElementReply(const ElementReply&) = delete;
+  ElementReply& operator=(const ElementReply&) = delete;
+  ~ElementReply();
+
+  void operator()(const types::Element& element) {
+    format_.write(element, call_.reply());
+    ++count_;
+  }
+
+ private:
+  KeyCall& call_;
+  ElementFormat format_;
+  size_t header_;
+  size_t count_ = 0;
+};
+
+/// Replies with an array, for which `write` formats the value of each name, or nullopt.
+void reply_for_each(KeyCall& call, uint8_t type, types::Names names,
+                    FunctionRef<void(std::optional<std::string_view>)> write);
+
+/// Parses the optional count in argument 2 of a pop. On failure, writes an error reply and returns
+/// nullopt.
+[[nodiscard]] std::optional<int64_t> pop_count_argument(KeyCall& call);
+
+/// Implements HLEN, SCARD, ZCARD and XLEN.
+template <uint8_t kType>
+void count_elements(KeyCall& call) {
+  call.reply().integer(static_cast<int64_t>(types::NamedElements(call.key(), kType).size()));
+}
+
+/// Implements HDEL, SREM and ZREM.
+void remove_elements(KeyCall& call, uint8_t type, session::CommandEvent event);
+
+/// Implements HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. `values_word` is the lowercase option that
+/// also requests the values.
+void pick_elements(KeyCall& call, uint8_t type, std::string_view values_word);
+
+/// Implements HSCAN, SSCAN and ZSCAN.
+void scan_elements(KeyCall& call, uint8_t type);
 
 }  // namespace kindred::commands

@@ -36,7 +36,7 @@ std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t no
   return value;
 }
 
-std::optional<int64_t> integer_argument(Call& call, size_t index) {
+std::optional<int64_t> integer_argument(Arguments& call, size_t index) {
   const std::optional<int64_t> value = resp::parse_int64(call.arg(index));
   if (!value) {
     call.error(error_text::kNotAnInteger);
@@ -56,7 +56,7 @@ bool has_too_many_names(Call& call) {
   return bytes > kNamesBytesMax;
 }
 
-std::optional<uint64_t> cursor_argument(Call& call, size_t index) {
+std::optional<uint64_t> cursor_argument(Arguments& call, size_t index) {
   const std::string text(call.arg(index));
   char* end = nullptr;
   errno = 0;

@@ -11,6 +11,8 @@
 
 namespace kindred::commands {
 
+using session::Arguments;
+
 /// Returns whether an argument is the keyword `word`, ignoring case.
 [[nodiscard]] inline bool is_word(std::string_view argument, std::string_view word) {
   return resp::equals_ignoring_case(argument, word);
@@ -26,14 +28,14 @@ struct TimeArgument {
 [[nodiscard]] std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t now_ms);
 
 /// Parses an argument as an integer. On failure, writes an error reply and returns nullopt.
-[[nodiscard]] std::optional<int64_t> integer_argument(Call& call, size_t index);
+[[nodiscard]] std::optional<int64_t> integer_argument(Arguments& call, size_t index);
 
 /// Checks the arguments of a command that looks up or matches each of them in a built-in table,
 /// such as COMMAND DOCS. If they are too long, writes an error reply and returns true.
 [[nodiscard]] bool has_too_many_names(Call& call);
 /// Parses a SCAN cursor as Redis does, with strtoul() but without leading whitespace. On failure,
 /// writes an error reply and returns nullopt.
-[[nodiscard]] std::optional<uint64_t> cursor_argument(Call& call, size_t index);
+[[nodiscard]] std::optional<uint64_t> cursor_argument(Arguments& call, size_t index);
 
 /// Parses the positive expiry argument of SET, SETEX, GETEX or DPUT into Unix milliseconds. On
 /// failure, writes an error reply and returns nullopt.

@@ -4,10 +4,9 @@
 
 #include <algorithm>
 #include "protocol/command/errors.h"
-#include "protocol/rdb/payload.h"
+#include "replication/types/string/bitfield.h"
 #include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/replies.h"
 
 namespace kindred::commands {
 
@@ -38,35 +37,6 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
   return StringRead::kFound;
 }
 
-namespace {
-
-void write_payload(const Outcome& outcome, resp::ReplyWriter& reply) {
-  const auto type = static_cast<uint8_t>(outcome.integer);
-  reply.bulk(Value::taken(rdb::encode_payload(type, outcome.value.bytes())).bytes());
-}
-
-void render_answer(Call& call, Outcome& outcome) {
-  types::StringQuery query;
-  // Decoding cannot fail, because submit_string_query() encoded the query.
-  static_cast<void>(types::decode_string_query(call.slot().key, &query));
-  if (call.failed(outcome)) {
-    return;
-  }
-  switch (query.what) {
-    case types::StringQuery::What::kBitfield:
-      return render_bitfield_results(call, outcome);
-    case types::StringQuery::What::kRange:
-    case types::StringQuery::What::kEncoding:
-      return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
-    case types::StringQuery::What::kContents:
-      return outcome.has_value ? format_outcome(call, outcome, write_payload) : call.reply().null();
-    default:
-      return call.reply().integer(outcome.integer);
-  }
-}
-
-}  // namespace
-
 void render_bitfield_results(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
@@ -86,14 +56,6 @@ void render_bitfield_results(Call& call, Outcome& outcome) {
   }
 }
 
-void submit_string_query(Call& call, const types::StringQuery& query, size_t key_index) {
-  call.slot().key = types::encode_string_query(query);
-  Operation operation = call.operation(OpKind::kRead, key_index);
-  operation.flags = op_flag::kWantAnswer;
-  operation.value = Value::borrowed(call.slot().key);
-  call.submit(operation, render_answer);
-}
-
 bool find_string(Call& call, Outcome& outcome, Value* value) {
   const Sibling* sibling = found_sibling(outcome, call.now_ms());
   if (sibling == nullptr || sibling->type != kTypeString) {
@@ -103,14 +65,6 @@ bool find_string(Call& call, Outcome& outcome, Value* value) {
                        (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
   *value = is_kept ? sibling->value : Value::copied(sibling->value.bytes());
   return true;
-}
-
-Operation query_operation(const KeyRef& key, types::StringQuery::What what) {
-  Operation read;
-  read.key = key;
-  read.flags = op_flag::kWantAnswer;
-  read.value = Value::taken(types::encode_string_query({.what = what}));
-  return read;
 }
 
 size_t read_window(size_t largest_bytes) {

@@ -7,7 +7,6 @@
 
 #include "replication/types/mutation.h"
 #include "replication/types/string/bitfield.h"
-#include "replication/types/string/string_read.h"
 #include "server/session/call.h"
 
 namespace kindred::commands {
@@ -42,13 +41,6 @@ bool find_string(Call& call, Outcome& outcome, Value* value);
 
 /// Writes the reply to BITFIELD.
 void render_bitfield_results(Call& call, Outcome& outcome);
-
-/// Submits a query, such as a length or range, about the key at argument `key_index`, and replies
-/// with the result.
-void submit_string_query(Call& call, const types::StringQuery& query, size_t key_index = 1);
-
-/// Builds the read for a query without parameters, such as kSize or kContents.
-[[nodiscard]] Operation query_operation(const KeyRef& key, types::StringQuery::What what);
 
 /// Returns how many reads a command should have in flight, given the largest result so far in
 /// bytes. That bounds the memory of the results that the command has not counted yet.

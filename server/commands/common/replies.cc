@@ -1,4 +1,5 @@
 #include "server/commands/common/replies.h"
+#include "server/session/transactions/procedure_effects.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::commands {
@@ -42,6 +43,12 @@ void format_reply(Call& call, size_t bytes, std::function<void(resp::ReplyWriter
         *result = DetachedWriter(version).run(write);
       },
       [result](Call& later) { result->write_to(later.reply()); });
+}
+
+void render_reply(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    session::forward_reply(call, {std::move(outcome.value)});
+  }
 }
 
 void render_ok(Call& call, Outcome& outcome) {

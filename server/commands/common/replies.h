@@ -24,7 +24,7 @@ inline void write_bulk_or_null(resp::ReplyWriter& reply, std::optional<std::stri
 }
 
 /// Writes an error reply and returns nullopt, for use in the return statement of a parser.
-inline std::nullopt_t reject_arguments(Call& call, std::string_view error) {
+inline std::nullopt_t reject_arguments(session::Arguments& call, std::string_view error) {
   call.error(error);
   return std::nullopt;
 }
@@ -33,25 +33,10 @@ inline std::nullopt_t reject_arguments(Call& call, std::string_view error) {
 /// may run on a background thread and must own its data.
 void format_reply(Call& call, size_t bytes, std::function<void(resp::ReplyWriter&)> write);
 
-/// Replies with the outcome's error, or else with what `write(outcome, writer)` produces. This is
-/// format_reply() for an outcome that may have many items. It consumes the outcome.
-template <typename Write>
-void format_outcome(Call& call, Outcome& outcome, Write write) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.value.size() <= Call::kInlineBytesMax) {
-    return write(outcome, call.reply());
-  }
-  const auto kept = std::make_shared<Outcome>(std::move(outcome));
-  kept->value.own();
-  kept->state.own();
-  format_reply(call, kept->value.size(),
-               [kept, write](resp::ReplyWriter& reply) { write(*kept, reply); });
-}
-
 // Each of these renderers replies with the error if the operation failed.
 
+/// Forwards the reply of a KeyHandler.
+void render_reply(Call& call, Outcome& outcome);
 void render_ok(Call& call, Outcome& outcome);
 /// Replies with the outcome's integer, such as a count or a length.
 void render_integer(Call& call, Outcome& outcome);

@@ -4,33 +4,28 @@
 #include <vector>
 
 #include "replication/types/execution/fingerprint.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/async.h"
 
 namespace kindred::commands {
 
 namespace {
 
-class Watch final : public Stages {
- private:
-  void begin(Call& call) override {
-    std::vector<Operation> reads;
-    for (size_t i = 1; i < args().size(); ++i) {
-      reads.push_back(operation(call, OpKind::kRead, i));
-      reads.back().flags =
-          op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
-    }
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      if (any_failed(later, outcomes, false)) {
-        return;
-      }
-      for (size_t i = 0; i < outcomes.size(); ++i) {
-        later.session().watches().add(later.session().key(arg(i + 1)),
-                                      types::version_fingerprint(outcomes[i], later.now_ms()));
-      }
-      later.reply().ok();
-    });
+Async<> watch_keys(Call& call) {
+  std::vector<Operation> reads;
+  for (size_t i = 1; i < call.arg_count(); ++i) {
+    reads.push_back(call.operation(OpKind::kRead, i));
+    reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
   }
-};
+  const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
+  if (any_failed(call, outcomes)) {
+    co_return;
+  }
+  for (size_t i = 0; i < outcomes.size(); ++i) {
+    call.session().watches().add(call.key(i + 1),
+                                 types::version_fingerprint(outcomes[i], call.now_ms()));
+  }
+  call.reply().ok();
+}
 
 void run_watch(Call& call) {
   if (call.session().transaction().queueing()) {
@@ -39,7 +34,7 @@ void run_watch(Call& call) {
   if (call.arg_count() - 1 > session::kPartsMax) {
     return call.error("ERR WATCH takes at most " + std::to_string(session::kPartsMax) + " keys");
   }
-  call.start(std::make_unique<Watch>());
+  run_async<watch_keys>(call);
 }
 
 void run_unwatch(Call& call) {

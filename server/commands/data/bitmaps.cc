@@ -14,7 +14,7 @@
 #include "server/commands/common/read.h"
 #include "server/commands/common/repeats.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/steps.h"
 
 // Implements the bitmap commands, which operate on the bits of a string.
 
@@ -162,7 +162,7 @@ class BitfieldParser {
 // --- BITCOUNT, BITPOS ---
 
 /// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any.
-std::string_view parse_bit_range(Call& call, size_t index, types::StringQuery* range) {
+std::string_view parse_bit_range(KeyCall& call, size_t index, types::BitRange* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
     return error_text::kSyntax;
@@ -207,63 +207,41 @@ std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
 }
 
 /// Implements BITOP. It holds only the result so far and one source, and reads each key once.
-class CombineBits final : public Stages {
- public:
-  explicit CombineBits(types::BitwiseOp op) : bits_(std::make_shared<types::BitCombination>(op)) {}
-
- private:
-  static constexpr size_t kFirstSource = 3;
-
-  void begin(Call& call) override {
-    repeats_ = Repeats(args().subspan(kFirstSource));
-    read_from(call, 0);
-  }
-
-  void read_from(Call& call, size_t source) {
-    const size_t sources = args().size() - kFirstSource;
-    while (source < sources && repeats_.is_repeat(source)) {
-      ++source;
+Async<> combine_bits(Call& call, types::BitwiseOp op) {
+  constexpr size_t kFirstSource = 3;
+  const auto bits = std::make_shared<types::BitCombination>(op);  // Background jobs share it.
+  const Repeats repeats(call.args().subspan(kFirstSource));
+  for (size_t source = 0; kFirstSource + source < call.arg_count(); ++source) {
+    if (repeats.is_repeat(source)) {
+      continue;
     }
-    if (source == sources) {
-      return make_value(
-          call, bits_->size(), [bits = bits_] { return bits->finish(); },
-          [this](Call& later, const Value& result) { write_result(later, result); });
+    const Outcome read =
+        co_await execute(call, call.operation(OpKind::kRead, kFirstSource + source));
+    std::string_view bytes;
+    if (read_string(call, read, &bytes) == StringRead::kFailed) {
+      co_return;
     }
-    submit_one(call, operation(call, OpKind::kRead, kFirstSource + source),
-               [this, source](Call& later, Outcome& outcome) {
-                 if (std::string_view value;
-                     read_string(later, outcome, &value) != StringRead::kFailed) {
-                   combine(later, source, Value::kept(value));
-                 }
-               });
-  }
-
-  void combine(Call& call, size_t source, const Value& value) {
     // The result depends only on whether a key is repeated, and on the parity of its repetitions.
-    const size_t times = std::min<size_t>(repeats_.times(source), 2 + repeats_.times(source) % 2);
-    const auto job = [bits = bits_, times, value] {
+    const size_t times = std::min<size_t>(repeats.times(source), 2 + repeats.times(source) % 2);
+    const auto add = [bits, times, value = Value::kept(bytes)] {
       for (size_t i = 0; i < times; ++i) {
         bits->add(value.bytes());
       }
     };
-    call.compute(bits_->size() + value.size(), job,
-                 [this, source](Call& later) { read_from(later, source + 1); });
+    co_await compute(call, bits->size() + bytes.size(), add);
   }
-
-  void write_result(Call& call, const Value& result) {
-    Operation write = operation(call, OpKind::kSet, 2);
-    if (result.size() == 0) {
-      types::pack_change(types::string_change::Delete{}, &write);
-    }
-    write.value = result;
-    submit_or_fail(call, write, [size = result.size()](Call& later, Outcome&) {
-      later.reply().integer(static_cast<int64_t>(size));
-    });
+  const auto finish = [bits] { return Value::taken(bits->finish()); };
+  const Value result = co_await make_value(call, bits->size(), finish);
+  Operation write = call.operation(OpKind::kSet, 2);
+  if (result.size() == 0) {
+    types::pack_change(types::string_change::Delete{}, &write);
   }
-
-  std::shared_ptr<types::BitCombination> bits_;  // Background jobs share it.
-  Repeats repeats_;
-};
+  write.value = result;
+  const Outcome written = co_await execute(call, write);
+  if (!call.failed(written)) {
+    call.reply().integer(static_cast<int64_t>(result.size()));
+  }
+}
 
 void run_setbit(Call& call) {
   const auto offset = bit_offset(call, call.arg(2), 1, false);
@@ -286,8 +264,10 @@ void run_setbit(Call& call) {
 void run_getbit(Call& call) {
   const auto offset = bit_offset(call, call.arg(2), 1, false);
   if (offset) {
-    submit_string_query(
-        call, {.what = types::StringQuery::What::kBit, .first = static_cast<int64_t>(*offset)});
+    const types::BitfieldOp bit{.offset_bits = *offset};
+    call.submit(
+        step_operation(call, call.key(1), read_bitfield_step, types::encode_bitfield({&bit, 1})),
+        render_first_result);
   }
 }
 
@@ -312,19 +292,21 @@ void run_bitfield_command(Call& call) {
     }
     return;
   }
-  submit_string_query(call, {.what = types::StringQuery::What::kBitfield, .program = program});
+  call.submit(step_operation(call, call.key(1), read_bitfield_step, program),
+              render_bitfield_results);
 }
 
-void run_bitcount(Call& call) {
-  types::StringQuery range{.what = types::StringQuery::What::kBitCount};
-  std::string_view range_error = parse_bit_range(call, 2, &range);
-  if (range_error.empty() && call.arg_count() == 3) {
-    range_error = error_text::kSyntax;
+void bitcount(KeyCall& call) {
+  types::BitRange range;
+  const std::string_view error = parse_bit_range(call, 2, &range);
+  if (!error.empty() || call.arg_count() == 3) {
+    return call.error(error.empty() ? error_text::kSyntax : error);
   }
-  range_error.empty() ? submit_string_query(call, range) : call.error(range_error);
+  const auto string = call.key().string();
+  call.reply().integer(string ? types::bit_count(*string, range) : 0);
 }
 
-void run_bitpos(Call& call) {
+void bitpos(KeyCall& call) {
   const auto bit = integer_argument(call, 2);
   if (!bit) {
     return;
@@ -332,10 +314,12 @@ void run_bitpos(Call& call) {
   if (*bit != 0 && *bit != 1) {
     return call.error("ERR The bit argument must be 1 or 0.");
   }
-  types::StringQuery range{.what = types::StringQuery::What::kBitPosition,
-                           .is_set_wanted = *bit == 1};
-  const std::string_view range_error = parse_bit_range(call, 3, &range);
-  range_error.empty() ? submit_string_query(call, range) : call.error(range_error);
+  types::BitRange range;
+  if (const std::string_view error = parse_bit_range(call, 3, &range); !error.empty()) {
+    return call.error(error);
+  }
+  const auto string = call.key().string();
+  call.reply().integer(string ? types::bit_position(*string, range, *bit == 1) : -*bit);
 }
 
 void run_bitop(Call& call) {
@@ -350,12 +334,12 @@ void run_bitop(Call& call) {
     return call.error("ERR BITOP " + resp::upper_case(call.arg(1)) +
                       " must be called with at least two source keys.");
   }
-  call.start(std::make_unique<CombineBits>(*op));
+  start_async(call, [op](Call& lasting) { return combine_bits(lasting, *op); });
 }
 
 constexpr CommandSpec kBitmapsCommands[] = {
     {.name = "bitcount",
-     .run = run_bitcount,
+     .on_key = bitcount,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -398,7 +382,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .summary = "Performs a bitwise operation on strings and stores the result.",
      .syntax = "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]"},
     {.name = "bitpos",
-     .run = run_bitpos,
+     .on_key = bitpos,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -429,6 +413,20 @@ constexpr CommandSpec kBitmapsCommands[] = {
 };
 
 }  // namespace
+
+void read_bitfield_step(KeyCall& call) {
+  std::vector<types::BitfieldOp> fields;
+  if (!types::decode_bitfield(call.arg(0), &fields) || types::bytes_written(fields) > 0) {
+    return call.key().fail(OutcomeCode::kStorageFailed);
+  }
+  const auto string = call.key().string();
+  std::vector<types::BitfieldResult> results;
+  results.reserve(fields.size());
+  for (const types::BitfieldOp& field : fields) {
+    results.push_back(string ? types::field_at(*string, field) : 0);
+  }
+  call.set_result(Value::taken(types::encode_results(results)));
+}
 
 std::span<const CommandSpec> bitmaps_commands() {
   return kBitmapsCommands;

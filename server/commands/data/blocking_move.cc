@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/key_wait.h"
 #include "server/session/transactions/procedure_call.h"
 
@@ -41,7 +41,7 @@ class BlockingMove final : public session::ProcedureCall {
     } else if (part != kSourceCheckPart) {
       session::ProcedureCall::operation_done(call, part, outcome);
     } else if (!call.failed(outcome)) {
-      outcome.integer == 0 ? wait_.found_nothing(call) : call.error(error_text::kWrongType);
+      integer_reply(outcome) == 0 ? wait_.found_nothing(call) : call.error(error_text::kWrongType);
     }
   }
 
@@ -73,11 +73,8 @@ class BlockingMove final : public session::ProcedureCall {
   /// destination, the blocked client gets the error. If it was the source, the client keeps
   /// waiting.
   void check_source(Call& call) {
-    const types::ElementRequest length{.what = types::ElementRequest::What::kCount,
-                                       .type = kTypeList};
     const KeyRef source = call.session().key(input().queue.args_of(0)[1]);
-    std::string bytes;
-    call.ask(request_operation(source, length, &bytes), kSourceCheckPart);
+    call.ask(command_operation(call, source, "llen"), kSourceCheckPart);
   }
 
   KeyWait wait_;

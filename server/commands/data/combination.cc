@@ -7,7 +7,7 @@
 
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/packing.h"
-#include "replication/types/set/set_order.h"
+#include "replication/types/set/set.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::commands {
@@ -38,14 +38,12 @@ void Combination::add(Input input, size_t bytes_max) {
   is_first_input_ = false;
 }
 
-types::ElementRequest Combination::probe(uint8_t type) const {
-  types::ElementRequest request{.what = types::ElementRequest::What::kFind, .type = type};
-  request.reply_bytes_max = UINT64_MAX;  // The answer is smaller than this object.
-  request.arguments.reserve(members_.size());
+Value Combination::probed_names() const {
+  types::ItemWriter items;
   for (const auto& member : members_) {
-    request.arguments.push_back(member.first);
+    items.add(member.first);
   }
-  return request;
+  return items.take();
 }
 
 void Combination::add_probed(Input input) {
@@ -100,18 +98,18 @@ void Combination::finish_input() {
 }
 
 Value Combination::names() const {
-  if (members_.size() <= types::kCompactElementsMax) {
-    std::vector<types::Element> ordered;
-    for (const auto& [name, member] : members_) {
-      ordered.push_back({name, {}, member.position});
-    }
-    std::ranges::sort(ordered, {}, &types::Element::position);
-    types::sort_leading_integers(ordered);
-    return types::encode_element_reply(kTypeSet, ordered).value;
+  if (members_.size() > types::kCompactElementsMax) {
+    return probed_names();
   }
+  std::vector<types::Element> ordered;
+  for (const auto& [name, member] : members_) {
+    ordered.push_back({name, {}, member.position});
+  }
+  std::ranges::sort(ordered, {}, &types::Element::position);
+  types::sort_leading_integers(ordered);
   types::ItemWriter items;
-  for (const auto& member : members_) {
-    items.add(member.first);
+  for (const types::Element& member : ordered) {
+    items.add(member.name);
   }
   return items.take();
 }

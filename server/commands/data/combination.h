@@ -5,8 +5,7 @@
 #include <memory_resource>
 #include <span>
 #include <string_view>
-
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 
 namespace kindred::commands {
 
@@ -36,9 +35,9 @@ class Combination {
   /// Adds a key whose items are its members, each followed by its score if it has one. Gives up,
   /// leaving an incomplete result, once memory_bytes() exceeds `bytes_max`.
   void add(Input input, size_t bytes_max);
-  /// Returns the request that looks up the current members in a key. It points into this object.
-  types::ElementRequest probe(uint8_t type) const;
-  /// Adds a key to an intersection or difference, given its answer to probe().
+  /// Returns the current members as items, in the order that add_probed() expects.
+  Value probed_names() const;
+  /// Adds a key to an intersection or difference, given the value of each of probed_names().
   void add_probed(Input input);
 
   /// Returns the members as reply items. A small result has the order of a set in Redis.

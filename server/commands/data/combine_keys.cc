@@ -3,29 +3,53 @@
 #include <algorithm>
 #include <memory>
 
-#include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
+#include "replication/types/packing.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/repeats.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/store_collection.h"
-#include "server/commands/data/scores.h"
+#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 namespace {
 
 /// Measures the keys, and then adds them to a Combination one at a time. Smaller keys come first,
 /// as in Redis, so that their members can be looked up in the larger ones.
-class CombineKeys final : public StoreCollection {
+class CombineKeys {
  public:
-  explicit CombineKeys(CombineOptions options)
-      : options_(std::move(options)),
-        result_(std::make_shared<Combination>(options_.operation, options_.aggregate)) {}
+  CombineKeys(Call& call, CombineOptions options)
+      : call_(call),
+        options_(std::move(options)),
+        result_(std::make_shared<Combination>(options_.operation, options_.aggregate)),
+        repeats_(call.args().subspan(options_.first, options_.count)) {}
+
+  Async<> run() {
+    const bool is_measured = co_await measure();
+    if (!is_measured) {
+      co_return;
+    }
+    plan();
+    const auto clear = [result = result_] { result->clear(); };
+    size_t counted = 0;
+    do {
+      for (size_t next = 0; next < sources_.size() && !(filters(next) && result_->size() == 0);
+           ++next) {
+        const bool is_added = co_await add(next);
+        if (!is_added) {
+          co_return;
+        }
+      }
+      if (!options_.only_counts) {
+        co_await finish();
+        co_return;
+      }
+      counted += result_->size();
+      co_await compute(call_, result_->memory_bytes(), clear);
+    } while (cursor_ != 0 && counted < options_.limit);
+    call_.reply().integer(static_cast<int64_t>(std::min(counted, options_.limit)));
+  }
 
  private:
-  using What = types::ElementRequest::What;
-
   /// A key that is this many times larger than the result so far is probed instead of read.
   static constexpr size_t kProbeRatio = 4;
   /// The order of additions affects a sum of scores. A key that is named at most this often is read
@@ -39,32 +63,29 @@ class CombineKeys final : public StoreCollection {
     std::vector<double> weights = {};
   };
 
-  void begin(Call& call) override {
-    repeats_ = Repeats(args().subspan(options_.first, options_.count));
-    measure_next(call);
+  bool filters(size_t source) const {
+    return source > 0 && options_.operation != SetOperation::kUnion;
   }
 
-  void measure_next(Call& call) {
-    while (sources_.size() < options_.count && repeats_.is_repeat(sources_.size())) {
-      sources_.push_back(sources_[repeats_.first(sources_.size())]);
+  /// On failure, this and add() write an error reply and return false.
+  Async<bool> measure() {
+    for (size_t key = 0; key < options_.count; ++key) {
+      if (repeats_.is_repeat(key)) {
+        sources_.push_back(sources_[repeats_.first(key)]);
+        continue;
+      }
+      const Outcome size =
+          co_await execute(call_, measure_operation(call_, call_.key(options_.first + key)));
+      const Sibling* const found = found_sibling(size, call_.now_ms());
+      const uint8_t type = found == nullptr ? options_.type : found->type;
+      if (call_.failed(size) || (type != kTypeSet && type != options_.type &&
+                                 call_.failed(failure(OutcomeCode::kWrongType)))) {
+        co_return false;
+      }
+      sources_.push_back({key, type, measured_key(size).elements});
+      co_await pace(call_, Combination::kMemberBytes);
     }
-    if (sources_.size() == options_.count) {
-      plan();
-      return read_next(call);
-    }
-    const KeyRef key = key_argument(call, options_.first + sources_.size());
-    submit_or_fail(
-        call, query_operation(key, types::StringQuery::What::kSize),
-        [this](Call& later, Outcome& outcome) {
-          const Sibling* const found = found_sibling(outcome, later.now_ms());
-          const uint8_t type = found == nullptr ? options_.type : found->type;
-          if (type != kTypeSet && type != options_.type) {
-            return later.error(error_text::kWrongType);
-          }
-          const size_t size = found == nullptr ? 0 : static_cast<size_t>(outcome.integer);
-          sources_.push_back({sources_.size(), type, size});
-          later.pace(Combination::kMemberBytes, std::bind_front(&CombineKeys::measure_next, this));
-        });
+    co_return true;
   }
 
   /// Orders the sources, leaves out the empty ones, and folds repeated keys into one source.
@@ -90,115 +111,131 @@ class CombineKeys final : public StoreCollection {
                   [](const Source& source) { return source.size == 0 || source.weights.empty(); });
   }
 
-  void read_next(Call& call) {
-    const bool filters = next_ > 0 && options_.operation != SetOperation::kUnion;
-    if (next_ == sources_.size() || (filters && result_->size() == 0)) {
-      return options_.only_counts ? finish_count(call) : finish(call);
-    }
-    const Source& source = sources_[next_];
+  Async<bool> add(size_t next) {
+    const Source& source = sources_[next];
     // Each repetition of a key costs one addition for each member, which counts as a byte.
-    if (call.lacks_memory_for((filters ? result_->size() : source.size) *
-                              (source.weights.size() - 1))) {
-      return;
+    if (call_.lacks_memory_for((filters(next) ? result_->size() : source.size) *
+                               (source.weights.size() - 1))) {
+      co_return false;
     }
-    if (filters && source.size > result_->size() * kProbeRatio) {
-      return make_value(
-          call, result_->memory_bytes(),
-          [result = result_, type = source.type] {
-            return types::encode_request(result->probe(type));
-          },
-          [this](Call& later, const Value& request) { read(later, What::kFind, request); });
-    }
-    types::ElementRequest request{.what = What::kAll, .type = source.type};
-    if (next_ == 0 && options_.limit < source.size / kProbeRatio) {
-      // The limit may be reached early, so the first key is read in pages that double in size.
+    const bool probes = filters(next) && source.size > result_->size() * kProbeRatio;
+    // The limit may be reached early, so the first key is then read in pages that double in size.
+    const bool pages = next == 0 && options_.limit < source.size / kProbeRatio;
+    Value names;
+    if (probes) {
+      const auto list = [result = result_] { return result->probed_names(); };
+      names = co_await make_value(call_, result_->memory_bytes(), list);
+    } else if (pages) {
       page_size_ = std::max(options_.limit, 2 * page_size_);
-      request = {What::kPage, source.type, static_cast<int64_t>(page_size_), cursor_};
     }
-    read(call, request.what, Value::taken(types::encode_request(request)));
-  }
-
-  void read(Call& call, What what, const Value& request) {
-    Operation query = operation(call, OpKind::kRead, options_.first + sources_[next_].key);
-    query.flags = op_flag::kWantAnswer;
-    query.value = request;
-    submit_or_fail(call, query, [this, what](Call& later, Outcome& outcome) {
-      add(later, what, outcome.value);
-    });
-  }
-
-  void add(Call& call, What what, const Value& answer) {
-    const Source& source = sources_[next_++];
-    types::ItemReader items(answer.bytes());
-    if (what == What::kPage) {
-      cursor_ = static_cast<uint64_t>(resp::parse_int64(items.next().value_or("")).value_or(0));
+    const KeyRef key = call_.key(options_.first + source.key);
+    const Operation read =
+        probes  ? step_operation(call_, key, find_members_step, types::pack_fields(source.type),
+                                 names.bytes())
+        : pages ? step_operation(call_, key, scan_members_step,
+                                 types::pack_fields(source.type, cursor_, page_size_))
+                : contents_operation(call_, key);
+    const Outcome answer = co_await execute(call_, read);
+    // Unless the command runs atomically, the key may have been replaced since it was measured.
+    const Sibling* const found = found_sibling(answer, call_.now_ms());
+    if (call_.failed(answer) || (found != nullptr && found->type != source.type &&
+                                 call_.failed(failure(OutcomeCode::kWrongType)))) {
+      co_return false;
     }
-    const size_t limit = call.memory_limit();
+
+    const std::string_view bytes = answer.value.bytes();
+    if (pages) {
+      cursor_ = types::PackedDecoder(bytes).take<uint64_t>();
+    }
+    const size_t limit = call_.memory_limit();
+    const auto job = [result = result_, value = answer.value, source, probes, limit,
+                      skipped = pages ? std::min(sizeof cursor_, bytes.size()) : 0] {
+      const Combination::Input input{types::ItemReader(value.bytes().substr(skipped)),
+                                     source.type == kTypeSortedSet, source.weights};
+      probes ? result->add_probed(input) : result->add(input, limit);
+    };
     const size_t filtered = options_.operation == SetOperation::kUnion ? 0 : result_->size();
-    call.compute(
-        answer.size() * source.weights.size() + filtered * Combination::kMemberBytes,
-        [result = result_, what, answer, items, source, limit] {
-          const Combination::Input input{items, source.type == kTypeSortedSet, source.weights};
-          what == What::kFind ? result->add_probed(input) : result->add(input, limit);
-        },
-        [this, limit](Call& later) {
-          if (result_->memory_bytes() > limit) {
-            // The result is incomplete, even if the limit has been raised meanwhile.
-            static_cast<void>(later.failed(failure(OutcomeCode::kRequestTooLarge)));
-          } else if (!later.lacks_memory_for(result_->memory_bytes())) {
-            read_next(later);
-          }
-        });
+    co_await compute(
+        call_, bytes.size() * source.weights.size() + filtered * Combination::kMemberBytes, job);
+    if (result_->memory_bytes() > limit) {
+      // The result is incomplete, even if the limit has been raised meanwhile.
+      co_return !call_.failed(failure(OutcomeCode::kRequestTooLarge));
+    }
+    co_return !call_.lacks_memory_for(result_->memory_bytes());
   }
 
-  void finish_count(Call& call) {
-    counted_ += result_->size();
-    next_ = 0;
-    call.compute(
-        result_->memory_bytes(), [result = result_] { result->clear(); },
-        [this](Call& later) {
-          if (cursor_ != 0 && counted_ < options_.limit) {
-            return read_next(later);
-          }
-          later.reply().integer(static_cast<int64_t>(std::min(counted_, options_.limit)));
-        });
-  }
-
-  void finish(Call& call) {
-    const bool stores = call.spec().has(CommandFlag::kWrite);
-    const bool is_set = options_.type == kTypeSet;
-    const auto take_items = [result = result_, stores, is_set] {
-      Value items = is_set ? result->names() : result->scored_members(stores);
+  Async<> finish() {
+    const bool stores = call_.spec().has(CommandFlag::kWrite);
+    const uint8_t type = options_.type;
+    const auto take_items = [result = result_, stores, type] {
+      Value items = type == kTypeSet ? result->names() : result->scored_members(stores);
       result->clear();
       return items;
     };
     if (stores) {
-      return store(call, 1, options_.type, result_->memory_bytes(), take_items);
+      co_await store_collection(call_, 1, type, result_->memory_bytes(), take_items);
+      co_return;
     }
-    const Scores scores = options_.with_scores ? Scores::kInPairs : Scores::kNone;
-    format_reply(
-        call, result_->memory_bytes(), [take_items, is_set, scores](resp::ReplyWriter& reply) {
-          Outcome all;
-          all.value = take_items();
-          is_set ? write_item_set(all, reply) : write_members(items_of(all), scores, reply);
-        });
+    const ElementFormat format = type == kTypeSet       ? kNameSet
+                                 : options_.with_scores ? kScoredMembers
+                                                        : kNameArray;
+    format_reply(call_, result_->memory_bytes(),
+                 [take_items, type, format](resp::ReplyWriter& reply) {
+                   format.write_items(type, take_items().bytes(), reply);
+                 });
   }
 
+  Call& call_;
   CombineOptions options_;
   std::shared_ptr<Combination> result_;
   Repeats repeats_;
   std::vector<Source> sources_;
-  size_t next_ = 0;  // The index of the next source to read.
   /// The progress through the first source, if it is read in pages.
   uint64_t cursor_ = 0;
   size_t page_size_ = 0;
-  size_t counted_ = 0;
 };
+
+Async<> combine(Call& call, CombineOptions options) {
+  CombineKeys keys(call, std::move(options));
+  co_await keys.run();
+}
+
+/// Returns the type in a step's first argument. Only sets and sorted sets are combined.
+uint8_t combined_type(types::PackedDecoder& terms) {
+  return terms.take<uint8_t>() == kTypeSet ? kTypeSet : kTypeSortedSet;
+}
 
 }  // namespace
 
+void find_members_step(KeyCall& call) {
+  types::PackedDecoder terms(call.arg(0));
+  types::ItemWriter values;
+  types::NamedElements(call.key(), combined_type(terms))
+      .find(types::split_items(call.arg(1)),
+            [&](auto value) { value ? values.add(*value) : values.add_missing(); });
+  call.set_result(values.take());
+}
+
+/// The result is the next cursor, followed by the items of the page.
+void scan_members_step(KeyCall& call) {
+  types::PackedDecoder terms(call.arg(0));
+  const uint8_t type = combined_type(terms);
+  const auto cursor = terms.take<uint64_t>();
+  types::ItemWriter items;
+  const uint64_t next = types::NamedElements(call.key(), type)
+                            .scan(cursor, std::max<size_t>(terms.take<size_t>(), 1),
+                                  [&](const types::Element& member) {
+                                    items.add(member.name);
+                                    if (type == kTypeSortedSet) {
+                                      items.add(member.value);
+                                    }
+                                  });
+  call.set_result(Value::taken(std::move(types::pack_fields(next).append(items.bytes()))));
+}
+
 void combine_keys(Call& call, CombineOptions options) {
-  call.start(std::make_unique<CombineKeys>(std::move(options)));
+  start_async(call,
+              [given = std::move(options)](Call& lasting) { return combine(lasting, given); });
 }
 
 }  // namespace kindred::commands

@@ -1,151 +1,95 @@
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "replication/types/floats.h"
+#include "replication/types/hash/hash.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
 namespace kindred::commands {
-
 namespace {
 
-using What = types::ElementRequest::What;
+using types::Hash;
 
-types::ElementRequest hash_request(Call& call, What what, size_t first = 2) {
-  return request_of(call, kTypeHash, what, first);
-}
+constexpr ElementFormat kFieldMap = {ElementFormat::Shape::kMap, true, true};
+constexpr ElementFormat kValueArray = {ElementFormat::Shape::kArray, false, true};
 
-/// Replies with every second item, starting at `first`, which selects either fields or values.
-void render_half(Call& call, Outcome& outcome, size_t first) {
-  format_outcome(call, outcome, [first](const Outcome& all, resp::ReplyWriter& reply) {
-    const std::vector<std::string_view> items = items_of(all);
-    reply.array(items.size() / 2);
-    for (size_t i = first; i < items.size(); i += 2) {
-      reply.bulk(items[i]);
-    }
-  });
-}
-
-void render_fields(Call& call, Outcome& outcome) {
-  render_half(call, outcome, 0);
-}
-
-void render_values(Call& call, Outcome& outcome) {
-  render_half(call, outcome, 1);
-}
-
-void write_field_map(const Outcome& outcome, resp::ReplyWriter& reply) {
-  const std::vector<std::string_view> items = items_of(outcome);
-  reply.map(items.size() / 2);
-  for (const std::string_view item : items) {
-    reply.bulk(item);
+std::vector<types::Element> field_pairs(types::Names arguments) {
+  std::vector<types::Element> fields;
+  fields.reserve(arguments.size() / 2);
+  for (size_t i = 0; i + 1 < arguments.size(); i += 2) {
+    fields.push_back({arguments[i], arguments[i + 1]});
   }
+  return fields;
 }
 
-void render_map(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, write_field_map);
-}
-
-/// Replies to HRANDFIELD WITHVALUES, with pairs in RESP3 and a flat array in RESP2.
-void write_field_pairs(const Outcome& outcome, resp::ReplyWriter& reply) {
-  const std::vector<std::string_view> items = items_of(outcome);
-  const bool in_pairs = reply.version() == resp::RespVersion::kResp3;
-  reply.array(in_pairs ? items.size() / 2 : items.size());
-  for (size_t i = 0; i < items.size(); ++i) {
-    if (in_pairs && i % 2 == 0) {
-      reply.array(2);
-    }
-    reply.bulk(items[i]);
-  }
-}
-
-void render_pairs(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, write_field_pairs);
-}
-
-void render_length(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    const auto value = types::ItemReader(outcome.value.bytes()).next();
-    call.reply().integer(resp::parse_int64(value.value_or("")).value_or(0));
-  }
-}
-
-/// Replies to HINCRBY and HINCRBYFLOAT, for which Redis has hash-specific error texts.
-void render_sum(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kNotAnInteger) {
-    call.error("ERR hash value is not an integer");
-  } else if (outcome.code == OutcomeCode::kNotAFloat) {
-    call.error("ERR hash value is not a float");
-  } else if (call.failed(outcome)) {
-    return;
-  } else if (outcome.has_value) {
-    call.reply().bulk(outcome.value.bytes());
-  } else {
-    call.reply().integer(outcome.integer);
-  }
-}
-
-void run_hset(Call& call) {
+/// Handles HSET and HMSET.
+void hset(KeyCall& call) {
   if (call.arg_count() % 2 != 0) {
     return call.error(arity_error(call.spec()));
   }
-  submit_request(call, hash_request(call, What::kPut),
-                 call.spec().id == CommandId::kHmset ? render_ok : render_integer);
+  const size_t added = Hash(call.key()).put(field_pairs(call.args().subspan(2)));
+  call.notify("hset");
+  call.spec().id == CommandId::kHmset ? call.reply().ok()
+                                      : call.reply().integer(static_cast<int64_t>(added));
 }
 
-void run_hsetnx(Call& call) {
-  submit_request(call, hash_request(call, What::kPutIfAbsent), render_integer);
+void hsetnx(KeyCall& call) {
+  const bool is_new = Hash(call.key()).put_if_absent({call.arg(2), call.arg(3)});
+  call.notify("hset", is_new);
+  call.reply().integer(is_new ? 1 : 0);
 }
 
-void run_hdel(Call& call) {
-  submit_request(call, hash_request(call, What::kRemove), render_integer);
+void hdel(KeyCall& call) {
+  remove_elements(call, kTypeHash, "hdel");
 }
 
-void run_hget(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), render_one);
+void hget(KeyCall& call) {
+  Hash(call.key()).find(call.args().subspan(2), [&](auto value) {
+    write_bulk_or_null(call.reply(), value);
+  });
 }
 
-void run_hmget(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), render_items);
+void hmget(KeyCall& call) {
+  call.reply().array(call.arg_count() - 2);
+  hget(call);
 }
 
-void run_hexists(Call& call) {
-  submit_request(call, hash_request(call, What::kLengths), render_exists);
+void hexists(KeyCall& call) {
+  call.reply().integer(Hash(call.key()).value_size(call.arg(2)) ? 1 : 0);
 }
 
-void run_hstrlen(Call& call) {
-  submit_request(call, hash_request(call, What::kLengths), render_length);
+void hstrlen(KeyCall& call) {
+  call.reply().integer(static_cast<int64_t>(Hash(call.key()).value_size(call.arg(2)).value_or(0)));
 }
 
-void run_hlen(Call& call) {
-  submit_request(call, hash_request(call, What::kCount), render_integer);
+void hgetall(KeyCall& call) {
+  Hash(call.key()).visit(ElementReply(call, kFieldMap));
 }
 
-void run_hgetall(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), render_map);
+void hkeys(KeyCall& call) {
+  Hash(call.key()).visit(ElementReply(call, kNameArray));
 }
 
-void run_hkeys(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), render_fields);
+void hvals(KeyCall& call) {
+  Hash(call.key()).visit(ElementReply(call, kValueArray));
 }
 
-void run_hvals(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), render_values);
-}
-
-void run_hincrby(Call& call) {
-  const auto by = integer_argument(call, 3);
-  if (!by) {
-    return;
+void hincrby(KeyCall& call) {
+  if (const auto by = integer_argument(call, 3)) {
+    const auto sum = Hash(call.key()).increment(call.arg(2), *by);
+    call.notify("hincrby", sum.has_value());
+    sum ? call.reply().integer(*sum) : call.error("ERR hash value is not an integer");
   }
-  types::ElementRequest request = hash_request(call, What::kIncrement);
-  request.integer = *by;
-  submit_request(call, request, render_sum);
 }
 
-void run_hincrbyfloat(Call& call) {
+void hincrbyfloat(KeyCall& call) {
   long double by = 0;
   if (!types::parse_long_double(call.arg(3), &by)) {
     return call.error(error_text::kNotAFloat);
@@ -153,21 +97,319 @@ void run_hincrbyfloat(Call& call) {
   if (!types::is_finite(by)) {
     return call.error("ERR value is NaN or Infinity");
   }
-  submit_request(call, hash_request(call, What::kIncrementByFloat), render_sum);
+  const auto sum = Hash(call.key()).increment_by_float(call.arg(2), by);
+  call.notify("hincrbyfloat", sum.has_value());
+  sum ? call.reply().bulk(*sum) : call.error("ERR hash value is not a float");
 }
 
-void run_hrandfield(Call& call) {
-  run_random_elements(call, kTypeHash, "withvalues", {render_one, render_fields, render_pairs});
+void hrandfield(KeyCall& call) {
+  pick_elements(call, kTypeHash, "withvalues");
 }
 
-void run_hscan(Call& call) {
-  run_element_scan(call, kTypeHash);
+void hscan(KeyCall& call) {
+  scan_elements(call, kTypeHash);
 }
+
+// The following commands take a FIELDS clause: those for field TTLs, and HGETDEL. Error texts are
+// those of Redis 8. Valkey's additional options are accepted too.
+
+namespace field_flag = types::field_flag;
+
+/// The latest expiry time that Redis accepts in a command, in Unix milliseconds.
+constexpr int64_t kFieldTimeArgumentMax = (int64_t{1} << 46) - 1;
+
+enum class FieldAction : uint8_t { kGet, kExpire, kSet };
+
+struct FieldCondition {
+  FieldAction action;
+  std::string_view word;
+  uint64_t flag;
+  uint64_t excludes;
+  std::string_view conflict;  // The error if an excluded flag is already set.
+};
+constexpr std::string_view kManyConditions = "ERR Multiple condition flags specified";
+constexpr std::string_view kFxxAndFnx = "ERR Only one of FXX or FNX arguments can be specified";
+constexpr uint64_t kFxxOrFnx = field_flag::kIfNoneExists | field_flag::kIfAllExist;
+/// Unlike Redis, Valkey allows XX together with GT or LT, and sends that to its replicas.
+constexpr FieldCondition kFieldConditions[] = {
+    {FieldAction::kExpire, "nx", field_flag::kIfNoTtl, ~field_flag::kIfNoTtl, kManyConditions},
+    {FieldAction::kExpire, "xx", field_flag::kIfTtl, field_flag::kIfNoTtl, kManyConditions},
+    {FieldAction::kExpire, "gt", field_flag::kIfLater,
+     field_flag::kIfNoTtl | field_flag::kIfEarlier, kManyConditions},
+    {FieldAction::kExpire, "lt", field_flag::kIfEarlier,
+     field_flag::kIfNoTtl | field_flag::kIfLater, kManyConditions},
+    {FieldAction::kSet, "fnx", field_flag::kIfNoneExists, kFxxOrFnx, kFxxAndFnx},
+    {FieldAction::kSet, "fxx", field_flag::kIfAllExist, kFxxOrFnx, kFxxAndFnx},
+    {FieldAction::kSet, "nx", field_flag::kIfKeyAbsent, field_flag::kIfKeyPresent,
+     error_text::kSyntax},
+    {FieldAction::kSet, "xx", field_flag::kIfKeyPresent, field_flag::kIfKeyAbsent,
+     error_text::kSyntax},
+};
+
+/// Parses the arguments after the key. Each read_ method consumes some of them.
+class FieldCommand {
+ public:
+  /// `expiry` applies unless the arguments give another.
+  FieldCommand(KeyCall& call, FieldAction action, int64_t expiry = types::kNoFieldTtl)
+      : time(expiry), call_(call), action_(action), rest_(call.args().subspan(2)) {}
+
+  int64_t time;             // An expiry time, kNoFieldTtl or kKeepFieldTtl.
+  uint64_t conditions = 0;  // The field_flag bits.
+  types::Names fields;      // The names or, for HSETEX, the names and values.
+
+  void read_time(TimeArgument kind) {
+    if (rest_.empty()) {
+      return fail("ERR missing expire time");
+    }
+    const auto given = resp::parse_int64(next());
+    if (!given || *given < 0) {
+      return fail(given ? "ERR invalid expire time, must be >= 0" : error_text::kNotAnInteger);
+    }
+    time = absolute_ms(*given, kind, call_.now_ms()).value_or(INT64_MAX);
+    if (time > kFieldTimeArgumentMax) {
+      fail("ERR invalid expire time in '" + std::string(call_.spec().name) + "' command");
+    }
+  }
+
+  /// Reads the FIELDS clause of a command without options. Its arity guarantees three arguments.
+  void read_only_fields() {
+    if (!is_word(next(), "fields")) {
+      return fail("ERR Mandatory argument FIELDS is missing or not at the right position");
+    }
+    const int64_t count = resp::parse_int64(next()).value_or(0);
+    if (count < 1) {
+      return fail("ERR Number of fields must be a positive integer");
+    }
+    if (static_cast<uint64_t>(count) != rest_.size()) {
+      return fail("ERR The `numfields` parameter must match the number of arguments");
+    }
+    fields = rest_;
+  }
+
+  /// Reads options and a FIELDS clause, in any order.
+  void read_options_and_fields() {
+    while (!rest_.empty() && error_.empty()) {
+      const std::string_view word = next();
+      if (is_word(word, "fields")) {
+        read_counted_fields();
+      } else if (!read_condition(word) && !read_expiry_option(word)) {
+        constexpr size_t kQuotedBytesMax = 128;
+        fail("ERR unknown argument: " +
+             std::string(word.substr(0, std::min(word.find('\0'), kQuotedBytesMax))));
+      }
+    }
+    if (fields.empty()) {
+      fail("ERR missing FIELDS argument");
+    }
+    if (!deferred_error_.empty()) {
+      fail(deferred_error_);
+    }
+  }
+
+  /// Writes the first error, if any, and returns whether there was one.
+  [[nodiscard]] bool has_failed() {
+    if (error_.empty()) {
+      return false;
+    }
+    // Of these commands, Redis checks the arguments before the key only for HSETEX.
+    if (!sets_values()) {
+      call_.key().holds(kTypeHash);
+    }
+    call_.error(error_);
+    return true;
+  }
+
+ private:
+  bool sets_values() const { return action_ == FieldAction::kSet; }
+  bool is_hexpire() const { return action_ == FieldAction::kExpire; }
+
+  std::string_view next() { return std::exchange(rest_, rest_.subspan(1)).front(); }
+  void fail(std::string_view error) {
+    if (error_.empty()) {
+      error_ = error;
+    }
+  }
+
+  void read_counted_fields() {
+    if (!fields.empty()) {
+      return fail("ERR FIELDS keyword specified multiple times");
+    }
+    if (is_hexpire() && rest_.size() < 2) {
+      return fail("ERR FIELDS requires at least numfields and one field argument");
+    }
+    if (rest_.empty()) {
+      return fail(arity_error(call_.spec()));
+    }
+    const int64_t count = resp::parse_int64(next()).value_or(0);
+    if (count < 1 || count > INT32_MAX) {
+      return fail(is_hexpire() ? "ERR Parameter `numFields` should be greater than 0"
+                               : "ERR invalid number of fields");
+    }
+    const size_t words = static_cast<size_t>(count) * (sets_values() ? 2 : 1);
+    if (words > rest_.size()) {
+      return fail("ERR wrong number of arguments");
+    }
+    fields = rest_.first(words);
+    rest_ = rest_.subspan(words);
+  }
+
+  /// Returns false if `word` is not one of the command's conditions.
+  bool read_condition(std::string_view word) {
+    const auto* condition = std::ranges::find_if(kFieldConditions, [&](const FieldCondition& one) {
+      return one.action == action_ && is_word(word, one.word);
+    });
+    if (condition == std::end(kFieldConditions)) {
+      return false;
+    }
+    if ((conditions & condition->excludes) != 0) {
+      if (is_hexpire()) {
+        deferred_error_ = condition->conflict;
+      } else {
+        fail(condition->conflict);
+      }
+    }
+    conditions |= condition->flag;
+    return true;
+  }
+
+  /// Returns false if `word` is not one of the command's expiry options.
+  bool read_expiry_option(std::string_view word) {
+    const std::optional<TimeArgument> kind = expiry_word(word);
+    if (is_hexpire() || !(kind || is_word(word, sets_values() ? "keepttl" : "persist"))) {
+      return false;
+    }
+    if (std::exchange(has_expiry_option_, true)) {
+      fail(std::string("ERR Only one of EX, PX, EXAT, PXAT or ") +
+           (sets_values() ? "KEEPTTL" : "PERSIST") + " arguments can be specified");
+    } else if (kind) {
+      read_time(*kind);
+    } else {
+      time = sets_values() ? types::kKeepFieldTtl : types::kNoFieldTtl;
+    }
+    return true;
+  }
+
+  KeyCall& call_;
+  FieldAction action_;
+  std::span<const std::string_view> rest_;
+  bool has_expiry_option_ = false;
+  std::string error_;
+  std::string_view deferred_error_;  // Redis reports this only if the other arguments are valid.
+};
+
+void notify_field_changes(KeyCall& call, int64_t changes) {
+  call.notify("hset", (changes & types::field_change::kValueSet) != 0);
+  call.notify("hdel", (changes & types::field_change::kDeleted) != 0);
+  call.notify("hexpire", (changes & types::field_change::kTtlSet) != 0);
+  call.notify("hpersist", (changes & types::field_change::kTtlRemoved) != 0);
+}
+
+std::vector<int64_t> change_field_ttls(KeyCall& call, const FieldCommand& command) {
+  std::vector<int64_t> results;
+  notify_field_changes(
+      call, Hash(call.key()).expire(command.fields, command.time, command.conditions, &results));
+  return results;
+}
+
+void write_integers(std::span<const int64_t> numbers, resp::ReplyWriter& reply) {
+  reply.array(numbers.size());
+  for (const int64_t number : numbers) {
+    reply.integer(number);
+  }
+}
+
+template <TimeArgument kKind>
+void hexpire(KeyCall& call) {
+  FieldCommand command(call, FieldAction::kExpire);
+  command.read_time(kKind);
+  command.read_options_and_fields();
+  if (!command.has_failed()) {
+    write_integers(change_field_ttls(call, command), call.reply());
+  }
+}
+
+void hpersist(KeyCall& call) {
+  FieldCommand command(call, FieldAction::kExpire);
+  command.read_only_fields();
+  if (!command.has_failed()) {
+    write_integers(change_field_ttls(call, command), call.reply());
+  }
+}
+
+/// Unlike TTL and EXPIRETIME, these commands round seconds up.
+template <TimeArgument kKind>
+void httl(KeyCall& call) {
+  FieldCommand command(call, FieldAction::kGet);
+  command.read_only_fields();
+  if (command.has_failed()) {
+    return;
+  }
+  std::vector<int64_t> times = Hash(call.key()).expiry_times(command.fields);
+  for (int64_t& time : times) {
+    if (time >= 0) {  // Otherwise the field is missing or has no TTL.
+      time -= kKind.is_absolute ? 0 : static_cast<int64_t>(call.now_ms());
+      time = kKind.in_seconds ? (time + 999) / 1000 : time;
+    }
+  }
+  write_integers(times, call.reply());
+}
+
+/// Replies with the values and then changes the TTLs. A field that is named again after its
+/// deletion is missing.
+void get_and_expire(KeyCall& call, FieldCommand& command) {
+  if (command.has_failed()) {
+    return;
+  }
+  const bool deletes = command.time >= 0 && static_cast<uint64_t>(command.time) <= call.now_ms();
+  std::set<std::string_view> deleted;
+  auto name = command.fields.begin();
+  reply_for_each(call, kTypeHash, command.fields, [&](auto value) {
+    write_bulk_or_null(call.reply(),
+                       deletes && !deleted.insert(*name).second ? std::nullopt : value);
+    ++name;
+  });
+  if (command.time != types::kKeepFieldTtl) {
+    change_field_ttls(call, command);
+  }
+}
+
+void hgetdel(KeyCall& call) {
+  constexpr int64_t kLongAgo = 0;
+  FieldCommand command(call, FieldAction::kGet, kLongAgo);
+  command.read_only_fields();
+  get_and_expire(call, command);
+}
+
+void hgetex(KeyCall& call) {
+  FieldCommand command(call, FieldAction::kGet, types::kKeepFieldTtl);
+  command.read_options_and_fields();
+  get_and_expire(call, command);
+}
+
+void hsetex(KeyCall& call) {
+  FieldCommand command(call, FieldAction::kSet);
+  command.read_options_and_fields();
+  if (!command.has_failed()) {
+    const int64_t changes =
+        Hash(call.key())
+            .set_expiring(field_pairs(command.fields), command.time, command.conditions);
+    notify_field_changes(call, changes);
+    call.reply().integer(changes != 0 ? 1 : 0);
+  }
+}
+
+constexpr TimeArgument kTtlInSeconds{.in_seconds = true, .is_absolute = false};
+constexpr TimeArgument kTtlInMs{.in_seconds = false, .is_absolute = false};
+constexpr TimeArgument kUnixTimeInSeconds{.in_seconds = true, .is_absolute = true};
+constexpr TimeArgument kUnixTimeInMs{.in_seconds = false, .is_absolute = true};
+
+constexpr char kCostPerField[] =
+    "O(log N) for each element given, where N is the size of the collection";
 
 constexpr CommandSpec kHashesCommands[] = {
     {.name = "hdel",
      .id = CommandId::kHdel,
-     .run = run_hdel,
+     .on_key = hdel,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -176,7 +418,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Removes fields from a hash and returns the number removed.",
      .syntax = "key field [field ...]"},
     {.name = "hexists",
-     .run = run_hexists,
+     .on_key = hexists,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -185,7 +427,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Returns whether a hash has a field.",
      .syntax = "key field"},
     {.name = "hget",
-     .run = run_hget,
+     .on_key = hget,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -194,7 +436,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Returns the value of a field.",
      .syntax = "key field"},
     {.name = "hgetall",
-     .run = run_hgetall,
+     .on_key = hgetall,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -204,7 +446,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "hincrby",
-     .run = run_hincrby,
+     .on_key = hincrby,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -213,7 +455,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Adds an amount to the integer in a field.",
      .syntax = "key field increment"},
     {.name = "hincrbyfloat",
-     .run = run_hincrbyfloat,
+     .on_key = hincrbyfloat,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -222,7 +464,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Adds an amount to the floating point number in a field.",
      .syntax = "key field increment"},
     {.name = "hkeys",
-     .run = run_hkeys,
+     .on_key = hkeys,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -232,7 +474,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "hlen",
-     .run = run_hlen,
+     .on_key = count_elements<kTypeHash>,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -241,7 +483,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Returns how many fields a hash has.",
      .syntax = "key"},
     {.name = "hmget",
-     .run = run_hmget,
+     .on_key = hmget,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -251,7 +493,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .syntax = "key field [field ...]"},
     {.name = "hmset",
      .id = CommandId::kHmset,
-     .run = run_hset,
+     .on_key = hset,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -262,7 +504,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .deprecated_since = "4.0.0",
      .replaced_by = "HSET with several fields"},
     {.name = "hrandfield",
-     .run = run_hrandfield,
+     .on_key = hrandfield,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -272,7 +514,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .syntax = "key [count [WITHVALUES]]",
      .tips = "nondeterministic_output"},
     {.name = "hscan",
-     .run = run_hscan,
+     .on_key = hscan,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -283,7 +525,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .tips = "nondeterministic_output"},
     {.name = "hset",
      .id = CommandId::kHset,
-     .run = run_hset,
+     .on_key = hset,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -292,7 +534,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Sets fields of a hash and returns how many are new.",
      .syntax = "key field value [field value ...]"},
     {.name = "hsetnx",
-     .run = run_hsetnx,
+     .on_key = hsetnx,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -301,7 +543,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Sets a field if the hash does not have it.",
      .syntax = "key field value"},
     {.name = "hstrlen",
-     .run = run_hstrlen,
+     .on_key = hstrlen,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -310,7 +552,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Returns the length of the value of a field.",
      .syntax = "key field"},
     {.name = "hvals",
-     .run = run_hvals,
+     .on_key = hvals,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -319,6 +561,126 @@ constexpr CommandSpec kHashesCommands[] = {
      .summary = "Returns all values of a hash.",
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
+    {.name = "hexpire",
+     .id = CommandId::kHexpire,
+     .on_key = hexpire<kTtlInSeconds>,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Sets the TTL of hash fields in seconds.",
+     .syntax = "key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"},
+    {.name = "hexpireat",
+     .id = CommandId::kHexpireat,
+     .on_key = hexpire<kUnixTimeInSeconds>,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Sets the expiry time of hash fields in Unix seconds.",
+     .syntax = "key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"},
+    {.name = "hexpiretime",
+     .on_key = httl<kUnixTimeInSeconds>,
+     .arity = -5,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the expiry time of hash fields in Unix seconds.",
+     .syntax = "key FIELDS numfields field [field ...]"},
+    {.name = "hgetdel",
+     .on_key = hgetdel,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .since = "8.0.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the values of hash fields and removes the fields.",
+     .syntax = "key FIELDS numfields field [field ...]"},
+    {.name = "hgetex",
+     .id = CommandId::kHgetex,
+     .on_key = hgetex,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .since = "8.0.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the values of hash fields and optionally changes their TTL.",
+     .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
+               "unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]"},
+    {.name = "hpersist",
+     .id = CommandId::kHpersist,
+     .on_key = hpersist,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Removes the TTL of hash fields.",
+     .syntax = "key FIELDS numfields field [field ...]"},
+    {.name = "hpexpire",
+     .id = CommandId::kHpexpire,
+     .on_key = hexpire<kTtlInMs>,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Sets the TTL of hash fields in milliseconds.",
+     .syntax = "key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"},
+    {.name = "hpexpireat",
+     .id = CommandId::kHpexpireat,
+     .on_key = hexpire<kUnixTimeInMs>,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Sets the expiry time of hash fields in Unix milliseconds.",
+     .syntax = "key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"},
+    {.name = "hpexpiretime",
+     .on_key = httl<kUnixTimeInMs>,
+     .arity = -5,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the expiry time of hash fields in Unix milliseconds.",
+     .syntax = "key FIELDS numfields field [field ...]"},
+    {.name = "hpttl",
+     .on_key = httl<kTtlInMs>,
+     .arity = -5,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the TTL of hash fields in milliseconds.",
+     .syntax = "key FIELDS numfields field [field ...]",
+     .tips = "nondeterministic_output"},
+    {.name = "hsetex",
+     .id = CommandId::kHsetex,
+     .on_key = hsetex,
+     .arity = -6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .since = "8.0.0",
+     .complexity = kCostPerField,
+     .summary = "Sets hash fields together with their TTL.",
+     .syntax =
+         "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
+         "unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]"},
+    {.name = "httl",
+     .on_key = httl<kTtlInSeconds>,
+     .arity = -5,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "7.4.0",
+     .complexity = kCostPerField,
+     .summary = "Returns the TTL of hash fields in seconds.",
+     .syntax = "key FIELDS numfields field [field ...]",
+     .tips = "nondeterministic_output"},
 };
 
 }  // namespace

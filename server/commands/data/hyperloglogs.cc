@@ -6,17 +6,15 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/repeats.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 
 namespace {
-
-using What = types::ElementRequest::What;
 
 constexpr std::string_view kNotAHyperLogLog =
     "WRONGTYPE Key is not a valid HyperLogLog string value.";
@@ -24,7 +22,7 @@ constexpr std::string_view kCorruptedError = "INVALIDOBJ Corrupted HLL object de
 
 /// Replies with `count`. A negative `count` is an error code for a key that is corrupt or not a
 /// HyperLogLog, and produces the matching error reply.
-void write_count(Call& call, int64_t count) {
+void write_count(KeyCall& call, int64_t count) {
   if (count < 0) {
     call.error(count == types::kCorrupted ? kCorruptedError : kNotAHyperLogLog);
   } else {
@@ -32,114 +30,64 @@ void write_count(Call& call, int64_t count) {
   }
 }
 
-void render_pfadd(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    write_count(call, outcome.integer);
-  }
+void pfadd(KeyCall& call) {
+  const int64_t result = types::add_to_hyperloglog(call.key(), call.args().subspan(2));
+  call.notify("pfadd", result > 0);
+  write_count(call, result);
 }
 
-void run_pfadd(Call& call) {
-  submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), render_pfadd);
+/// Handles PFCOUNT of one key.
+void pfcount(KeyCall& call) {
+  const auto string = call.key().string();
+  write_count(call,
+              string ? types::count_of_hyperloglog(string->read(0, string->size).bytes()) : 0);
 }
 
-/// Reads the HyperLogLogs from argument `first` onwards, one at a time, and merges them.
-class ReadUnion : public Stages {
- public:
-  explicit ReadUnion(size_t first) : first_(first) {}
-
- protected:
-  virtual void finish(Call& call, const types::HyperLogLog& merged) = 0;
-
- private:
-  void begin(Call& call) final {
-    repeats_ = Repeats(args().subspan(first_));
-    read_from(call, first_);
-  }
-
-  void read_from(Call& call, size_t index) {
-    while (index < args().size() && repeats_.is_repeat(index - first_)) {
-      ++index;
+/// Reads the HyperLogLogs from argument `first` onwards, one at a time, and merges them. On
+/// failure, writes an error reply and returns false.
+Async<bool> read_union(Call& call, size_t first, types::HyperLogLog* merged) {
+  const Repeats repeats(call.args().subspan(first));
+  for (size_t index = first; index < call.arg_count(); ++index) {
+    if (repeats.is_repeat(index - first)) {
+      continue;
     }
-    if (index == args().size()) {
-      return finish(call, merged_);
-    }
-    submit_one(call, operation(call, OpKind::kRead, index),
-               [this, index](Call& later, Outcome& outcome) {
-                 if (merge(later, outcome)) {
-                   later.pace(types::HyperLogLog::kRegisters / 8,
-                              [this, index](Call& next) { read_from(next, index + 1); });
-                 }
-               });
-  }
-
-  /// On failure, writes an error reply and returns false.
-  bool merge(Call& call, const Outcome& outcome) {
+    const Outcome outcome = co_await execute(call, call.operation(OpKind::kRead, index));
     std::string_view payload;
-    if (const StringRead read = read_string(call, outcome, &payload); read != StringRead::kFound) {
-      return read == StringRead::kMissing;
+    const StringRead read = read_string(call, outcome, &payload);
+    if (read == StringRead::kFailed) {
+      co_return false;
     }
     const bool is_payload = types::HyperLogLog::is_payload(payload);
-    if (is_payload && merged_.merge(payload)) {
-      return true;
+    if (read == StringRead::kFound && !(is_payload && merged->merge(payload))) {
+      call.error(is_payload ? kCorruptedError : kNotAHyperLogLog);
+      co_return false;
     }
-    call.error(is_payload ? kCorruptedError : kNotAHyperLogLog);
-    return false;
+    co_await pace(call, types::HyperLogLog::kRegisters / 8);
   }
-
-  size_t first_;
-  Repeats repeats_;
-  types::HyperLogLog merged_;
-};
-
-/// Implements PFCOUNT for several keys.
-class CountUnion final : public ReadUnion {
- public:
-  CountUnion() : ReadUnion(1) {}
-
- private:
-  void finish(Call& call, const types::HyperLogLog& merged) override {
-    write_count(call, static_cast<int64_t>(merged.count()));
-  }
-};
-
-void run_pfcount(Call& call) {
-  if (call.arg_count() > 2) {
-    call.start(std::make_unique<CountUnion>());
-    return;
-  }
-  const std::string query =
-      types::encode_string_query({.what = types::StringQuery::What::kDistinct});
-  Operation read = call.operation(OpKind::kRead);
-  read.flags = op_flag::kWantAnswer;
-  read.value = Value::borrowed(query);
-  call.submit(read, render_pfadd);
+  co_return true;
 }
 
-/// Implements PFMERGE.
-class MergeHyperLogLogs final : public ReadUnion {
- public:
-  MergeHyperLogLogs() : ReadUnion(2) {}
-
- private:
-  void finish(Call& call, const types::HyperLogLog& merged) override {
-    const std::string payload = merged.payload();
-    types::ElementRequest request{.what = What::kMergeHashed, .type = kTypeHyperLogLog};
-    request.arguments = {payload};
-    submit_or_fail(call, request_operation(key_argument(call, 1), request, &bytes_),
-                   [](Call& later, Outcome& outcome) {
-                     if (outcome.integer < 0) {
-                       write_count(later, outcome.integer);
-                     } else {
-                       later.reply().ok();
-                     }
-                   });
+Async<> count_union(Call& call) {
+  types::HyperLogLog merged;
+  const bool is_read = co_await read_union(call, 1, &merged);
+  if (is_read) {
+    call.reply().integer(static_cast<int64_t>(merged.count()));
   }
+}
 
-  std::string bytes_;  // The storage for the encoded request in flight.
-};
+void run_pfcount(Call& call) {
+  call.arg_count() > 2 ? run_async<count_union>(call) : run_on_key(call);
+}
 
-void run_pfmerge(Call& call) {
-  call.start(std::make_unique<MergeHyperLogLogs>());
+Async<> pfmerge(Call& call) {
+  types::HyperLogLog merged;
+  const bool is_read = co_await read_union(call, 2, &merged);
+  if (is_read) {
+    const Operation write =
+        step_operation(call, call.key(1), merge_hyperloglog_step, merged.payload());
+    Outcome outcome = co_await execute(call, write);
+    render_reply(call, outcome);
+  }
 }
 
 // --- PFDEBUG ---
@@ -165,30 +113,29 @@ struct DebugWord {
 };
 constexpr DebugWord kDebugWords[] = {{"getreg", write_registers}, {"encoding", write_encoding}};
 
-void run_pfdebug(Call& call) {
+Async<> pfdebug(Call& call) {
   const std::string_view word = call.arg(1);
   const auto found = std::find_if(std::begin(kDebugWords), std::end(kDebugWords),
                                   [word](const DebugWord& one) { return is_word(word, one.word); });
   if (found == std::end(kDebugWords)) {
-    return call.error("ERR Unknown PFDEBUG subcommand '" + std::string(word) + "'");
+    co_return call.error("ERR Unknown PFDEBUG subcommand '" + std::string(word) + "'");
   }
-  read_key(call, 2, [write = found->write](Call& later, Outcome& outcome) {
-    std::string_view payload;
-    const StringRead read = read_string(later, outcome, &payload);
-    if (read == StringRead::kMissing) {
-      later.error("ERR The specified key does not exist");
-    } else if (read == StringRead::kFound && !types::HyperLogLog::is_payload(payload)) {
-      later.error(kNotAHyperLogLog);
-    } else if (read == StringRead::kFound) {
-      write(later, payload);
-    }
-  });
+  const Outcome outcome = co_await execute(call, call.operation(OpKind::kRead, 2));
+  std::string_view payload;
+  const StringRead read = read_string(call, outcome, &payload);
+  if (read == StringRead::kMissing) {
+    call.error("ERR The specified key does not exist");
+  } else if (read == StringRead::kFound && !types::HyperLogLog::is_payload(payload)) {
+    call.error(kNotAHyperLogLog);
+  } else if (read == StringRead::kFound) {
+    found->write(call, payload);
+  }
 }
 
 constexpr CommandSpec kHyperLogLogsCommands[] = {
     {.name = "pfadd",
      .id = CommandId::kPfadd,
-     .run = run_pfadd,
+     .on_key = pfadd,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -198,6 +145,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .syntax = "key [element [element ...]]"},
     {.name = "pfcount",
      .run = run_pfcount,
+     .on_key = pfcount,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
      .keys = key_range(1, -1, {KeyFlag::kRw, KeyFlag::kAccess}),
@@ -206,7 +154,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .summary = "Estimates the number of distinct elements in one or more HyperLogLogs.",
      .syntax = "key [key ...]"},
     {.name = "pfdebug",
-     .run = run_pfdebug,
+     .run = run_async<pfdebug>,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kAdmin},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess}, 2),
@@ -215,7 +163,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .summary = "Returns the registers of a HyperLogLog, or how they are encoded.",
      .syntax = "<GETREG | ENCODING> key"},
     {.name = "pfmerge",
-     .run = run_pfmerge,
+     .run = run_async<pfmerge>,
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -228,6 +176,12 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
 };
 
 }  // namespace
+
+void merge_hyperloglog_step(KeyCall& call) {
+  const int64_t result = types::merge_into_hyperloglog(call.key(), call.arg(0));
+  call.notify("pfadd", result > 0);
+  result < 0 ? write_count(call, result) : call.reply().ok();
+}
 
 std::span<const CommandSpec> hyperloglogs_commands() {
   return kHyperLogLogsCommands;

@@ -10,7 +10,7 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/steps.h"
 
 // LCS: the longest common subsequence of two strings. Source: https://redis.io/commands/lcs/.
 
@@ -93,92 +93,36 @@ void write_match_range(uint32_t first, uint32_t last, resp::ReplyWriter& reply) 
   reply.integer(last);
 }
 
-class Lcs final : public Stages {
- public:
-  explicit Lcs(LcsOptions options) : options_(options) {}
-
- private:
-  /// Measures the strings first, because a sparse one takes memory only when it is read.
-  void begin(Call& call) override {
-    const std::array sizes = {
-        query_operation(key_argument(call, 1), types::StringQuery::What::kSize),
-        query_operation(key_argument(call, 2), types::StringQuery::What::kSize)};
-    submit_all(call, sizes, [this](Call& later, std::vector<Outcome>& outcomes) {
-      uint64_t bytes = sizeof(uint32_t);
-      for (const Outcome& size : outcomes) {
-        const Sibling* found = found_sibling(size, later.now_ms());
-        if (found != nullptr && found->type != kTypeString) {
-          return later.error(kLcsNeedsStrings);
-        }
-        bytes *= 1 + static_cast<uint64_t>(resp::parse_int64(size.value.bytes()).value_or(0));
-      }
-      if (!any_failed(later, outcomes, false) && !later.lacks_memory_for(bytes)) {
-        read(later);
-      }
-    });
-  }
-
-  void read(Call& call) {
-    const std::array reads = {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      write_reply(later, outcomes);
-    });
-  }
-
-  void write_reply(Call& call, std::vector<Outcome>& outcomes) {
-    if (any_failed(call, outcomes, false)) {
-      return;
-    }
-    std::array<Value, 2> values;
-    for (size_t i = 0; i < 2; ++i) {
-      const Sibling* found = found_sibling(outcomes[i], call.now_ms());
-      if (found != nullptr && found->type != kTypeString) {
-        return call.error(kLcsNeedsStrings);
-      }
-      values[i] = found != nullptr ? found->value : Value();
-    }
-    const uint64_t cells = uint64_t{values[0].size() + 1} * (values[1].size() + 1);
-    if (!call.lacks_memory_for(cells * sizeof(uint32_t))) {
-      format_reply(call, cells, [options = options_, values](resp::ReplyWriter& reply) {
-        compare(options, values[0].bytes(), values[1].bytes(), reply);
-      });
+void write_matches(const LcsOptions& options, uint32_t length, std::vector<LcsMatch>& matches,
+                   resp::ReplyWriter& reply) {
+  std::erase_if(matches, [&](const LcsMatch& match) {
+    return options.length_min > 0 && match.length() < options.length_min;
+  });
+  reply.map(2);
+  reply.bulk("matches");
+  reply.array(matches.size());
+  for (const LcsMatch& match : matches) {
+    reply.array(options.with_lengths ? 3 : 2);
+    write_match_range(match.a_first, match.a_last, reply);
+    write_match_range(match.b_first, match.b_last, reply);
+    if (options.with_lengths) {
+      reply.integer(match.length());
     }
   }
+  reply.bulk("len");
+  reply.integer(length);
+}
 
-  static void compare(const LcsOptions& options, std::string_view a, std::string_view b,
-                      resp::ReplyWriter& reply) {
-    LcsTable table(a, b);
-    if (options.only_length) {
-      return reply.integer(table.length());
-    }
-    std::vector<LcsMatch> matches;
-    const std::string common = table.trace(&matches);
-    options.with_ranges ? write_matches(options, table.length(), matches, reply)
-                        : reply.bulk(common);
+void write_lcs(const LcsOptions& options, std::string_view a, std::string_view b,
+               resp::ReplyWriter& reply) {
+  LcsTable table(a, b);
+  if (options.only_length) {
+    return reply.integer(table.length());
   }
-
-  static void write_matches(const LcsOptions& options, uint32_t length,
-                            std::vector<LcsMatch>& matches, resp::ReplyWriter& reply) {
-    std::erase_if(matches, [&](const LcsMatch& match) {
-      return options.length_min > 0 && match.length() < options.length_min;
-    });
-    reply.map(2);
-    reply.bulk("matches");
-    reply.array(matches.size());
-    for (const LcsMatch& match : matches) {
-      reply.array(options.with_lengths ? 3 : 2);
-      write_match_range(match.a_first, match.a_last, reply);
-      write_match_range(match.b_first, match.b_last, reply);
-      if (options.with_lengths) {
-        reply.integer(match.length());
-      }
-    }
-    reply.bulk("len");
-    reply.integer(length);
-  }
-
-  LcsOptions options_;
-};
+  std::vector<LcsMatch> matches;
+  const std::string common = table.trace(&matches);
+  options.with_ranges ? write_matches(options, table.length(), matches, reply) : reply.bulk(common);
+}
 
 std::optional<LcsOptions> lcs_options(Call& call) {
   LcsOptions options;
@@ -206,16 +150,53 @@ std::optional<LcsOptions> lcs_options(Call& call) {
   return options;
 }
 
-void run_lcs(Call& call) {
+/// If a read has failed or its key is not a string, writes an error reply and returns false.
+bool are_strings(Call& call, std::span<const Outcome> reads) {
+  for (const Outcome& read : reads) {
+    if (const Sibling* found = found_sibling(read, call.now_ms());
+        found != nullptr && found->type != kTypeString) {
+      call.error(kLcsNeedsStrings);
+      return false;
+    }
+  }
+  return !any_failed(call, reads);
+}
+
+Async<> lcs(Call& call) {
   const auto options = lcs_options(call);
-  if (options) {
-    call.start(std::make_unique<Lcs>(*options));
+  if (!options) {
+    co_return;
+  }
+  // Measure the strings first, because a sparse one takes memory only when it is read.
+  const std::array measures = {measure_operation(call, call.key(1)),
+                               measure_operation(call, call.key(2))};
+  const std::vector<Outcome> sizes = co_await execute_all(call, measures);
+  if (!are_strings(call, sizes) ||
+      call.lacks_memory_for((measured_key(sizes[0]).bytes + 1) *
+                            (measured_key(sizes[1]).bytes + 1) * sizeof(uint32_t))) {
+    co_return;
+  }
+  const std::array reads = {call.operation(OpKind::kRead, 1), call.operation(OpKind::kRead, 2)};
+  const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
+  if (!are_strings(call, outcomes)) {
+    co_return;
+  }
+  std::array<Value, 2> values;
+  for (size_t i = 0; i < 2; ++i) {
+    const Sibling* found = found_sibling(outcomes[i], call.now_ms());
+    values[i] = found != nullptr ? found->value : Value();
+  }
+  const uint64_t cells = uint64_t{values[0].size() + 1} * (values[1].size() + 1);
+  if (!call.lacks_memory_for(cells * sizeof(uint32_t))) {
+    format_reply(call, cells, [options, values](resp::ReplyWriter& reply) {
+      write_lcs(*options, values[0].bytes(), values[1].bytes(), reply);
+    });
   }
 }
 
 constexpr CommandSpec kLcsCommands[] = {
     {.name = "lcs",
-     .run = run_lcs,
+     .run = run_async<lcs>,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},

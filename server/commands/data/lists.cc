@@ -1,187 +1,119 @@
 #include <limits>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/types/list/list_commands.h"
+#include "replication/types/list/list.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/pop_first.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/data/move_element.h"
+#include "server/commands/data/blocking_move.h"
 
 namespace kindred::commands {
-
 namespace {
 
-using What = types::ElementRequest::What;
+using types::List;
+using types::ListEnd;
+using ListEvent = session::CommandEvent;
 
-types::ElementRequest list_request(Call& call, What what, size_t first) {
-  return request_of(call, kTypeList, what, first);
-}
-
-// --- pushes ---
-
-void run_push(Call& call) {
+void push(KeyCall& call) {
   const CommandId id = call.spec().id;
-  types::ElementRequest request = list_request(call, What::kPush, 2);
   const bool is_at_first = id == CommandId::kLpush || id == CommandId::kLpushx;
-  const bool is_for_existing = id == CommandId::kLpushx || id == CommandId::kRpushx;
-  request.cursor = (is_at_first ? types::push_flag::kAtFirst : 0) |
-                   (is_for_existing ? types::push_flag::kIfListExists : 0);
-  submit_request(call, request, render_integer);
+  const size_t length =
+      List(call.key())
+          .push(is_at_first ? ListEnd::kFirst : ListEnd::kLast, call.args().subspan(2),
+                id == CommandId::kLpushx || id == CommandId::kRpushx);
+  call.notify(is_at_first ? ListEvent("lpush") : ListEvent("rpush"), length > 0);
+  call.reply().integer(static_cast<int64_t>(length));
 }
 
-void run_linsert(Call& call) {
+void linsert(KeyCall& call) {
   const bool is_after = is_word(call.arg(2), "after");
   if (!is_after && !is_word(call.arg(2), "before")) {
     return call.error(error_text::kSyntax);
   }
-  types::ElementRequest request = list_request(call, What::kInsertAt, 3);
-  constexpr uint64_t kRandomMax = uint64_t{1} << 32;
-  request.cursor = (call.hub().random() % kRandomMax) << 1U | (is_after ? 1U : 0U);
-  submit_request(call, request, render_integer);
-}
-
-// --- pops ---
-
-void render_taken(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kOk && outcome.integer == 0) {
-    call.reply().null_array();
-  } else {
-    render_items(call, outcome);
-  }
+  const int64_t length = List(call.key()).insert(call.arg(3), is_after, call.arg(4), call.seed());
+  call.notify("linsert", length > 0);
+  call.reply().integer(length);
 }
 
 /// Handles LPOP and RPOP. The reply is one element, or an array if a count is given.
-void run_pop(Call& call) {
+void pop(KeyCall& call) {
   if (call.arg_count() > 3) {
     return call.error(arity_error(call.spec()));
   }
-  types::ElementRequest request = list_request(call, What::kPop, call.arg_count());
-  request.cursor = static_cast<uint64_t>(
-      call.spec().id == CommandId::kLpop ? types::ListEnd::kFirst : types::ListEnd::kLast);
-  request.integer = 1;
-  if (call.arg_count() == 2) {
-    submit_request(call, request, render_one);
-    return;
-  }
-  const auto count = resp::parse_int64(call.arg(2));
-  if (!count || *count < 0) {
-    return call.error("ERR value is out of range, must be positive");
-  }
-  request.integer = *count;
-  submit_request(call, request, render_taken);
-}
-
-void run_lmove(Call& call) {
-  const auto from = list_end_argument(call, 3);
-  const auto to = from ? list_end_argument(call, 4) : std::nullopt;
-  if (to) {
-    call.start(std::make_unique<MoveElement>(*from, *to));
-  }
-}
-
-void run_rpoplpush(Call& call) {
-  call.start(std::make_unique<MoveElement>(types::ListEnd::kLast, types::ListEnd::kFirst));
-}
-
-// --- access by index ---
-
-/// Redis checks the key before the index, so an invalid index is reported only if the key exists.
-void render_index_error(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.integer > 0) {
-    call.error(error_text::kNotAnInteger);
-  } else if (call.spec().id == CommandId::kLset) {
-    call.error(error_text::kNoSuchKey);
-  } else {
-    call.reply().null();
-  }
-}
-
-/// Parses the list index in argument 2. If it is not an integer, returns nullopt and takes care of
-/// the reply. That needs a read, because Redis reports the error only if the key exists.
-std::optional<int64_t> list_index_argument(Call& call) {
-  const auto index = resp::parse_int64(call.arg(2));
-  if (!index) {
-    submit_request(call, list_request(call, What::kCount, call.arg_count()), render_index_error);
-  }
-  return index;
-}
-
-void run_lindex(Call& call) {
-  if (const auto index = list_index_argument(call); index) {
-    types::ElementRequest request = list_request(call, What::kListRange, call.arg_count());
-    request.integer = *index;
-    request.cursor = static_cast<uint64_t>(*index);
-    submit_request(call, request, render_one);
-  }
-}
-
-void render_whether_set(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.applied) {
-    call.reply().ok();
-  } else {
-    call.error(outcome.integer == 0 ? error_text::kNoSuchKey : "ERR index out of range");
-  }
-}
-
-void run_lset(Call& call) {
-  if (const auto index = list_index_argument(call); index) {
-    types::ElementRequest request = list_request(call, What::kSetAt, 3);
-    request.integer = *index;
-    submit_request(call, request, render_whether_set);
-  }
-}
-
-void run_llen(Call& call) {
-  submit_request(call, list_request(call, What::kCount, 2), render_integer);
-}
-
-/// Handles LRANGE and LTRIM.
-void run_on_range(Call& call) {
-  const bool trims = call.spec().id == CommandId::kLtrim;
-  const auto first = integer_argument(call, 2);
-  const auto last = first ? integer_argument(call, 3) : std::nullopt;
-  if (!last) {
-    return;
-  }
-  types::ElementRequest request =
-      list_request(call, trims ? What::kTrim : What::kListRange, call.arg_count());
-  request.integer = *first;
-  request.cursor = static_cast<uint64_t>(*last);
-  submit_request(call, request, trims ? render_ok : render_items);
-}
-
-// --- search by value ---
-
-/// Parses an integer whose sign gives a direction, so that it must be possible to negate it.
-std::optional<int64_t> directed_argument(Call& call, size_t index) {
-  const auto number = integer_argument(call, index);
-  if (number == std::numeric_limits<int64_t>::min()) {
-    return reject_arguments(call,
-                            "ERR value is out of range, value must between -9223372036854775807 "
-                            "and 9223372036854775807");
-  }
-  return number;
-}
-
-void run_lrem(Call& call) {
-  const auto count = directed_argument(call, 2);
+  const auto count = pop_count_argument(call);
   if (!count) {
     return;
   }
-  types::ElementRequest request = list_request(call, What::kRemoveEqual, 3);
-  request.integer = *count;
-  submit_request(call, request, render_integer);
+  const bool is_at_first = call.spec().id == CommandId::kLpop;
+  const size_t length =
+      List(call.key())
+          .pop(is_at_first ? ListEnd::kFirst : ListEnd::kLast, static_cast<size_t>(*count),
+               ElementReply(call, call.arg_count() == 2 ? kOneName : kNameArray));
+  call.notify(is_at_first ? ListEvent("lpop") : ListEvent("rpop"), length > 0 && *count > 0);
+  if (length == 0 && call.arg_count() == 3) {
+    call.discard_reply();
+    call.reply().null_array();
+  }
+}
+
+// As in Redis, LINDEX and LSET check the key before the index.
+
+void lindex(KeyCall& call) {
+  if (!call.key().holds(kTypeList)) {
+    call.reply().null();
+  } else if (const auto index = integer_argument(call, 2)) {
+    List(call.key()).visit_range(*index, *index, ElementReply(call, kOneName));
+  }
+}
+
+void lset(KeyCall& call) {
+  if (!call.key().holds(kTypeList)) {
+    call.error(error_text::kNoSuchKey);
+  } else if (const auto index = integer_argument(call, 2)) {
+    const bool is_set = List(call.key()).set(*index, call.arg(3));
+    call.notify("lset", is_set);
+    is_set ? call.reply().ok() : call.error("ERR index out of range");
+  }
+}
+
+void llen(KeyCall& call) {
+  call.reply().integer(static_cast<int64_t>(List(call.key()).size()));
+}
+
+void lrange(KeyCall& call) {
+  const auto first = integer_argument(call, 2);
+  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
+    List(call.key()).visit_range(*first, *last, ElementReply(call, kNameArray));
+  }
+}
+
+void ltrim(KeyCall& call) {
+  const auto first = integer_argument(call, 2);
+  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
+    call.notify("ltrim", List(call.key()).trim(*first, *last) > 0);  // Even if nothing was removed.
+    call.reply().ok();
+  }
+}
+
+/// Parses an integer whose sign gives a direction, so that it must be possible to negate it.
+std::optional<int64_t> directed_argument(KeyCall& call, size_t index) {
+  const auto number = integer_argument(call, index);
+  return number == std::numeric_limits<int64_t>::min() ? reject_arguments(call, kCountOutOfRange)
+                                                       : number;
+}
+
+void lrem(KeyCall& call) {
+  if (const auto count = directed_argument(call, 2)) {
+    const size_t removed = List(call.key()).remove(*count, call.arg(3));
+    call.notify("lrem", removed > 0);
+    call.reply().integer(static_cast<int64_t>(removed));
+  }
 }
 
 struct FindOptions {
@@ -190,7 +122,7 @@ struct FindOptions {
   int64_t compared_max = 0;
 };
 
-std::optional<FindOptions> find_options(Call& call) {
+std::optional<FindOptions> find_options(KeyCall& call) {
   FindOptions options;
   for (size_t i = 3; i < call.arg_count(); i += 2) {
     const std::string_view word = call.arg(i);
@@ -226,38 +158,72 @@ std::optional<FindOptions> find_options(Call& call) {
   return options;
 }
 
-void render_positions(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, [](const Outcome& found, resp::ReplyWriter& reply) {
-    const std::vector<std::string_view> indexes = items_of(found);
-    reply.array(indexes.size());
-    for (const std::string_view index : indexes) {
-      reply.integer(resp::parse_int64(index).value_or(0));
-    }
-  });
-}
-
-void render_position(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (const std::vector<std::string_view> indexes = items_of(outcome); !indexes.empty()) {
-    call.reply().integer(resp::parse_int64(indexes.front()).value_or(0));
-  } else {
-    call.reply().null();
-  }
-}
-
-void run_lpos(Call& call) {
+void lpos(KeyCall& call) {
   const auto options = find_options(call);
   if (!options) {
     return;
   }
-  types::ElementRequest request = list_request(call, What::kListFind, call.arg_count());
-  const std::string count = std::to_string(options->count.value_or(1));
-  const std::string compared_max = std::to_string(options->compared_max);
-  request.integer = options->rank;
-  request.arguments = {call.arg(2), count, compared_max};
-  submit_request(call, request, options->count ? render_positions : render_position);
+  const std::vector<size_t> indexes =
+      List(call.key())
+          .find(call.arg(2), {options->rank, static_cast<size_t>(options->count.value_or(1)),
+                              static_cast<size_t>(options->compared_max)});
+  (options->count ? kNameArray : kOneName).write_header(indexes.size(), call.reply());
+  for (const size_t index : indexes) {
+    call.reply().integer(static_cast<int64_t>(index));
+  }
+}
+
+/// Moves an element from the list at argument 1 to the list at argument 2. The leader runs all its
+/// steps atomically. It pushes before it pops, so a failed push changes nothing. For the same
+/// reason, rotating a list never empties it, which would drop its TTL.
+Async<> move_element(Call& call, bool is_from_first, bool is_to_first) {
+  const Operation read = command_operation(call, call.key(1), "lindex", is_from_first ? "0" : "-1");
+  Outcome found = co_await execute(call, read);
+  if (const auto element = bulk_reply(found)) {
+    const Operation add =
+        command_operation(call, call.key(2), is_to_first ? "lpush" : "rpush", *element);
+    const Outcome pushed = co_await execute(call, add);
+    if (call.failed(pushed)) {
+      co_return;
+    }
+    const Operation remove = command_operation(call, call.key(1), is_from_first ? "lpop" : "rpop");
+    const Outcome popped = co_await execute(call, remove);
+    if (failed_midway(call, popped)) {
+      co_return;
+    }
+  }
+  render_reply(call, found);
+}
+
+/// Handles LMOVE, RPOPLPUSH and their blocking forms.
+void run_move_element(Call& call) {
+  const bool blocks = call.spec().has(CommandFlag::kBlocking);
+  const bool has_sides = call.arg_count() > 4;
+  const auto is_side = [&call](size_t index) {
+    return is_word(call.arg(index), "left") || is_word(call.arg(index), "right");
+  };
+  if (has_sides && !(is_side(3) && is_side(4))) {
+    return call.error(error_text::kSyntax);
+  }
+  const auto timeout_ms = blocks ? wait_seconds(call, call.arg_count() - 1) : 0;
+  if (!timeout_ms) {
+    return;
+  }
+  if (blocks && !call.session().internal().is_in_procedure) {
+    return start_blocking_move(call, *timeout_ms);
+  }
+  start_async(call, [has_sides](Call& lasting) {
+    return move_element(lasting, has_sides && is_word(lasting.arg(3), "left"),
+                        !has_sides || is_word(lasting.arg(4), "left"));
+  });
+}
+
+void run_lmpop(Call& call) {
+  run_multi_pop(call, kTypeList);
+}
+
+void run_bpop(Call& call) {
+  run_blocking_pop(call, kTypeList, call.spec().id == CommandId::kBrpop);
 }
 
 /// Builds the table row of LPUSH or one of its variants.
@@ -265,7 +231,7 @@ constexpr CommandSpec push_command(std::string_view name, CommandId id, std::str
                                    std::string_view summary) {
   return {.name = name,
           .id = id,
-          .run = run_push,
+          .on_key = push,
           .arity = -3,
           .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
           .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -277,7 +243,7 @@ constexpr CommandSpec push_command(std::string_view name, CommandId id, std::str
 
 constexpr CommandSpec kListsCommands[] = {
     {.name = "lindex",
-     .run = run_lindex,
+     .on_key = lindex,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -286,7 +252,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Returns the element at an index of a list.",
      .syntax = "key index"},
     {.name = "linsert",
-     .run = run_linsert,
+     .on_key = linsert,
      .arity = 5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -296,7 +262,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Inserts an element before or after another element.",
      .syntax = "key <BEFORE | AFTER> pivot element"},
     {.name = "llen",
-     .run = run_llen,
+     .on_key = llen,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -305,7 +271,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Returns how many elements a list has.",
      .syntax = "key"},
     {.name = "lmove",
-     .run = run_lmove,
+     .run = run_move_element,
      .waits_for_all = true,
      .arity = 5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -317,7 +283,7 @@ constexpr CommandSpec kListsCommands[] = {
      .syntax = "source destination <LEFT | RIGHT> <LEFT | RIGHT>"},
     {.name = "lpop",
      .id = CommandId::kLpop,
-     .run = run_pop,
+     .on_key = pop,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -326,7 +292,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Removes and returns the first elements of a list.",
      .syntax = "key [count]"},
     {.name = "lpos",
-     .run = run_lpos,
+     .on_key = lpos,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -339,7 +305,7 @@ constexpr CommandSpec kListsCommands[] = {
     push_command("lpushx", CommandId::kLpushx, "2.2.0",
                  "Prepends elements to a list only if the list exists."),
     {.name = "lrange",
-     .run = run_on_range,
+     .on_key = lrange,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -348,7 +314,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Returns a range of elements from a list.",
      .syntax = "key start stop"},
     {.name = "lrem",
-     .run = run_lrem,
+     .on_key = lrem,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -360,7 +326,7 @@ constexpr CommandSpec kListsCommands[] = {
      .syntax = "key count element"},
     {.name = "lset",
      .id = CommandId::kLset,
-     .run = run_lset,
+     .on_key = lset,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -370,7 +336,7 @@ constexpr CommandSpec kListsCommands[] = {
      .syntax = "key index element"},
     {.name = "ltrim",
      .id = CommandId::kLtrim,
-     .run = run_on_range,
+     .on_key = ltrim,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -379,7 +345,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Trims a list to a range of elements.",
      .syntax = "key start stop"},
     {.name = "rpop",
-     .run = run_pop,
+     .on_key = pop,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -388,7 +354,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Removes and returns the last elements of a list.",
      .syntax = "key [count]"},
     {.name = "rpoplpush",
-     .run = run_rpoplpush,
+     .run = run_move_element,
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -404,6 +370,73 @@ constexpr CommandSpec kListsCommands[] = {
                  "Appends elements to a list and returns its new length."),
     push_command("rpushx", CommandId::kRpushx, "2.2.0",
                  "Appends elements to a list only if the list exists."),
+    {.name = "blmove",
+     .run = run_move_element,
+     .waits_for_all = true,
+     .arity = 6,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kBlocking},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kRw, KeyFlag::kInsert}),
+     .since = "6.2.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Moves an element from one list to another. Blocks while the source is empty.",
+     .syntax = "source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout"},
+    {.name = "blmpop",
+     .run = run_lmpop,
+     .waits_for_all = true,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 2),
+     .since = "7.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Pops elements from the first non-empty list. Blocks while all are empty.",
+     .syntax = "timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"},
+    {.name = "blpop",
+     .id = CommandId::kBlpop,
+     .run = run_bpop,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .since = "2.0.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Pops the first element of the first non-empty list. Blocks while all are empty.",
+     .syntax = "key [key ...] timeout"},
+    {.name = "brpop",
+     .id = CommandId::kBrpop,
+     .run = run_bpop,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .since = "2.0.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Pops the last element of the first non-empty list. Blocks while all are empty.",
+     .syntax = "key [key ...] timeout"},
+    {.name = "brpoplpush",
+     .run = run_move_element,
+     .waits_for_all = true,
+     .arity = 4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kBlocking},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kRw, KeyFlag::kInsert}),
+     .since = "2.2.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Moves the last element of a list to the head of another. Blocks while the source "
+                "is empty.",
+     .syntax = "source destination timeout",
+     .deprecated_since = "6.2.0",
+     .replaced_by = "BLMOVE with RIGHT and LEFT"},
+    {.name = "lmpop",
+     .run = run_lmpop,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 1),
+     .since = "7.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Pops elements from the first non-empty list.",
+     .syntax = "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"},
 };
 
 }  // namespace

@@ -1,155 +1,138 @@
-#include <limits>
-#include <memory>
+#include <array>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/data/combine_keys.h"
 
 namespace kindred::commands {
-
 namespace {
 
-using What = types::ElementRequest::What;
-
-types::ElementRequest set_request(Call& call, What what) {
-  return request_of(call, kTypeSet, what);
-}
-
-void run_sadd(Call& call) {
-  submit_request(call, set_request(call, What::kPut), render_integer);
-}
-
-void run_srem(Call& call) {
-  submit_request(call, set_request(call, What::kRemove), render_integer);
-}
-
-void run_scard(Call& call) {
-  submit_request(call, set_request(call, What::kCount), render_integer);
-}
-
-void run_smembers(Call& call) {
-  submit_request(call, set_request(call, What::kAll), render_items_as_set);
-}
-
-void run_sismember(Call& call) {
-  submit_request(call, set_request(call, What::kFind), render_exists);
-}
-
-void write_each_exists(const Outcome& outcome, resp::ReplyWriter& reply) {
-  types::ItemReader items(outcome.value.bytes());
-  const size_t count = items.count();
-  reply.array(count);
-  for (size_t i = 0; i < count; ++i) {
-    reply.integer(items.next() ? 1 : 0);
+void sadd(KeyCall& call) {
+  std::vector<types::Element> members;
+  members.reserve(call.arg_count() - 2);
+  for (const std::string_view name : call.args().subspan(2)) {
+    members.push_back({name, {}});
   }
+  // Existing members are written too, so that the addition wins over a concurrent removal.
+  const size_t added = types::NamedElements(call.key(), kTypeSet).put(members);
+  call.notify("sadd", added > 0);
+  call.reply().integer(static_cast<int64_t>(added));
 }
 
-void render_each_exists(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, write_each_exists);
+void srem(KeyCall& call) {
+  remove_elements(call, kTypeSet, "srem");
 }
 
-void run_smismember(Call& call) {
-  submit_request(call, set_request(call, What::kFind), render_each_exists);
+void smembers(KeyCall& call) {
+  types::NamedElements(call.key(), kTypeSet).visit(ElementReply(call, kNameSet));
 }
 
-/// Handles SPOP and SRANDMEMBER. The reply is one member, or an array if a count is given.
-void run_pick(Call& call) {
-  const bool pops = call.spec().id == CommandId::kSpop;
+void sismember(KeyCall& call) {
+  call.reply().integer(types::NamedElements(call.key(), kTypeSet).value_size(call.arg(2)) ? 1 : 0);
+}
+
+void smismember(KeyCall& call) {
+  reply_for_each(call, kTypeSet, call.args().subspan(2),
+                 [&](auto found) { call.reply().integer(found ? 1 : 0); });
+}
+
+void spop(KeyCall& call) {
   if (call.arg_count() > 3) {
     return call.error(error_text::kSyntax);
   }
-  types::ElementRequest request{.what = pops ? What::kTake : What::kPick, .type = kTypeSet};
-  request.cursor = call.hub().random();
-  request.integer = 1;
-  if (call.arg_count() == 2) {
-    submit_request(call, request, render_one);
-    return;
+  if (const auto count = pop_count_argument(call)) {
+    ElementReply reply(call, call.arg_count() == 2 ? kOneName : kNameSet);
+    call.notify("spop",
+                types::NamedElements(call.key(), kTypeSet).take_random(*count, call.seed(), reply));
   }
-  const auto count = pops ? resp::parse_int64(call.arg(2)) : integer_argument(call, 2);
-  if (pops && count.value_or(-1) < 0) {
-    return call.error("ERR value is out of range, must be positive");
-  }
-  if (!count) {
-    return;
-  }
-  if (*count == std::numeric_limits<int64_t>::min()) {
-    return call.error(kCountOutOfRange);
-  }
-  request.integer = *count;
-  submit_request(call, request, pops ? render_items_as_set : render_items);
 }
 
-void run_sscan(Call& call) {
-  run_element_scan(call, kTypeSet);
+void srandmember(KeyCall& call) {
+  call.arg_count() > 3 ? call.error(error_text::kSyntax) : pick_elements(call, kTypeSet, {});
 }
 
-/// Implements SMOVE, which runs atomically at a partition leader. It adds the member to the
-/// destination first, because only that step can fail. A failed SMOVE thus leaves the source
-/// unchanged.
-class MoveMember final : public Stages {
- private:
-  types::ElementRequest on_member(What what) const {
-    types::ElementRequest request{.what = what, .type = kTypeSet};
-    request.arguments = {arg(3)};
-    return request;
-  }
-  Operation at(Call& call, size_t key_index, What what, std::string* bytes) const {
-    return request_operation(key_argument(call, key_index), on_member(what), bytes);
-  }
+void sscan(KeyCall& call) {
+  scan_elements(call, kTypeSet);
+}
 
-  void begin(Call& call) override {
-    const Operation reads[] = {at(call, 1, What::kFind, &bytes_[0]),
-                               at(call, 2, What::kFind, &bytes_[1])};
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      const Outcome& source = outcomes.front();
-      if (source.code == OutcomeCode::kOk && source.state.siblings.empty()) {
-        // Redis does not check the destination's type if the source is missing.
-        later.reply().integer(0);
-        return;
-      }
-      if (any_failed(later, outcomes, false)) {
-        return;
-      }
-      const bool is_member = types::ItemReader(outcomes[0].value.bytes()).next().has_value();
-      if (!is_member || arg(1) == arg(2)) {
-        later.reply().integer(is_member ? 1 : 0);
-      } else if (types::ItemReader(outcomes[1].value.bytes()).next()) {
-        remove(later);
-      } else {
-        add(later);
-      }
-    });
+/// SMOVE runs atomically at a leader. It adds the member to the destination first, because only
+/// that step can fail. A failed SMOVE thus leaves the source unchanged.
+Async<> smove(Call& call) {
+  const auto on_member = [&call](std::string_view command, size_t key_index) {
+    return command_operation(call, call.key(key_index), command, call.arg(3));
+  };
+  const std::array reads = {on_member("sismember", 1), on_member("sismember", 2)};
+  const std::vector<Outcome> found = co_await execute_all(call, reads);
+  if (found[0].code == OutcomeCode::kOk && found_sibling(found[0], call.now_ms()) == nullptr) {
+    // Redis does not check the destination's type if the source is missing.
+    co_return call.reply().integer(0);
   }
-
-  void add(Call& call) {
-    submit_or_fail(call, at(call, 2, What::kPut, &bytes_[0]),
-                   [this](Call& later, Outcome&) { remove(later); });
+  if (any_failed(call, found)) {
+    co_return;
   }
-
-  void remove(Call& call) {
-    submit_one(call, at(call, 1, What::kRemove, &bytes_[0]), [](Call& later, Outcome& outcome) {
-      if (!any_failed(later, {&outcome, 1}, true)) {
-        later.reply().integer(1);
-      }
-    });
+  const bool is_member = integer_reply(found[0]) == 1;
+  if (!is_member || call.arg(1) == call.arg(2)) {
+    co_return call.reply().integer(is_member ? 1 : 0);
   }
+  if (integer_reply(found[1]) == 0) {
+    const Outcome added = co_await execute(call, on_member("sadd", 2));
+    if (call.failed(added)) {
+      co_return;
+    }
+  }
+  const Outcome removed = co_await execute(call, on_member("srem", 1));
+  if (!failed_midway(call, removed)) {
+    call.reply().integer(1);
+  }
+}
 
-  std::string bytes_[2];  // The storage for the encoded requests in flight.
-};
+void run_algebra(Call& call) {
+  const CommandId id = call.spec().id;
+  const size_t first = call.spec().has(CommandFlag::kWrite) ? 2 : 1;
+  CombineOptions options{.first = first, .count = call.arg_count() - first};
+  if (id == CommandId::kSunion || id == CommandId::kSunionstore) {
+    options.operation = SetOperation::kUnion;
+  } else if (id == CommandId::kSdiff || id == CommandId::kSdiffstore) {
+    options.operation = SetOperation::kDifference;
+  }
+  combine_keys(call, std::move(options));
+}
 
-void run_smove(Call& call) {
-  call.start(std::make_unique<MoveMember>());
+void run_sintercard(Call& call) {
+  const auto keys = resp::parse_int64(call.arg(1));
+  if (!keys || *keys <= 0) {
+    return call.error("ERR numkeys should be greater than 0");
+  }
+  const auto count = static_cast<size_t>(*keys);
+  if (count > call.arg_count() - 2) {
+    return call.error("ERR Number of keys can't be greater than number of args");
+  }
+  size_t limit = SIZE_MAX;
+  for (size_t i = 2 + count; i < call.arg_count(); i += 2) {
+    if (!is_word(call.arg(i), "limit") || i + 1 == call.arg_count()) {
+      return call.error(error_text::kSyntax);
+    }
+    const auto given = resp::parse_int64(call.arg(i + 1));
+    if (!given || *given < 0) {
+      return call.error("ERR LIMIT can't be negative");
+    }
+    limit = *given == 0 ? SIZE_MAX : static_cast<size_t>(*given);
+  }
+  combine_keys(call, {.first = 2, .count = count, .only_counts = true, .limit = limit});
 }
 
 constexpr CommandSpec kSetsCommands[] = {
     {.name = "sadd",
      .id = CommandId::kSadd,
-     .run = run_sadd,
+     .on_key = sadd,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -158,7 +141,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Adds members to a set and returns how many are new.",
      .syntax = "key member [member ...]"},
     {.name = "scard",
-     .run = run_scard,
+     .on_key = count_elements<kTypeSet>,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -167,7 +150,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Returns how many members a set has.",
      .syntax = "key"},
     {.name = "sismember",
-     .run = run_sismember,
+     .on_key = sismember,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -176,7 +159,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Returns whether a set has a member.",
      .syntax = "key member"},
     {.name = "smembers",
-     .run = run_smembers,
+     .on_key = smembers,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -186,7 +169,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .syntax = "key",
      .tips = "nondeterministic_output_order"},
     {.name = "smismember",
-     .run = run_smismember,
+     .on_key = smismember,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -195,7 +178,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Checks whether each of several members is in a set.",
      .syntax = "key member [member ...]"},
     {.name = "smove",
-     .run = run_smove,
+     .run = run_async<smove>,
      .waits_for_all = true,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
@@ -207,7 +190,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .syntax = "source destination member"},
     {.name = "spop",
      .id = CommandId::kSpop,
-     .run = run_pick,
+     .on_key = spop,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -217,7 +200,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .syntax = "key [count]",
      .tips = "nondeterministic_output"},
     {.name = "srandmember",
-     .run = run_pick,
+     .on_key = srandmember,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -228,7 +211,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .tips = "nondeterministic_output"},
     {.name = "srem",
      .id = CommandId::kSrem,
-     .run = run_srem,
+     .on_key = srem,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -237,7 +220,7 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Removes members from a set and returns the number removed.",
      .syntax = "key member [member ...]"},
     {.name = "sscan",
-     .run = run_sscan,
+     .on_key = sscan,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -246,6 +229,89 @@ constexpr CommandSpec kSetsCommands[] = {
      .summary = "Iterates over the members of a set.",
      .syntax = "key cursor [MATCH pattern] [COUNT count]",
      .tips = "nondeterministic_output"},
+    {.name = "sdiff",
+     .id = CommandId::kSdiff,
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity =
+         {"O(N*K log M) for K keys, of which the first has N members and the largest has M",
+          Growth::kSends},
+     .summary = "Returns the difference between the first set and the others.",
+     .syntax = "key [key ...]",
+     .tips = "nondeterministic_output_order"},
+    {.name = "sdiffstore",
+     .id = CommandId::kSdiffstore,
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, -1, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity =
+         {"O(N*K log M) for K keys, of which the first has N members and the largest has M",
+          Growth::kWrites},
+     .summary = "Stores the difference between the first set and the others.",
+     .syntax = "destination key [key ...]"},
+    {.name = "sinter",
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity = {"O(N M) for M keys, the smallest of which has N members", Growth::kSends},
+     .summary = "Returns the intersection of sets.",
+     .syntax = "key [key ...]",
+     .tips = "nondeterministic_output_order"},
+    {.name = "sintercard",
+     .id = CommandId::kSintercard,
+     .run = run_sintercard,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 1),
+     .since = "7.0.0",
+     .complexity = {"O(N M) for M keys, the smallest of which has N members", Growth::kSends},
+     .summary = "Returns the number of members in the intersection of sets.",
+     .syntax = "numkeys key [key ...] [LIMIT limit]"},
+    {.name = "sinterstore",
+     .id = CommandId::kSinterstore,
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, -1, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity = {"O(N M) for M keys, the smallest of which has N members", Growth::kWrites},
+     .summary = "Stores the intersection of sets.",
+     .syntax = "destination key [key ...]"},
+    {.name = "sunion",
+     .id = CommandId::kSunion,
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity = {"O(N log N) in the number of members of all keys", Growth::kSends},
+     .summary = "Returns the union of sets.",
+     .syntax = "key [key ...]",
+     .tips = "nondeterministic_output_order"},
+    {.name = "sunionstore",
+     .id = CommandId::kSunionstore,
+     .run = run_algebra,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, -1, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "1.0.0",
+     .complexity = {"O(N log N) in the number of members of all keys", Growth::kWrites},
+     .summary = "Stores the union of sets.",
+     .syntax = "destination key [key ...]"},
 };
 
 }  // namespace

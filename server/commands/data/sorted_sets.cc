@@ -1,95 +1,30 @@
-#include <cmath>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/types/items.h"
 #include "replication/types/zset/sorted_set.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/pop_first.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/data/scores.h"
+#include "server/commands/common/steps.h"
+#include "server/commands/data/combine_keys.h"
 
 namespace kindred::commands {
-
 namespace {
 
-using What = types::ElementRequest::What;
-
-types::ElementRequest sorted_request(Call& call, What what, size_t first = 2) {
-  return request_of(call, kTypeSortedSet, what, first);
-}
-
-/// Replies with one score, or null.
-void render_score(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kNanOrInfinity) {
-    return call.error("ERR resulting score is not a number (NaN)");
-  }
-  if (call.failed(outcome)) {
-    return;
-  }
-  // For ZINCRBY and ZADD INCR, the outcome's value is the score itself. For ZSCORE, it is an
-  // encoded list of one item.
-  if (call.spec().has(CommandFlag::kWrite)) {
-    return outcome.has_value ? call.reply().number(types::score_of(outcome.value.bytes()))
-                             : call.reply().null();
-  }
-  const auto score = types::ItemReader(outcome.value.bytes()).next();
-  return score ? call.reply().number(types::score_of(*score)) : call.reply().null();
-}
-
-void write_each_score(const Outcome& outcome, resp::ReplyWriter& reply) {
-  types::ItemReader items(outcome.value.bytes());
-  const size_t count = items.count();
-  reply.array(count);
-  for (size_t i = 0; i < count; ++i) {
-    const auto score = items.next();
-    score ? reply.number(types::score_of(*score)) : reply.null();
-  }
-}
-
-void render_scores(Call& call, Outcome& outcome) {
-  format_outcome(call, outcome, write_each_score);
-}
-
-void render_members(Call& call, Outcome& outcome) {
-  format_members(call, outcome, Scores::kNone);
-}
-
-void render_members_with_scores(Call& call, Outcome& outcome) {
-  format_members(call, outcome, Scores::kInPairs);
-}
-
-/// Replies to ZPOPMIN or ZPOPMAX without a count, with a flat member and score pair.
-void render_popped(Call& call, Outcome& outcome) {
-  format_members(call, outcome, Scores::kFlat);
-}
-
-void render_rank(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    outcome.has_value ? call.reply().integer(outcome.integer) : call.reply().null();
-  }
-}
-
-void render_rank_with_score(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (!outcome.has_value) {
-    return call.reply().null_array();
-  }
-  call.reply().array(2);
-  call.reply().integer(outcome.integer);
-  call.reply().number(types::score_of(outcome.value.bytes()));
-}
+using types::SortedSet;
+using SortedEvent = session::CommandEvent;
 
 struct AddOptions {
   uint64_t flags = 0;
   size_t first = 2;  // The argument index of the first score.
 };
 
-std::optional<AddOptions> add_options(Call& call) {
+std::optional<AddOptions> add_options(KeyCall& call) {
   struct Word {
     std::string_view word;
     uint64_t flag;
@@ -127,65 +62,55 @@ std::optional<AddOptions> add_options(Call& call) {
   return std::nullopt;
 }
 
-/// Adds the score and member pairs starting at argument `first` to the request. On failure, writes
-/// an error reply and returns false.
-bool scored_arguments(Call& call, size_t first, std::vector<std::string>* scores,
-                      types::ElementRequest* request) {
+/// Executes ZADD or ZINCRBY, whose pairs of a score and a member start at argument `first`.
+void add_scored_members(KeyCall& call, size_t first, uint64_t flags) {
+  std::vector<types::ScoredMember> members;
   for (size_t i = first; i < call.arg_count(); i += 2) {
     const auto score = resp::parse_double(call.arg(i));
     if (!score) {
-      call.error(error_text::kNotAFloat);
-      return false;
+      return call.error(error_text::kNotAFloat);
     }
-    scores->push_back(types::score_bytes(*score));
+    members.push_back({call.arg(i + 1), *score});
   }
-  for (size_t i = 0; i < scores->size(); ++i) {
-    request->arguments.push_back((*scores)[i]);
-    request->arguments.push_back(call.arg(first + 2 * i + 1));
-  }
-  return true;
-}
-
-void run_zadd(Call& call) {
-  const auto options = add_options(call);
-  if (!options) {
-    return;
-  }
-  types::ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
-  request.cursor = options->flags;
-  std::vector<std::string> scores;
-  if (scored_arguments(call, options->first, &scores, &request)) {
-    const bool returns_score = (options->flags & types::score_flag::kIncrement) != 0;
-    submit_request(call, request, returns_score ? render_score : render_integer);
+  const SortedSet::Added result = SortedSet(call.key()).add(members, flags);
+  const bool increments = (flags & types::score_flag::kIncrement) != 0;
+  call.notify(increments ? SortedEvent("zincr") : SortedEvent("zadd"), result.is_written);
+  if (result.is_nan) {
+    call.error("ERR resulting score is not a number (NaN)");
+  } else if (increments) {
+    result.last ? call.reply().number(*result.last) : call.reply().null();
+  } else {
+    call.reply().integer(static_cast<int64_t>(
+        (flags & types::score_flag::kCountChanged) != 0 ? result.changed : result.added));
   }
 }
 
-void run_zincrby(Call& call) {
-  types::ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
-  request.cursor = types::score_flag::kIncrement;
-  std::vector<std::string> scores;
-  if (scored_arguments(call, 2, &scores, &request)) {
-    submit_request(call, request, render_score);
+void zadd(KeyCall& call) {
+  if (const auto options = add_options(call)) {
+    add_scored_members(call, options->first, options->flags);
   }
 }
 
-void run_zcard(Call& call) {
-  submit_request(call, sorted_request(call, What::kCount), render_integer);
+void zincrby(KeyCall& call) {
+  add_scored_members(call, 2, types::score_flag::kIncrement);
 }
 
-void run_zscore(Call& call) {
-  submit_request(call, sorted_request(call, What::kFind), render_score);
+void zscore(KeyCall& call) {
+  SortedSet(call.key()).find(call.args().subspan(2), [&](auto score) {
+    score ? call.reply().number(types::score_of(*score)) : call.reply().null();
+  });
 }
 
-void run_zmscore(Call& call) {
-  submit_request(call, sorted_request(call, What::kFind), render_scores);
+void zmscore(KeyCall& call) {
+  call.reply().array(call.arg_count() - 2);
+  zscore(call);
 }
 
-void run_zrem(Call& call) {
-  submit_request(call, sorted_request(call, What::kRemove), render_integer);
+void zrem(KeyCall& call) {
+  remove_elements(call, kTypeSortedSet, "zrem");
 }
 
-void run_zrank(Call& call) {
+void zrank(KeyCall& call) {
   if (call.arg_count() > 4) {
     return call.error(arity_error(call.spec()));
   }
@@ -193,72 +118,325 @@ void run_zrank(Call& call) {
   if (with_score && !is_word(call.arg(3), "withscore")) {
     return call.error(error_text::kSyntax);
   }
-  types::ElementRequest request = sorted_request(call, What::kRank);
-  request.cursor = call.spec().id == CommandId::kZrevrank ? 1 : 0;
-  request.integer = with_score ? 1 : 0;
-  submit_request(call, request, with_score ? render_rank_with_score : render_rank);
+  resp::ReplyWriter& reply = call.reply();
+  const auto found =
+      SortedSet(call.key()).rank(call.arg(2), call.spec().id == CommandId::kZrevrank);
+  if (!found) {
+    return with_score ? reply.null_array() : reply.null();
+  }
+  if (with_score) {
+    reply.array(2);
+  }
+  reply.integer(static_cast<int64_t>(found->rank));
+  if (with_score) {
+    reply.number(found->score);
+  }
 }
 
-void submit_range(Call& call, What what, const types::SortedRange& range,
-                  session::OutcomeRenderer render) {
-  const std::string bytes = types::encode_range(range);
-  types::ElementRequest request = sorted_request(call, what, call.arg_count());
-  request.arguments = {bytes};
-  submit_request(call, request, render);
+void zrandmember(KeyCall& call) {
+  pick_elements(call, kTypeSortedSet, "withscores");
+}
+
+void zscan(KeyCall& call) {
+  scan_elements(call, kTypeSortedSet);
+}
+
+// --- ranges ---
+
+/// Parses a score bound such as "(1.5" or "-inf". Returns false if it is not a number.
+bool read_score_bound(std::string_view text, double* score, bool* is_open) {
+  *is_open = !text.empty() && text.front() == '(';
+  const auto number = resp::parse_double(text.substr(*is_open ? 1 : 0));
+  *score = number.value_or(0);
+  return number.has_value();
+}
+
+bool read_name_bound(std::string_view text, types::SortedRange::NameBound* bound) {
+  if (text == "-" || text == "+") {
+    bound->is_lowest = text == "-";
+    bound->is_highest = text == "+";
+    return true;
+  }
+  if (text.empty() || (text.front() != '[' && text.front() != '(')) {
+    return false;
+  }
+  bound->is_open = text.front() == '(';
+  bound->name = text.substr(1);
+  return true;
+}
+
+bool is_reversed(CommandId id) {
+  return id == CommandId::kZrevrange || id == CommandId::kZrevrangebyscore ||
+         id == CommandId::kZrevrangebylex;
+}
+
+bool is_general(CommandId id) {
+  return id == CommandId::kZrange || id == CommandId::kZrangestore;
+}
+
+types::SortedRange::By range_by(CommandId id) {
+  switch (id) {
+    case CommandId::kZcount:
+    case CommandId::kZrangebyscore:
+    case CommandId::kZrevrangebyscore:
+    case CommandId::kZremrangebyscore:
+      return types::SortedRange::By::kScore;
+    case CommandId::kZlexcount:
+    case CommandId::kZrangebylex:
+    case CommandId::kZrevrangebylex:
+    case CommandId::kZremrangebylex:
+      return types::SortedRange::By::kName;
+    default:
+      return types::SortedRange::By::kRank;
+  }
+}
+
+/// Parses the range bounds in arguments `low` and `high`. On failure, writes an error reply and
+/// returns false.
+bool read_bounds(KeyCall& call, size_t low, size_t high, types::SortedRange* range) {
+  switch (range->by) {
+    case types::SortedRange::By::kRank: {
+      const auto first = integer_argument(call, low);
+      const auto last = first ? integer_argument(call, high) : std::nullopt;
+      range->first = first.value_or(0);
+      range->last = last.value_or(0);
+      return last.has_value();
+    }
+    case types::SortedRange::By::kScore:
+      if (!read_score_bound(call.arg(low), &range->low, &range->is_low_open) ||
+          !read_score_bound(call.arg(high), &range->high, &range->is_high_open)) {
+        call.error("ERR min or max is not a float");
+        return false;
+      }
+      return true;
+    case types::SortedRange::By::kName:
+      if (!read_name_bound(call.arg(low), &range->from) ||
+          !read_name_bound(call.arg(high), &range->to)) {
+        call.error("ERR min or max not valid string range item");
+        return false;
+      }
+      return true;
+  }
+  return false;
+}
+
+struct RangeOptions {
+  types::SortedRange range;
+  bool with_scores = false;
+};
+
+/// Parses the arguments that follow the key at `key_index` in ZRANGE and its variants.
+std::optional<RangeOptions> range_options(KeyCall& call, size_t key_index) {
+  const CommandId id = call.spec().id;
+  RangeOptions options;
+  types::SortedRange& range = options.range;
+  range.by = range_by(id);
+  range.is_reversed = is_reversed(id);
+  for (size_t i = key_index + 3; i < call.arg_count(); ++i) {
+    const std::string_view word = call.arg(i);
+    const bool takes_kind = is_general(id) && range.by == types::SortedRange::By::kRank;
+    if (id != CommandId::kZrangestore && is_word(word, "withscores")) {
+      options.with_scores = true;
+    } else if (is_word(word, "limit") && i + 2 < call.arg_count()) {
+      const auto skipped = integer_argument(call, i + 1);
+      const auto count = skipped ? integer_argument(call, i + 2) : std::nullopt;
+      if (!count) {
+        return std::nullopt;
+      }
+      range.skipped = *skipped;
+      range.count = *count;
+      i += 2;
+    } else if (is_general(id) && !range.is_reversed && is_word(word, "rev")) {
+      range.is_reversed = true;
+    } else if (takes_kind && is_word(word, "bylex")) {
+      range.by = types::SortedRange::By::kName;
+    } else if (takes_kind && is_word(word, "byscore")) {
+      range.by = types::SortedRange::By::kScore;
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  if (range.count != -1 && range.by == types::SortedRange::By::kRank) {
+    return reject_arguments(
+        call,
+        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+  }
+  if (options.with_scores && range.by == types::SortedRange::By::kName) {
+    return reject_arguments(call,
+                            "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
+  size_t low = key_index + 1;
+  size_t high = key_index + 2;
+  if (range.is_reversed && range.by != types::SortedRange::By::kRank) {
+    std::swap(low, high);  // A reversed range gives the upper bound first.
+  }
+  return read_bounds(call, low, high, &range) ? std::optional(options) : std::nullopt;
 }
 
 /// Handles ZRANGE and its deprecated variants.
-void run_zrange(Call& call) {
-  const auto options = range_options(call, 1);
-  if (options) {
-    submit_range(call, What::kRange, options->range,
-                 options->with_scores ? render_members_with_scores : render_members);
+void zrange(KeyCall& call) {
+  if (const auto options = range_options(call, 1)) {
+    SortedSet(call.key())
+        .visit_range(options->range,
+                     ElementReply(call, options->with_scores ? kScoredMembers : kNameArray));
   }
+}
+
+/// Finds the members that ZRANGESTORE stores.
+void read_range_to_store(KeyCall& call) {
+  if (const auto options = range_options(call, 2)) {
+    types::ItemWriter items;
+    SortedSet(call.key()).visit_range(options->range, [&items](const types::Element& member) {
+      items.add(member.name);
+      items.add(member.value);
+    });
+    call.set_result(items.take());
+  }
+}
+
+Async<> zrangestore(Call& call) {
+  return store_found_members(call, 2, 1);
 }
 
 /// Handles the commands that take two bounds and return a count, such as ZCOUNT and
 /// ZREMRANGEBYRANK.
-void run_bounded(Call& call) {
+void count_or_remove_range(KeyCall& call) {
+  using By = types::SortedRange::By;
   types::SortedRange range;
   range.by = range_by(call.spec().id);
-  if (read_bounds(call, 2, 3, &range)) {
-    const bool removes = call.spec().has(CommandFlag::kWrite);
-    submit_range(call, removes ? What::kTakeRange : What::kRangeCount, range, render_integer);
+  if (!read_bounds(call, 2, 3, &range)) {
+    return;
   }
+  if (!call.spec().has(CommandFlag::kWrite)) {
+    return call.reply().integer(static_cast<int64_t>(SortedSet(call.key()).count_range(range)));
+  }
+  const size_t removed = SortedSet(call.key()).take_range(range, [](const types::Element&) {});
+  call.notify(range.by == By::kRank    ? SortedEvent("zremrangebyrank")
+              : range.by == By::kScore ? SortedEvent("zremrangebyscore")
+                                       : SortedEvent("zremrangebylex"),
+              removed > 0);
+  call.reply().integer(static_cast<int64_t>(removed));
 }
 
-void run_zpop(Call& call) {
-  types::SortedRange range;
-  range.is_reversed = call.spec().id == CommandId::kZpopmax;
-  range.last = 0;
+// --- pops ---
+
+void zpop(KeyCall& call) {
   if (call.arg_count() > 3) {
     return call.error(error_text::kSyntax);
   }
-  if (call.arg_count() == 3) {
-    const auto count = resp::parse_int64(call.arg(2));
-    if (!count || *count < 0) {
-      return call.error("ERR value is out of range, must be positive");
-    }
-    range.first = *count == 0 ? 1 : 0;
-    range.last = *count == 0 ? 0 : *count - 1;
+  const auto count = pop_count_argument(call);
+  if (!count) {
+    return;
   }
-  submit_range(call, What::kTakeRange, range,
-               call.arg_count() == 3 ? render_members_with_scores : render_popped);
+  types::SortedRange range;
+  range.is_reversed = call.spec().id == CommandId::kZpopmax;
+  range.first = *count == 0 ? 1 : 0;
+  range.last = *count == 0 ? 0 : *count - 1;
+  constexpr ElementFormat kFlat = {ElementFormat::Shape::kArray, true, true, true};
+  ElementReply reply(call, call.arg_count() == 3 ? kScoredMembers : kFlat);
+  call.notify(range.is_reversed ? SortedEvent("zpopmax") : SortedEvent("zpopmin"),
+              SortedSet(call.key()).take_range(range, reply) > 0);
 }
 
-void run_zrandmember(Call& call) {
-  run_random_elements(call, kTypeSortedSet, "withscores",
-                      {render_one, render_members, render_members_with_scores});
+void run_zmpop(Call& call) {
+  run_multi_pop(call, kTypeSortedSet);
 }
 
-void run_zscan(Call& call) {
-  run_element_scan(call, kTypeSortedSet);
+void run_bzpop(Call& call) {
+  run_blocking_pop(call, kTypeSortedSet, call.spec().id == CommandId::kBzpopmax);
+}
+
+// --- union, intersection and difference ---
+
+bool is_union(CommandId id) {
+  return id == CommandId::kZunion || id == CommandId::kZunionstore;
+}
+
+bool is_difference(CommandId id) {
+  return id == CommandId::kZdiff || id == CommandId::kZdiffstore;
+}
+
+/// Parses the options that follow the keys. On failure, writes an error reply and returns false.
+bool parse_combine_options(Call& call, size_t index, CombineOptions* options) {
+  const CommandId id = call.spec().id;
+  const bool stores = call.spec().has(CommandFlag::kWrite);
+  for (size_t i = index; i < call.arg_count(); ++i) {
+    const size_t left = call.arg_count() - i - 1;
+    if (!is_difference(id) && id != CommandId::kZintercard && left >= options->count &&
+        is_word(call.arg(i), "weights")) {
+      options->weights.clear();
+      for (size_t key = 0; key < options->count; ++key) {
+        const auto weight = resp::parse_double(call.arg(++i));
+        if (!weight) {
+          call.error("ERR weight value is not a float");
+          return false;
+        }
+        options->weights.push_back(*weight);
+      }
+    } else if (!is_difference(id) && id != CommandId::kZintercard && left >= 1 &&
+               is_word(call.arg(i), "aggregate")) {
+      const std::string_view how = call.arg(++i);
+      if (!is_word(how, "sum") && !is_word(how, "min") && !is_word(how, "max") &&
+          !is_word(how, "count")) {
+        call.error(error_text::kSyntax);
+        return false;
+      }
+      options->aggregate = is_word(how, "sum")   ? Aggregate::kSum
+                           : is_word(how, "min") ? Aggregate::kMin
+                           : is_word(how, "max") ? Aggregate::kMax
+                                                 : Aggregate::kCount;
+    } else if (!stores && id != CommandId::kZintercard && is_word(call.arg(i), "withscores")) {
+      options->with_scores = true;
+    } else if (id == CommandId::kZintercard && left >= 1 && is_word(call.arg(i), "limit")) {
+      const auto limit = resp::parse_int64(call.arg(++i));
+      if (!limit || *limit < 0) {
+        call.error("ERR LIMIT can't be negative");
+        return false;
+      }
+      options->limit = *limit == 0 ? options->limit : static_cast<size_t>(*limit);
+    } else {
+      call.error(error_text::kSyntax);
+      return false;
+    }
+  }
+  return true;
+}
+
+std::optional<CombineOptions> combine_options(Call& call) {
+  const size_t count_at = call.spec().has(CommandFlag::kWrite) ? 2 : 1;
+  const auto count = integer_argument(call, count_at);
+  if (!count) {
+    return std::nullopt;
+  }
+  if (*count < 1) {
+    return reject_arguments(call, "ERR at least 1 input key is needed for '" +
+                                      std::string(call.spec().name) + "' command");
+  }
+  const CommandId id = call.spec().id;
+  CombineOptions options{.type = kTypeSortedSet, .only_counts = id == CommandId::kZintercard};
+  options.operation = is_union(id)        ? SetOperation::kUnion
+                      : is_difference(id) ? SetOperation::kDifference
+                                          : SetOperation::kIntersection;
+  options.first = count_at + 1;
+  options.count = static_cast<size_t>(*count);
+  if (options.count > call.arg_count() - options.first) {
+    return reject_arguments(call, error_text::kSyntax);
+  }
+  return parse_combine_options(call, options.first + options.count, &options)
+             ? std::optional(options)
+             : std::nullopt;
+}
+
+void run_combine(Call& call) {
+  if (auto options = combine_options(call); options) {
+    combine_keys(call, std::move(*options));
+  }
 }
 
 constexpr CommandSpec kSortedSetsCommands[] = {
     {.name = "zadd",
      .id = CommandId::kZadd,
-     .run = run_zadd,
+     .on_key = zadd,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -267,7 +445,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Adds members to a sorted set, or updates their scores.",
      .syntax = "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]"},
     {.name = "zcard",
-     .run = run_zcard,
+     .on_key = count_elements<kTypeSortedSet>,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -277,7 +455,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key"},
     {.name = "zcount",
      .id = CommandId::kZcount,
-     .run = run_bounded,
+     .on_key = count_or_remove_range,
      .arity = 4,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -286,7 +464,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Returns how many members have scores within a range.",
      .syntax = "key min max"},
     {.name = "zincrby",
-     .run = run_zincrby,
+     .on_key = zincrby,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -296,7 +474,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key increment member"},
     {.name = "zlexcount",
      .id = CommandId::kZlexcount,
-     .run = run_bounded,
+     .on_key = count_or_remove_range,
      .arity = 4,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -305,7 +483,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Counts the members in a lexicographical range.",
      .syntax = "key min max"},
     {.name = "zmscore",
-     .run = run_zmscore,
+     .on_key = zmscore,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -315,7 +493,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key member [member ...]"},
     {.name = "zpopmax",
      .id = CommandId::kZpopmax,
-     .run = run_zpop,
+     .on_key = zpop,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -325,7 +503,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key [count]"},
     {.name = "zpopmin",
      .id = CommandId::kZpopmin,
-     .run = run_zpop,
+     .on_key = zpop,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -334,7 +512,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Removes and returns the members with the lowest scores.",
      .syntax = "key [count]"},
     {.name = "zrandmember",
-     .run = run_zrandmember,
+     .on_key = zrandmember,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -345,7 +523,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .tips = "nondeterministic_output"},
     {.name = "zrange",
      .id = CommandId::kZrange,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -355,7 +533,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"},
     {.name = "zrangebylex",
      .id = CommandId::kZrangebylex,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -367,7 +545,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .replaced_by = "ZRANGE with BYLEX"},
     {.name = "zrangebyscore",
      .id = CommandId::kZrangebyscore,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -378,7 +556,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .deprecated_since = "6.2.0",
      .replaced_by = "ZRANGE with BYSCORE"},
     {.name = "zrank",
-     .run = run_zrank,
+     .on_key = zrank,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -387,7 +565,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Returns the rank of a member, ordered by ascending score.",
      .syntax = "key member [WITHSCORE]"},
     {.name = "zrem",
-     .run = run_zrem,
+     .on_key = zrem,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -397,7 +575,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key member [member ...]"},
     {.name = "zremrangebylex",
      .id = CommandId::kZremrangebylex,
-     .run = run_bounded,
+     .on_key = count_or_remove_range,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -407,7 +585,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key min max"},
     {.name = "zremrangebyrank",
      .id = CommandId::kZremrangebyrank,
-     .run = run_bounded,
+     .on_key = count_or_remove_range,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -417,7 +595,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key start stop"},
     {.name = "zremrangebyscore",
      .id = CommandId::kZremrangebyscore,
-     .run = run_bounded,
+     .on_key = count_or_remove_range,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -427,7 +605,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key min max"},
     {.name = "zrevrange",
      .id = CommandId::kZrevrange,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -439,7 +617,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .replaced_by = "ZRANGE with REV"},
     {.name = "zrevrangebylex",
      .id = CommandId::kZrevrangebylex,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -451,7 +629,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .replaced_by = "ZRANGE with REV and BYLEX"},
     {.name = "zrevrangebyscore",
      .id = CommandId::kZrevrangebyscore,
-     .run = run_zrange,
+     .on_key = zrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -463,7 +641,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .replaced_by = "ZRANGE with REV and BYSCORE"},
     {.name = "zrevrank",
      .id = CommandId::kZrevrank,
-     .run = run_zrank,
+     .on_key = zrank,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -472,7 +650,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .summary = "Returns the rank of a member, ordered by descending score.",
      .syntax = "key member [WITHSCORE]"},
     {.name = "zscan",
-     .run = run_zscan,
+     .on_key = zscan,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -482,7 +660,7 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .syntax = "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
      .tips = "nondeterministic_output"},
     {.name = "zscore",
-     .run = run_zscore,
+     .on_key = zscore,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -490,6 +668,165 @@ constexpr CommandSpec kSortedSetsCommands[] = {
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the score of a member.",
      .syntax = "key member"},
+
+    {.name = "bzmpop",
+     .run = run_zmpop,
+     .waits_for_all = true,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 2),
+     .since = "7.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Pops members from the first non-empty sorted set. Blocks while all are empty.",
+     .syntax = "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]"},
+    {.name = "bzpopmax",
+     .id = CommandId::kBzpopmax,
+     .run = run_bzpop,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking, CommandFlag::kFast},
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .since = "5.0.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Pops the member with the highest score. Blocks until a member is available.",
+     .syntax = "key [key ...] timeout"},
+    {.name = "bzpopmin",
+     .id = CommandId::kBzpopmin,
+     .run = run_bzpop,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking, CommandFlag::kFast},
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .since = "5.0.0",
+     .complexity = "O(log N) in the number of elements",
+     .summary = "Pops the member with the lowest score. Blocks until a member is available.",
+     .syntax = "key [key ...] timeout"},
+    {.name = "zmpop",
+     .run = run_zmpop,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 1),
+     .since = "7.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Pops members from the first non-empty sorted set.",
+     .syntax = "numkeys key [key ...] <MIN | MAX> [COUNT count]"},
+    {.name = "zdiff",
+     .id = CommandId::kZdiff,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 1),
+     .since = "6.2.0",
+     .complexity =
+         {"O(N*K log M) for K keys, of which the first has N members and the largest has M",
+          Growth::kSends},
+     .summary = "Returns the difference between the first sorted set and the others.",
+     .syntax = "numkeys key [key ...] [WITHSCORES]"},
+    {.name = "zdiffstore",
+     .id = CommandId::kZdiffstore,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = {.first = 1,
+              .last = 1,
+              .stride = 1,
+              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
+              .rest = {KeyFlag::kRo, KeyFlag::kAccess},
+              .count_at = 2},
+     .since = "6.2.0",
+     .complexity =
+         {"O(N*K log M) for K keys, of which the first has N members and the largest has M",
+          Growth::kWrites},
+     .summary = "Stores the difference between the first sorted set and the others.",
+     .syntax = "destination numkeys key [key ...]"},
+    {.name = "zinter",
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 1),
+     .since = "6.2.0",
+     .complexity = {"O(N M + N log N) for M keys, the smallest of which has N members",
+                    Growth::kSends},
+     .summary = "Returns the intersection of sorted sets.",
+     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | "
+               "COUNT>] "
+               "[WITHSCORES]"},
+    {.name = "zintercard",
+     .id = CommandId::kZintercard,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 1),
+     .since = "7.0.0",
+     .complexity = {"O(N M + N log N) for M keys, the smallest of which has N members",
+                    Growth::kSends},
+     .summary = "Returns the number of members in the intersection of sorted sets.",
+     .syntax = "numkeys key [key ...] [LIMIT limit]"},
+    {.name = "zinterstore",
+     .id = CommandId::kZinterstore,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = {.first = 1,
+              .last = 1,
+              .stride = 1,
+              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
+              .rest = {KeyFlag::kRo, KeyFlag::kAccess},
+              .count_at = 2},
+     .since = "2.0.0",
+     .complexity = {"O(N M + N log N) for M keys, the smallest of which has N members",
+                    Growth::kWrites},
+     .summary = "Stores the intersection of sorted sets.",
+     .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
+               "MIN | MAX | COUNT>]"},
+    {.name = "zrangestore",
+     .id = CommandId::kZrangestore,
+     .run = run_async<zrangestore>,
+     .on_key = read_range_to_store,
+     .waits_for_all = true,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, 2, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "6.2.0",
+     .complexity = "O(log N) for each element stored, where N is the size of the collection",
+     .summary = "Stores a range of members in another key.",
+     .syntax = "destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"},
+    {.name = "zunion",
+     .id = CommandId::kZunion,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 1),
+     .since = "6.2.0",
+     .complexity = {"O(N log N) in the number of members of all keys", Growth::kSends},
+     .summary = "Returns the union of sorted sets.",
+     .syntax = "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | "
+               "COUNT>] "
+               "[WITHSCORES]"},
+    {.name = "zunionstore",
+     .id = CommandId::kZunionstore,
+     .run = run_combine,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = {.first = 1,
+              .last = 1,
+              .stride = 1,
+              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
+              .rest = {KeyFlag::kRo, KeyFlag::kAccess},
+              .count_at = 2},
+     .since = "2.0.0",
+     .complexity = {"O(N log N) in the number of members of all keys", Growth::kWrites},
+     .summary = "Stores the union of sorted sets.",
+     .syntax = "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | "
+               "MIN | MAX | COUNT>]"},
 
 };
 

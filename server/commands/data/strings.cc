@@ -5,6 +5,7 @@
 
 #include "protocol/command/errors.h"
 #include "server/commands/common/gather.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
@@ -123,8 +124,9 @@ void run_get(Call& call) {
   call.submit(call.operation(OpKind::kRead), render_string);
 }
 
-void run_strlen(Call& call) {
-  submit_string_query(call, {.what = types::StringQuery::What::kLength});
+void string_length(KeyCall& call) {
+  const auto string = call.key().string();
+  call.reply().integer(string ? static_cast<int64_t>(string->size) : 0);
 }
 
 void run_set(Call& call) {
@@ -206,17 +208,14 @@ void run_setrange(Call& call) {
       render_integer);
 }
 
-void run_getrange(Call& call) {
+void getrange(KeyCall& call) {
   const auto start = integer_argument(call, 2);
-  if (!start) {
-    return;
+  if (const auto end = start ? integer_argument(call, 3) : std::nullopt) {
+    const auto string = call.key().string();
+    const Value part = string ? types::slice(*string, *start, *end) : Value();
+    pages::charge_work(0, part.size());
+    call.reply().bulk(part.bytes());
   }
-  const auto end = integer_argument(call, 3);
-  if (!end) {
-    return;
-  }
-  submit_string_query(call,
-                      {.what = types::StringQuery::What::kRange, .first = *start, .last = *end});
 }
 
 void run_increment(Call& call) {
@@ -317,7 +316,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
                "unix-time-milliseconds | PERSIST]"},
     {.name = "getrange",
-     .run = run_getrange,
+     .on_key = getrange,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -425,7 +424,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .summary = "Overwrites a part of a value.",
      .syntax = "key offset value"},
     {.name = "strlen",
-     .run = run_strlen,
+     .on_key = string_length,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -434,7 +433,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .summary = "Returns the length of a value.",
      .syntax = "key"},
     {.name = "substr",
-     .run = run_getrange,
+     .on_key = getrange,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),

@@ -7,14 +7,14 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
 #include "server/session/diagnostics/cluster_text.h"
 #include "server/session/transactions/procedure_call.h"
 
 // Implements the string commands that read keys to decide whether to write them, and DIGEST. The
-// writes run as procedures at a partition leader, which makes their stages atomic.
+// writes run as procedures at a partition leader, which makes their steps atomic.
 
 namespace kindred::commands {
 
@@ -22,187 +22,145 @@ namespace {
 
 constexpr size_t kDigestDigits = 16;
 
-/// The base class of the commands that examine the string at their first key.
-class ExamineString : public Stages {
- protected:
-  /// `value` is nullopt if the key does not exist.
-  virtual void examine(Call& call, const std::optional<Value>& value) = 0;
+Async<Value> digest_of_string(Call& call, const Value& value) {
+  return make_value(call, value.size(), [value] {
+    return Value::taken(session::hex(XXH3_64bits(value.bytes().data(), value.size())));
+  });
+}
 
-  static void make_digest(Call& call, const Value& value,
-                          std::function<void(Call&, const Value&)> next) {
-    const auto hash = [value] {
-      return session::hex(XXH3_64bits(value.bytes().data(), value.size()));
-    };
-    make_value(call, value.size(), hash, std::move(next));
+/// Reads the string at the first key into `value`, if the key exists. On failure, writes an error
+/// reply and returns false.
+Async<bool> read_first_string(Call& call, std::optional<Value>* value) {
+  const Outcome outcome = co_await execute(call, call.operation(OpKind::kRead, 1));
+  const Sibling* found = found_sibling(outcome, call.now_ms());
+  if (call.spec().id == CommandId::kDelex && (outcome.code == OutcomeCode::kWrongType ||
+                                              (found != nullptr && found->type != kTypeString))) {
+    call.error("ERR Key should be of string type if conditions are specified");
+    co_return false;
   }
+  std::string_view bytes;
+  const StringRead read = read_string(call, outcome, &bytes);
+  if (read == StringRead::kFound) {
+    *value = Value::kept(bytes);
+  }
+  co_return read != StringRead::kFailed;
+}
 
-  /// Calls `next` with the result of comparing `value` with the argument at `index`.
-  void compare(Call& call, const Value& value, Comparison comparison, size_t index,
-               const std::function<void(Call&, bool holds)>& next) {
-    const std::string_view expected = arg(index);
-    if (!comparison.is_of_digest) {
-      return next(call, (value.bytes() == expected) == comparison.wants_equal);
+/// Compares `value` with the argument at `index`. On failure, writes an error reply and returns
+/// nullopt.
+Async<std::optional<bool>> compare_string(Call& call, Value value, Comparison comparison,
+                                          size_t index) {
+  if (!comparison.is_of_digest) {
+    co_return (value.bytes() == call.arg(index)) == comparison.wants_equal;
+  }
+  if (call.arg(index).size() != kDigestDigits) {
+    co_return reject_arguments(call, "ERR must be exactly 16 hexadecimal characters");
+  }
+  const Value digest = co_await digest_of_string(call, value);
+  co_return is_word(call.arg(index), digest.bytes()) == comparison.wants_equal;
+}
+
+Async<> digest_string(Call& call) {
+  std::optional<Value> value;
+  const bool is_read = co_await read_first_string(call, &value);
+  if (value) {
+    const Value digest = co_await digest_of_string(call, *value);
+    call.reply().bulk(digest.bytes());
+  } else if (is_read) {
+    call.reply().null();
+  }
+}
+
+Async<> set_if_compared(Call& call, StringOptions options) {
+  std::optional<Value> old;
+  const bool is_read = co_await read_first_string(call, &old);
+  std::optional<bool> holds = !options.comparison->wants_equal;
+  if (old) {
+    holds = co_await compare_string(call, *old, *options.comparison, options.compared_at);
+  }
+  if (!is_read || !holds) {
+    co_return;
+  }
+  if (*holds) {
+    const Operation write = call.modification(
+        types::string_change::ConditionalSet{Value::borrowed(call.arg(2)),
+                                             options.expire_at_ms,
+                                             {.keeps_expiry = options.terms.keeps_expiry}});
+    const Outcome written = co_await execute(call, write);
+    if (call.failed(written)) {
+      co_return;
     }
-    if (expected.size() != kDigestDigits) {
-      return call.error("ERR must be exactly 16 hexadecimal characters");
-    }
-    make_digest(call, value, [=](Call& later, const Value& digest) {
-      next(later, is_word(expected, digest.bytes()) == comparison.wants_equal);
-    });
   }
-
- private:
-  void begin(Call& call) final {
-    submit_one(call, operation(call, OpKind::kRead, 1), [this](Call& later, Outcome& outcome) {
-      const Sibling* found = found_sibling(outcome, later.now_ms());
-      if (later.spec().id == CommandId::kDelex &&
-          (outcome.code == OutcomeCode::kWrongType ||
-           (found != nullptr && found->type != kTypeString))) {
-        return later.error("ERR Key should be of string type if conditions are specified");
-      }
-      std::string_view bytes;
-      if (const StringRead read = read_string(later, outcome, &bytes);
-          read != StringRead::kFailed) {
-        examine(later,
-                read == StringRead::kFound ? std::optional(Value::kept(bytes)) : std::nullopt);
-      }
-    });
+  if (options.terms.returns_old) {
+    old ? call.reply().bulk(old->bytes()) : call.reply().null();
+  } else {
+    *holds ? call.reply().ok() : call.reply().null();
   }
-};
-
-class DigestString final : public ExamineString {
- private:
-  void examine(Call& call, const std::optional<Value>& value) override {
-    if (!value) {
-      return call.reply().null();
-    }
-    make_digest(call, *value,
-                [](Call& later, const Value& digest) { later.reply().bulk(digest.bytes()); });
-  }
-};
-
-class CompareAndSet final : public ExamineString {
- public:
-  explicit CompareAndSet(const StringOptions& options) : options_(options) {}
-
- private:
-  void examine(Call& call, const std::optional<Value>& value) override {
-    if (!value) {
-      return write_if(call, !options_.comparison->wants_equal);
-    }
-    old_ = value;
-    compare(call, *value, *options_.comparison, options_.compared_at,
-            [this](Call& later, bool holds) { write_if(later, holds); });
-  }
-
-  void write_if(Call& call, bool holds) {
-    if (!holds) {
-      return write_reply(call, /*is_written=*/false);
-    }
-    Operation write = operation(call, OpKind::kModify, 1);
-    types::pack_change(
-        types::string_change::ConditionalSet{Value::borrowed(arg(2)),
-                                             options_.expire_at_ms,
-                                             {.keeps_expiry = options_.terms.keeps_expiry}},
-        &write);
-    submit_or_fail(call, write,
-                   [this](Call& later, Outcome&) { write_reply(later, /*is_written=*/true); });
-  }
-
-  void write_reply(Call& call, bool is_written) const {
-    if (options_.terms.returns_old) {
-      return old_ ? call.reply().bulk(old_->bytes()) : call.reply().null();
-    }
-    is_written ? call.reply().ok() : call.reply().null();
-  }
-
-  StringOptions options_;
-  std::optional<Value> old_;
-};
+}
 
 /// Implements DELEX and DELIFEQ, whose last argument is the value to compare.
-class CompareAndDelete final : public ExamineString {
- public:
-  /// `comparison` is nullopt if it is invalid, which is an error only if the key exists.
-  explicit CompareAndDelete(std::optional<Comparison> comparison) : comparison_(comparison) {}
-
- private:
-  void examine(Call& call, const std::optional<Value>& value) override {
-    if (!value) {
-      return call.reply().integer(0);
-    }
-    if (!comparison_) {
-      return call.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
-    }
-    compare(call, *value, *comparison_, args().size() - 1, [this](Call& later, bool holds) {
-      if (!holds) {
-        return later.reply().integer(0);
-      }
-      Operation removal = operation(later, OpKind::kModify, 1);
-      types::pack_change(types::string_change::Delete{}, &removal);
-      submit_one(later, removal, render_integer);
-    });
+Async<> delete_if_compared(Call& call) {
+  std::optional<Value> old;
+  const bool is_read = co_await read_first_string(call, &old);
+  if (!is_read) {
+    co_return;
   }
-
-  std::optional<Comparison> comparison_;
-};
-
-/// Implements MSETNX and MSETEX, which set all their keys if each meets the condition.
-class SetAllOrNone final : public Stages {
- public:
-  /// The key-value pairs are the arguments from `first` up to, but not including, `end`.
-  SetAllOrNone(size_t first, size_t end, const StringOptions& options)
-      : first_(first), end_(end), options_(options) {}
-
- private:
-  void begin(Call& call) override {
-    check_from(call, options_.terms.if_absent || options_.terms.if_present ? first_ : end_);
-  }
-
-  void check_from(Call& call, size_t index) {
-    if (index == end_) {
-      return write_from(call, first_, options_.terms.if_absent);
+  std::optional<bool> holds = false;
+  if (old) {
+    // An invalid condition is an error only if the key exists.
+    const auto comparison =
+        call.spec().id == CommandId::kDelex ? comparison_named(call.arg(2)) : Comparison{};
+    if (!comparison) {
+      co_return call.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     }
-    Operation read = operation(call, OpKind::kRead, index);
+    holds = co_await compare_string(call, *old, *comparison, call.arg_count() - 1);
+  }
+  if (holds == true) {
+    const Operation removal = call.modification(types::string_change::Delete{});
+    Outcome removed = co_await execute(call, removal);
+    render_integer(call, removed);
+  } else if (holds) {
+    call.reply().integer(0);
+  }
+}
+
+/// Implements MSETNX and MSETEX, which set all their keys if each meets the condition. The
+/// key-value pairs are the arguments from `first` up to, but not including, `end`.
+Async<> set_all_or_none(Call& call, size_t first, size_t end, StringOptions options) {
+  const types::string_change::SetConditions& terms = options.terms;
+  for (size_t index = first; index < end && (terms.if_absent || terms.if_present); index += 2) {
+    Operation read = call.operation(OpKind::kRead, index);
     read.flags = op_flag::kWithoutValues;
-    submit_or_fail(call, read, [this, index](Call& later, Outcome& outcome) {
-      if ((found_sibling(outcome, later.now_ms()) != nullptr) != options_.terms.if_present) {
-        return later.reply().integer(0);
-      }
-      check_from(later, index + 2);
-    });
-  }
-
-  /// Writes the key-value pairs from argument `index` onwards. Keys that are known to be absent
-  /// are still written like SET NX, because such a write waits until a key that has just
-  /// expired has expired on every node's clock. The NX condition fails only if the command names a
-  /// key twice. The write is then repeated without it, so that the last value wins.
-  void write_from(Call& call, size_t index, bool if_absent) {
-    if (index == end_) {
-      return call.reply().integer(1);
+    const Outcome found = co_await execute(call, read);
+    if (call.failed(found)) {
+      co_return;
     }
-    Operation write = operation(call, OpKind::kModify, index);
+    if ((found_sibling(found, call.now_ms()) != nullptr) != terms.if_present) {
+      co_return call.reply().integer(0);
+    }
+  }
+  // Keys that are known to be absent are still written like SET NX, because such a write waits
+  // until a key that has just expired has expired on every node's clock. The NX condition fails
+  // only if the command names a key twice. The write is then repeated without it, so that the last
+  // value wins.
+  bool is_repeated = false;
+  for (size_t index = first; index < end; index += is_repeated ? 0 : 2) {
+    const bool if_absent = terms.if_absent && !is_repeated;
+    Operation write = call.operation(OpKind::kModify, index);
     types::pack_change(
         types::string_change::ConditionalSet{
-            .value = Value::borrowed(arg(index + 1)),
-            .expire_at_ms = options_.expire_at_ms,
-            .terms = {.if_absent = if_absent, .keeps_expiry = options_.terms.keeps_expiry}},
+            .value = Value::borrowed(call.arg(index + 1)),
+            .expire_at_ms = options.expire_at_ms,
+            .terms = {.if_absent = if_absent, .keeps_expiry = terms.keeps_expiry}},
         &write);
-    submit_one(call, write, [this, index, if_absent](Call& later, Outcome& outcome) {
-      if (any_failed(later, {&outcome, 1}, index > first_)) {
-        return;
-      }
-      if (if_absent && !outcome.applied) {
-        return write_from(later, index, /*if_absent=*/false);
-      }
-      write_from(later, index + 2, options_.terms.if_absent);
-    });
+    const Outcome written = co_await execute(call, write);
+    if (failed_midway(call, written, index > first)) {
+      co_return;
+    }
+    is_repeated = if_absent && !written.applied;
   }
-
-  size_t first_;
-  size_t end_;
-  StringOptions options_;
-};
+  call.reply().integer(1);
+}
 
 void run_msetnx(Call& call) {
   if (call.arg_count() % 2 == 0) {
@@ -210,7 +168,9 @@ void run_msetnx(Call& call) {
   }
   StringOptions options;
   options.terms.if_absent = true;
-  call.start(std::make_unique<SetAllOrNone>(1, call.arg_count(), options));
+  start_async(call, [options](Call& lasting) {
+    return set_all_or_none(lasting, 1, lasting.arg_count(), options);
+  });
 }
 
 void run_msetex(Call& call) {
@@ -223,7 +183,8 @@ void run_msetex(Call& call) {
     return call.error("ERR wrong number of key-value pairs");
   }
   if (const auto options = string_options(call, end, StringCommand::kMsetex)) {
-    call.start(std::make_unique<SetAllOrNone>(2, end, *options));
+    start_async(
+        call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, *options); });
   }
 }
 
@@ -234,15 +195,7 @@ void run_delex(Call& call) {
   if (call.arg_count() != 4) {
     return call.error(arity_error(call.spec()));
   }
-  call.start(std::make_unique<CompareAndDelete>(comparison_named(call.arg(2))));
-}
-
-void run_delifeq(Call& call) {
-  call.start(std::make_unique<CompareAndDelete>(Comparison{}));
-}
-
-void run_digest(Call& call) {
-  call.start(std::make_unique<DigestString>());
+  run_async<delete_if_compared>(call);
 }
 
 constexpr CommandSpec kConditionalWritesCommands[] = {
@@ -258,7 +211,7 @@ constexpr CommandSpec kConditionalWritesCommands[] = {
      .summary = "Deletes a key if its value or digest meets a condition.",
      .syntax = "key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]"},
     {.name = "delifeq",
-     .run = run_delifeq,
+     .run = run_async<delete_if_compared>,
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
@@ -268,7 +221,7 @@ constexpr CommandSpec kConditionalWritesCommands[] = {
      .summary = "Deletes a key if it has the given value, as in Valkey.",
      .syntax = "key value"},
     {.name = "digest",
-     .run = run_digest,
+     .run = run_async<digest_string>,
      .waits_for_all = true,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
@@ -309,7 +262,7 @@ constexpr CommandSpec kConditionalWritesCommands[] = {
 
 void compare_and_set(Call& call, const StringOptions& options) {
   if (call.session().internal().is_in_procedure) {
-    call.start(std::make_unique<CompareAndSet>(options));
+    start_async(call, [options](Call& lasting) { return set_if_compared(lasting, options); });
   } else if (!call.stall_until_first()) {
     session::run_as_procedure(
         call);  // For example, a script that is not atomic called the command.

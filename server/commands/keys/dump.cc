@@ -7,12 +7,13 @@
 #include "protocol/rdb/payload.h"
 #include "protocol/rdb/value_type.h"
 #include "protocol/record/dump.h"
+#include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
-#include "server/commands/common/elements.h"
+#include "replication/types/items.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/steps.h"
 #include "server/commands/handlers.h"
 #include "server/session/service/outcome_text.h"
 
@@ -111,30 +112,11 @@ std::optional<RestoreOptions> restore_options(Call& call) {
   return options;
 }
 
-/// Builds a request that replaces a collection with the payload's elements. Returns false if they
-/// are malformed.
-bool read_elements(uint8_t type, std::string_view value, types::ElementRequest* request) {
-  types::ItemReader items(value);
-  const size_t count = items.count();
-  request->type = type;
-  request->what = types::ElementRequest::What::kReplace;
-  request->arguments.reserve(count);
-  for (size_t i = 0; i < count; ++i) {
-    const auto item = items.next();
-    if (!item) {
-      return false;
-    }
-    request->arguments.push_back(*item);
-  }
-  return types::data_type(type).can_restore(request->arguments);
-}
-
 /// A decoded RESTORE payload.
 struct Restored {
   std::string error = {};                   // The error reply for a malformed payload.
   OutcomeCode exceeded = OutcomeCode::kOk;  // The limit that the value exceeds.
-  bool is_string = true;
-  Value value = {};  // The string, or the request that writes the collection.
+  Operation write = {};                     // It has no key yet.
 };
 
 /// Allows twice the usual number of elements, because streams have that higher limit. Other types
@@ -156,8 +138,28 @@ rdb::ContentLimits expansion_limits(Call& call, std::string_view payload) {
           std::min<uint64_t>(kRestoredElementsMax, memory / kMemoryPerElement)};
 }
 
+Operation restore_string(Value value, const Replacement& terms) {
+  Operation write;
+  write.kind = terms.only_if_absent ? OpKind::kModify : OpKind::kSet;
+  write.modification = terms.only_if_absent ? Modification::kSet : Modification::kNone;
+  write.flags = terms.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+  write.expire_at_ms = terms.expire_at_ms;
+  write.value = std::move(value);
+  return write;
+}
+
+bool are_restorable(uint8_t type, std::string_view items) {
+  types::ItemReader reader(items);
+  for (size_t left = reader.count(); left > 0; --left) {
+    if (!reader.next()) {
+      return false;
+    }
+  }
+  return types::data_type(type).can_restore(types::split_items(items));
+}
+
 /// Any thread may call this. A string in the result may refer to the payload's memory.
-Restored decode_restored(const Value& payload, const rdb::ContentLimits& limits,
+Restored decode_restored(const Value& payload, Replacement terms, const rdb::ContentLimits& limits,
                          uint64_t value_bytes_max) {
   rdb::Contents contents;
   std::string_view items;
@@ -189,14 +191,16 @@ Restored decode_restored(const Value& payload, const rdb::ContentLimits& limits,
             " is not supported"};
   }
   if (error == rdb::DecodeError::kNone && contents.type == kTypeString) {
-    return {.value = contents.unpacked.empty() ? payload.slice(contents.string)
-                                               : Value::taken(std::move(contents.unpacked))};
+    return {.write = restore_string(contents.unpacked.empty()
+                                        ? payload.slice(contents.string)
+                                        : Value::taken(std::move(contents.unpacked)),
+                                    terms)};
   }
-  types::ElementRequest request;
-  if (error != rdb::DecodeError::kNone || !read_elements(contents.type, items, &request)) {
+  if (error != rdb::DecodeError::kNone || !are_restorable(contents.type, items)) {
     return {"ERR Bad data format"};
   }
-  return {.is_string = false, .value = Value::taken(types::encode_request(request))};
+  terms.type = contents.type;
+  return {.write = replace_operation(terms, items)};
 }
 
 /// If the value cannot be restored, writes an error reply and returns true.
@@ -210,61 +214,41 @@ bool refuses_to_restore(Call& call, const Restored& restored) {
   return !restored.error.empty();
 }
 
-/// Completes `write`, which has the key, the condition and the expiry time.
-Operation restore_operation(Operation write, Restored restored, uint64_t now_ms) {
-  if (write.expire_at_ms != 0 && write.expire_at_ms <= now_ms) {
-    // The requested expiry time has already passed, so the restored key must never be visible.
-    // Write an expired empty string instead of the payload. A collection could stay visible for a
-    // few milliseconds, because its expiry also depends on its elements' write timestamps.
-    restored = {};
-  }
-  if (!restored.is_string || write.has_flag(op_flag::kIfAbsent)) {
-    write.kind = OpKind::kModify;
-    write.modification = restored.is_string ? Modification::kSet : Modification::kElements;
-  }
-  write.value = std::move(restored.value);
+Operation restore_operation(Call& call, const Replacement& terms, Restored restored) {
+  // If the requested expiry time has already passed, the restored key must never be visible. Write
+  // an expired empty string instead of the payload. A collection could stay visible for a few
+  // milliseconds, because its expiry also depends on its elements' write timestamps.
+  const bool has_expired = terms.expire_at_ms != 0 && terms.expire_at_ms <= call.now_ms();
+  Operation write = has_expired ? restore_string(Value(), terms) : std::move(restored.write);
+  write.key = call.key(1);
+  write.tag = current_request();
   return write;
 }
 
 /// Restores a payload that is too large to decode on the event loop, or that comes with a usage.
-class StagedRestore final : public Stages {
- public:
-  StagedRestore(Operation write, std::optional<KeyUse> usage)
-      : write_(std::move(write)), usage_(usage) {}
-
- private:
-  void begin(Call& call) override {
-    const auto restored = std::make_shared<Restored>();
-    const auto decode = [restored, payload = Value::kept(arg(3)),
-                         limits = expansion_limits(call, arg(3)),
-                         bytes_max = call.hub().settings().value_bytes_max()] {
-      *restored = decode_restored(payload, limits, bytes_max);
-    };
-    constexpr size_t kExpansionMax = 88;  // The best ratio of LZF.
-    call.compute(kExpansionMax * arg(3).size(), decode, [this, restored](Call& later) {
-      if (refuses_to_restore(later, *restored)) {
-        return;
-      }
-      write_.key = key_argument(later, 1);  // The key's partition may have changed meanwhile.
-      submit_one(later, restore_operation(write_, std::move(*restored), later.now_ms()),
-                 std::bind_front(&StagedRestore::finish, this));
-    });
+Async<> restore_slowly(Call& call, Replacement terms, std::optional<KeyUse> usage) {
+  const auto restored = std::make_shared<Restored>();
+  const auto decode = [restored, terms, payload = Value::kept(call.arg(3)),
+                       limits = expansion_limits(call, call.arg(3)),
+                       bytes_max = call.hub().settings().value_bytes_max()] {
+    *restored = decode_restored(payload, terms, limits, bytes_max);
+  };
+  constexpr size_t kExpansionMax = 88;  // The best ratio of LZF.
+  co_await compute(call, kExpansionMax * call.arg(3).size(), decode);
+  if (refuses_to_restore(call, *restored)) {
+    co_return;
   }
-
-  void finish(Call& call, Outcome& outcome) {
-    if (usage_ && outcome.code == OutcomeCode::kOk && outcome.applied) {
-      call.hub().gateway().note_use(key_argument(call, 1), usage_->kind, usage_->amount);
-    }
-    render_restored(call, outcome);
+  const Operation write = restore_operation(call, terms, std::move(*restored));
+  Outcome outcome = co_await execute(call, write);
+  if (usage && outcome.code == OutcomeCode::kOk && outcome.applied) {
+    call.hub().gateway().note_use(call.key(1), usage->kind, usage->amount);
   }
-
-  Operation write_;
-  std::optional<KeyUse> usage_;
-};
+  render_restored(call, outcome);
+}
 
 /// A payload that is large, or that decompression makes large, waits until the connection's earlier
 /// commands have finished. A pipeline therefore cannot hold many large decoded values at once.
-void restore_payload(Call& call, const Operation& write, std::optional<KeyUse> usage) {
+void restore_payload(Call& call, const Replacement& terms, std::optional<KeyUse> usage) {
   const std::string_view payload = call.arg(3);
   const bool is_small = !usage && payload.size() <= Call::kInlineBytesMax;
   // The event loop gives up as soon as a small payload turns out to hold a large value.
@@ -272,30 +256,48 @@ void restore_payload(Call& call, const Operation& write, std::optional<KeyUse> u
   limits = {std::min<uint64_t>(limits.bytes_max, 8 * Call::kInlineBytesMax),
             std::min(limits.elements_max, Call::kInlineBytesMax / 4)};
   Restored restored =
-      is_small ? decode_restored(Value::borrowed(payload), limits, limits.bytes_max) : Restored();
+      is_small ? decode_restored(Value::borrowed(payload), terms, limits, limits.bytes_max)
+               : Restored();
   if (!is_small || restored.exceeded != OutcomeCode::kOk) {
     if (!call.stall_until_first()) {
-      call.start(std::make_unique<StagedRestore>(write, usage));
+      start_async(call,
+                  [terms, usage](Call& lasting) { return restore_slowly(lasting, terms, usage); });
     }
     return;
   }
   if (refuses_to_restore(call, restored)) {
     return;
   }
-  if (restored.value.size() <= Call::kInlineBytesMax || !call.stall_until_first()) {
-    call.submit(restore_operation(write, std::move(restored), call.now_ms()), render_restored);
+  if (restored.write.value.size() <= Call::kInlineBytesMax || !call.stall_until_first()) {
+    call.submit(restore_operation(call, terms, std::move(restored)), render_restored);
   }
+}
+
+void render_dump(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const Sibling* const found = found_sibling(outcome, call.now_ms());
+  if (found == nullptr) {
+    return call.reply().null();
+  }
+  outcome.value.own();
+  format_reply(call, outcome.value.size(),
+               [type = found->type, contents = outcome.value](resp::ReplyWriter& reply) {
+                 reply.bulk(Value::taken(rdb::encode_payload(type, contents.bytes())).bytes());
+               });
 }
 
 void run_dump(Call& call) {
-  submit_string_query(call, {.what = types::StringQuery::What::kContents});
+  call.submit(contents_operation(call, call.key(1)), render_dump);
+}
+
+void object_encoding(KeyCall& call) {
+  call.key().shown() != nullptr ? call.reply().bulk(types::encoding_of(call.key()))
+                                : call.reply().null();
 }
 
 void run_object(Call& call) {
-  if (call.spec().id == CommandId::kObjectEncoding) {
-    submit_string_query(call, {.what = types::StringQuery::What::kEncoding}, 2);
-    return;
-  }
   Operation operation = call.operation(OpKind::kRead, 2);
   operation.flags = op_flag::kWithoutValues | op_flag::kWantUsage;
   call.submit(operation, render_object);
@@ -317,21 +319,20 @@ void run_restore(Call& call) {
   if (!at_ms) {
     return call.error("ERR Invalid TTL value, must be >= 0");
   }
-  Operation write = call.operation(OpKind::kSet);
-  write.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
-  write.expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
+  const Replacement terms{.expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms),
+                          .only_if_absent = !options->replace};
   call.slot().number = options->replace ? 1 : 0;
   const CacheSettings& cache = call.hub().settings().cache;
   const bool suits_policy =
       cache.tracks_accesses() &&
       options->allows(cache.is_lfu() ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime);
-  restore_payload(call, write, suits_policy ? options->usage : std::nullopt);
+  restore_payload(call, terms, suits_policy ? options->usage : std::nullopt);
 }
 
 constexpr CommandSpec kObjectSubcommands[] = {
     {.name = "object|encoding",
      .id = CommandId::kObjectEncoding,
-     .run = run_object,
+     .on_key = object_encoding,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo}, 2),

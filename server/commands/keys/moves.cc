@@ -1,13 +1,12 @@
+#include <array>
 #include <functional>
 #include <memory>
 #include <string>
 
 #include "protocol/command/errors.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
-#include "server/commands/common/stages.h"
-#include "server/commands/common/store_collection.h"
+#include "server/commands/common/steps.h"
 #include "server/commands/keys/databases.h"
 
 // Implements COPY, MOVE, RENAME and RENAMENX, which always run atomically at a partition
@@ -27,156 +26,101 @@ struct CopyTarget {
   bool only_if_absent = false;
 };
 
-/// Copies the value and expiry time of the key in argument 1 to another key.
-class CopyTo : public Stages {
- public:
-  explicit CopyTo(CopyTarget target) : target_(target) {}
+enum class Copied : uint8_t { kFailed, kNoSource, kTargetExists, kDone };
 
- protected:
-  /// Calls `copy` if the source, which is a string, may be copied.
-  virtual void check_string(Call& call, const std::function<void(Call&)>& copy) { copy(call); }
-  virtual void source_missing(Call& call) = 0;
-  virtual void copied(Call& call) = 0;
-
- private:
-  KeyRef target_key(Call& call) const {
-    return call.hub().gateway().layout().client_key(target_.database, arg(target_.argument));
-  }
-
-  void begin(Call& call) final {
-    if (!target_.only_if_absent) {
-      return read_source(call);
-    }
-    // The condition is checked first, so that a command that fails it does not read the value.
-    Operation reads[] = {operation(call, OpKind::kRead, 1), {}};
-    reads[1].key = target_key(call);
-    reads[0].flags = reads[1].flags = op_flag::kWithoutValues;
-    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
-      if (any_failed(later, outcomes, false)) {
-        return;
-      }
-      if (found_sibling(outcomes[0], later.now_ms()) == nullptr) {
-        return source_missing(later);
-      }
-      found_sibling(outcomes[1], later.now_ms()) != nullptr ? later.reply().integer(0)
-                                                            : read_source(later);
-    });
-  }
-
-  void read_source(Call& call) {
-    submit_or_fail(call,
-                   query_operation(key_argument(call, 1), types::StringQuery::What::kContents),
-                   std::bind_front(&CopyTo::encode, this));
-  }
-
-  void encode(Call& call, const Outcome& read) {
-    const Sibling* const found = found_sibling(read, call.now_ms());
-    if (found == nullptr) {
-      return source_missing(call);
-    }
-    expire_at_ms_ = found->expire_at_ms;
-    if (found->type == kTypeString) {
-      return check_string(call, [this, value = read.value](Call& later) {
-        write_target(later, target_.only_if_absent ? Modification::kSet : Modification::kNone,
-                     value);
-      });
-    }
-    make_value(
-        call, read.value.size(),
-        [type = found->type, items = read.value] {
-          return encode_replacement(type, items.bytes());
-        },
-        [this](Call& later, const Value& request) {
-          write_target(later, Modification::kElements, request);
-        });
-  }
-
-  void write_target(Call& call, Modification modification, const Value& value) {
-    Operation write;
-    write.kind = modification == Modification::kNone ? OpKind::kSet : OpKind::kModify;
-    write.modification = modification;
-    write.key = target_key(call);
-    write.value = value;
-    write.expire_at_ms = expire_at_ms_;
-    write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
-    submit_or_fail(call, write, [this](Call& later, Outcome& outcome) {
-      target_.only_if_absent && !outcome.applied ? later.reply().integer(0) : copied(later);
-    });
-  }
-
-  CopyTarget target_;
-  uint64_t expire_at_ms_ = 0;
-};
-
-class CopyKey final : public CopyTo {
- public:
-  using CopyTo::CopyTo;
-
- private:
-  void source_missing(Call& call) override { call.reply().integer(0); }
-  void copied(Call& call) override { call.reply().integer(1); }
-};
-
-class Rename final : public CopyTo {
- public:
-  explicit Rename(CopyTarget target) : CopyTo(target), returns_number_(target.only_if_absent) {}
-
- private:
-  /// Deleting the source would destroy the siblings that the copy lacks. An empty SETRANGE writes
-  /// nothing, but fails if the keyspace leaves those siblings for the application to resolve.
-  void check_string(Call& call, const std::function<void(Call&)>& copy) override {
-    Operation probe = operation(call, OpKind::kModify, 1);
-    types::pack_change(types::string_change::SetRange{}, &probe);
-    submit_or_fail(call, probe, [copy](Call& later, const Outcome&) { copy(later); });
-  }
-  void source_missing(Call& call) override {
-    call.spec().id == CommandId::kMove ? call.reply().integer(0)
-                                       : call.error(error_text::kNoSuchKey);
-  }
-  void copied(Call& call) override {
-    Operation remove = operation(call, OpKind::kModify, 1);
-    types::pack_change(types::string_change::Delete{}, &remove);
-    submit_one(call, remove, [this](Call& later, Outcome& outcome) {
-      if (!any_failed(later, {&outcome, 1}, true)) {
-        done(later);
-      }
-    });
-  }
-  void done(Call& call) const {
-    if (returns_number_) {
-      call.reply().integer(1);
-    } else {
-      call.reply().ok();
-    }
-  }
-
-  bool returns_number_;
-};
-
-/// Handles renaming a key to itself, which only checks that the key exists.
-void rename_to_itself(Call& call, bool returns_number) {
-  const auto render = [returns_number](Call& later, Outcome& outcome) {
-    if (later.failed(outcome)) {
-      return;
-    }
-    if (found_sibling(outcome, later.now_ms()) == nullptr) {
-      later.error(error_text::kNoSuchKey);
-    } else if (returns_number) {
-      later.reply().integer(0);
-    } else {
-      later.reply().ok();
-    }
-  };
-  read_key(call, 1, render, op_flag::kWithoutValues);
+/// Checks the condition of a copy without reading the value.
+Async<Copied> check_target(Call& call, KeyRef target) {
+  std::array reads = {call.operation(OpKind::kRead, 1), Operation()};
+  reads[1].key = target;
+  reads[0].flags = reads[1].flags = op_flag::kWithoutValues;
+  const std::vector<Outcome> found = co_await execute_all(call, reads);
+  co_return any_failed(call, found)                   ? Copied::kFailed
+  : found_sibling(found[0], call.now_ms()) == nullptr ? Copied::kNoSource
+  : found_sibling(found[1], call.now_ms()) != nullptr ? Copied::kTargetExists
+                                                      : Copied::kDone;
 }
 
-void run_rename(Call& call) {
-  const bool only_if_absent = call.spec().id == CommandId::kRenamenx;
-  if (call.arg(1) == call.arg(2)) {
-    rename_to_itself(call, only_if_absent);
-    return;
+/// Copies the value and expiry time of the key in argument 1 to another key. With kFailed, it has
+/// written an error reply.
+Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
+  const auto target_key = [&] {
+    return call.hub().gateway().layout().client_key(target.database, call.arg(target.argument));
+  };
+  if (target.only_if_absent) {
+    const Copied checked = co_await check_target(call, target_key());
+    if (checked != Copied::kDone) {
+      co_return checked;
+    }
   }
-  call.start(std::make_unique<Rename>(CopyTarget{call.session().database(), 2, only_if_absent}));
+  const Outcome source = co_await execute(call, contents_operation(call, call.key(1)));
+  const Sibling* const found = found_sibling(source, call.now_ms());
+  if (call.failed(source) || found == nullptr) {
+    co_return source.code == OutcomeCode::kOk ? Copied::kNoSource : Copied::kFailed;
+  }
+
+  const auto write = std::make_shared<Operation>();
+  if (found->type != kTypeString) {
+    const Replacement replacement{found->type, found->expire_at_ms, target.only_if_absent};
+    const auto encode = [write, replacement, items = source.value] {
+      *write = replace_operation(replacement, items.bytes());
+    };
+    co_await compute(call, source.value.size(), encode);
+    write->tag = current_request();
+  } else {
+    if (deletes_source) {
+      // That would destroy the siblings that the copy lacks. An empty SETRANGE writes nothing, but
+      // fails if the keyspace leaves those siblings for the application to resolve.
+      const Operation probe = call.modification(types::string_change::SetRange{});
+      const Outcome probed = co_await execute(call, probe);
+      if (call.failed(probed)) {
+        co_return Copied::kFailed;
+      }
+    }
+    write->kind = target.only_if_absent ? OpKind::kModify : OpKind::kSet;
+    write->modification = target.only_if_absent ? Modification::kSet : Modification::kNone;
+    write->flags = target.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    write->value = source.value;
+    write->expire_at_ms = found->expire_at_ms;
+  }
+  write->key = target_key();
+  const Outcome written = co_await execute(call, *write);
+  co_return call.failed(written)              ? Copied::kFailed
+  : target.only_if_absent && !written.applied ? Copied::kTargetExists
+                                              : Copied::kDone;
+}
+
+Async<> copy_key(Call& call, CopyTarget target) {
+  const Copied copied = co_await copy_value(call, target, /*deletes_source=*/false);
+  if (copied != Copied::kFailed) {
+    call.reply().integer(copied == Copied::kDone ? 1 : 0);
+  }
+}
+
+/// Implements RENAME, RENAMENX and MOVE.
+Async<> move_key(Call& call, CopyTarget target) {
+  Copied copied = Copied::kFailed;
+  if (target.database == call.session().database() && call.arg(1) == call.arg(target.argument)) {
+    copied = co_await check_target(call, call.key(1));
+  } else {
+    copied = co_await copy_value(call, target, /*deletes_source=*/true);
+  }
+  if (copied == Copied::kDone) {
+    const Operation removal = call.modification(types::string_change::Delete{});
+    const Outcome removed = co_await execute(call, removal);
+    if (failed_midway(call, removed)) {
+      co_return;
+    }
+  }
+  if (copied == Copied::kNoSource && call.spec().id != CommandId::kMove) {
+    call.error(error_text::kNoSuchKey);
+  } else if (copied != Copied::kFailed) {
+    target.only_if_absent ? call.reply().integer(copied == Copied::kDone ? 1 : 0)
+                          : call.reply().ok();
+  }
+}
+
+Async<> rename_key(Call& call) {
+  return move_key(call, {call.session().database(), 2, call.spec().id == CommandId::kRenamenx});
 }
 
 void run_move(Call& call) {
@@ -184,7 +128,9 @@ void run_move(Call& call) {
   if (database == call.session().database()) {
     call.error(kSameObjects);
   } else if (database) {
-    call.start(std::make_unique<Rename>(CopyTarget{*database, 1, true}));
+    start_async(call, [database](Call& lasting) {
+      return move_key(lasting, {*database, 1, true});
+    });
   }
 }
 
@@ -206,7 +152,7 @@ void run_copy(Call& call) {
   if (call.arg(1) == call.arg(2) && target.database == call.session().database()) {
     return call.error(kSameObjects);
   }
-  call.start(std::make_unique<CopyKey>(target));
+  start_async(call, [target](Call& lasting) { return copy_key(lasting, target); });
 }
 
 constexpr CommandSpec kMovesCommands[] = {
@@ -236,7 +182,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .syntax = "key db"},
     {.name = "rename",
      .id = CommandId::kRename,
-     .run = run_rename,
+     .run = run_async<rename_key>,
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite},
@@ -250,7 +196,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .syntax = "key newkey"},
     {.name = "renamenx",
      .id = CommandId::kRenamenx,
-     .run = run_rename,
+     .run = run_async<rename_key>,
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},

@@ -10,6 +10,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
 #include "replication/colocation/migrating_page.h"
+#include "replication/types/items.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -247,11 +248,7 @@ class FilteredScan : public KeyScan {
 
  protected:
   void restart() override { keys_ = types::ItemWriter(); }
-  Outcome take_keys() {
-    Outcome all;
-    all.value = keys_.take();
-    return all;
-  }
+  Value take_keys() { return keys_.take(); }
 
  private:
   bool take(DatabaseId, ScannedKey& key) final {
@@ -289,11 +286,11 @@ class Scan final : public FilteredScan {
   }
   bool wants_more() const override { return cursor() != 0 && seen() < wanted_ && !half_spent(); }
   void finish(Call& call) override {
-    Outcome keys = take_keys();
-    format_outcome(call, keys, [next = cursor()](const Outcome& all, resp::ReplyWriter& reply) {
+    const Value keys = take_keys();
+    format_reply(call, keys.size(), [keys, next = cursor()](resp::ReplyWriter& reply) {
       reply.array(2);
       reply.bulk(std::to_string(next));
-      write_item_array(all, reply);
+      kNameArray.write_items(kTypeSet, keys.bytes(), reply);
     });
   }
 
@@ -309,8 +306,10 @@ class Keys final : public FilteredScan {
  private:
   bool wants_more() const override { return cursor() != 0; }
   void finish(Call& call) override {
-    Outcome keys = take_keys();
-    render_items(call, keys);
+    const Value keys = take_keys();
+    format_reply(call, keys.size(), [keys](resp::ReplyWriter& reply) {
+      kNameArray.write_items(kTypeSet, keys.bytes(), reply);
+    });
   }
 };
 

@@ -8,14 +8,15 @@
 #include <string>
 #include <vector>
 
+#include <deque>
 #include <tuple>
 #include "protocol/command/errors.h"
+#include "replication/types/items.h"
 #include "replication/types/string/string_read.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/store_collection.h"
+#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 
@@ -172,57 +173,80 @@ struct SortTable {
 };
 
 /// Implements SORT and SORT_RO for lists, sets and sorted sets.
-class Sort final : public StoreCollection {
+class Sort {
  public:
-  explicit Sort(SortOptions options) : options_(std::move(options)) {}
+  Sort(Call& call, SortOptions options) : call_(call), options_(std::move(options)) {}
+
+  Async<> run() {
+    const Outcome size = co_await execute(call_, measure_operation(call_, call_.key(1)));
+    if (call_.failed(size)) {
+      co_return;
+    }
+    if (const Sibling* const found = found_sibling(size, call_.now_ms())) {
+      const bool is_sorted = co_await fill_table(found->type, measured_key(size).elements);
+      if (!is_sorted) {
+        co_return;
+      }
+    }
+    const auto take = [table = table_, has_patterns = !options_.get.empty()] {
+      return table->take_result(has_patterns);
+    };
+    if (options_.store_at != 0) {
+      co_await store_collection(call_, options_.store_at, kTypeList, table_->memory_bytes(), take);
+      co_return;
+    }
+    format_reply(call_, table_->memory_bytes(), [take](resp::ReplyWriter& reply) {
+      const Value result = take();
+      types::ItemReader items(result.bytes());
+      const size_t count = items.count();
+      reply.array(count);
+      for (size_t i = 0; i < count; ++i) {
+        write_bulk_or_null(reply, items.next());
+      }
+    });
+  }
 
  private:
   /// The work of one lookup, in the units of Call::compute().
   static constexpr size_t kLookupBytes = 64;
 
-  void begin(Call& call) override {
-    submit_or_fail(call, query_operation(key_argument(call, 1), types::StringQuery::What::kSize),
-                   std::bind_front(&Sort::check_source, this));
-  }
-
-  void check_source(Call& call, const Outcome& size) {
-    const Sibling* const found = found_sibling(size, call.now_ms());
-    if (found == nullptr) {
-      return finish(call);
+  /// On failure, this and look_up() write an error reply and return false.
+  Async<bool> fill_table(uint8_t type, uint64_t size) {
+    if (type != kTypeSet && type != kTypeSortedSet && type != kTypeList) {
+      call_.error(error_text::kWrongType);
+      co_return false;
     }
-    type_ = found->type;
-    if (type_ != kTypeSet && type_ != kTypeSortedSet && type_ != kTypeList) {
-      return call.error(error_text::kWrongType);
-    }
-    if (type_ == kTypeSet && (options_.store_at != 0 || call.session().internal().is_lua_call) &&
+    if (type == kTypeSet && (options_.store_at != 0 || call_.session().internal().is_lua_call) &&
         !options_.is_sorted()) {
       options_.by = {};  // Sets are unordered, so sort them to get a deterministic result.
       options_.is_alpha = true;
     }
-    memory_ = call.memory();
-    memory_.add(static_cast<uint64_t>(size.integer) * sizeof(SortTable::Row));
-    if (!call.lacks_memory(memory_)) {
-      const types::ElementRequest all{.what = types::ElementRequest::What::kAll, .type = type_};
-      submit_or_fail(call, request_operation(key_argument(call, 1), all, &bytes_),
-                     std::bind_front(&Sort::load, this));
+    memory_ = call_.memory();
+    memory_.add(size * sizeof(SortTable::Row));
+    if (call_.lacks_memory(memory_)) {
+      co_return false;
     }
-  }
-
-  void load(Call& call, const Outcome& contents) {
+    const Outcome contents = co_await execute(call_, contents_operation(call_, call_.key(1)));
+    // Unless the command runs atomically, the key may have been replaced since it was measured.
+    const Sibling* const found = found_sibling(contents, call_.now_ms());
+    if (call_.failed(contents) || (found != nullptr && found->type != type &&
+                                   call_.failed(failure(OutcomeCode::kWrongType)))) {
+      co_return false;
+    }
     table_->contents = contents.value;
     memory_.add_value(contents.value.size());
-    call.compute(
-        contents.value.size(),
-        [table = table_, has_scores = type_ == kTypeSortedSet] { table->load(has_scores); },
-        [this](Call& later) {
-          const bool has_pattern = !options_.by.empty() && options_.is_sorted();
-          look_up(later, std::span(&options_.by, has_pattern ? 1 : 0), &Sort::order);
-        });
-  }
+    const auto load = [table = table_, type] {
+      table->load(/*has_scores=*/type == kTypeSortedSet);
+    };
+    co_await compute(call_, contents.value.size(), load);
 
-  void order(Call& call) {
-    const auto job = [table = table_, options = options_, sorts = options_.is_sorted(),
-                      type = type_] {
+    const std::span<const std::string_view> by(
+        &options_.by, !options_.by.empty() && options_.is_sorted() ? 1 : 0);
+    const bool has_weights = co_await look_up(by);
+    if (!has_weights) {
+      co_return false;
+    }
+    const auto order = [table = table_, options = options_, sorts = options_.is_sorted(), type] {
       if (sorts) {
         table->sort(!options.by.empty(), options.is_alpha, options.is_descending);
       } else if (type != kTypeSet && options.is_descending) {
@@ -230,142 +254,114 @@ class Sort final : public StoreCollection {
       }
       table->limit(options.offset, options.count);
     };
-    call.compute(table_->memory_bytes(), job, [this](Call& later) {
-      if (table_->has_bad_weight) {
-        return later.error("ERR One or more scores can't be converted into double");
-      }
-      look_up(later, options_.get, &Sort::finish);
-    });
-  }
-
-  void finish(Call& call) {
-    const auto take = [table = table_, has_patterns = !options_.get.empty()] {
-      return table->take_result(has_patterns);
-    };
-    if (options_.store_at != 0) {
-      return store(call, options_.store_at, kTypeList, table_->memory_bytes(), take);
+    co_await compute(call_, table_->memory_bytes(), order);
+    if (table_->has_bad_weight) {
+      call_.error("ERR One or more scores can't be converted into double");
+      co_return false;
     }
-    format_reply(call, table_->memory_bytes(), [take](resp::ReplyWriter& reply) {
-      Outcome all;
-      all.value = take();
-      write_item_array(all, reply);
-    });
+    co_return co_await look_up(options_.get);
   }
 
-  /// Evaluates each pattern for each row, and then calls `next`.
-  void look_up(Call& call, std::span<const std::string_view> patterns, void (Sort::*next)(Call&)) {
+  /// A pair of a row and a pattern.
+  struct Cell {
+    std::string_view pattern;
+    std::string_view element;
+    std::optional<Lookup> lookup;
+  };
+
+  /// Evaluates each pattern for each row.
+  Async<bool> look_up(std::span<const std::string_view> patterns) {
     constexpr size_t kItemBytes = 16;  // The framing of a result, in the table and in the reply.
-    patterns_ = patterns;
-    after_lookups_ = next;
-    batch_size_ = 1;
     for (const std::string_view pattern : patterns) {
       // The keys that a pattern names stay locked until the command ends.
       memory_.add(table_->rows.size() * (kItemBytes + pattern.size()));
     }
-    if (!call.lacks_memory(memory_)) {
-      look_up_from(call, 0);
+    if (call_.lacks_memory(memory_)) {
+      co_return false;
     }
-  }
-
-  std::string_view pattern_at(size_t cell) const { return patterns_[cell % patterns_.size()]; }
-  std::string_view element_at(size_t cell) const {
-    return table_->rows[cell / patterns_.size()].element;
-  }
-
-  /// Reads the next batch. `first` counts the pairs of a row and a pattern that are done.
-  void look_up_from(Call& call, size_t first) {
-    const size_t count = std::min(batch_size_, table_->rows.size() * patterns_.size() - first);
-    if (count == 0) {
-      return (this->*after_lookups_)(call);
-    }
-    lookups_.clear();
-    std::vector<std::string> requests(count);
-    std::vector<Operation> reads;
-    lookups_.reserve(count);  // The reads point into it.
-    for (size_t i = 0, bytes = 0; i < count && bytes <= Call::kInlineBytesMax; ++i) {
-      bytes += pattern_at(first + i).size() + element_at(first + i).size();
-      if (const auto& lookup =
-              lookups_.emplace_back(lookup_of(pattern_at(first + i), element_at(first + i)))) {
-        reads.push_back(read_of(call, *lookup, &requests[i]));
-      }
-    }
-    submit_all(call, reads, [this, first](Call& later, std::vector<Outcome>& outcomes) {
-      take_batch(later, first, outcomes);
-    });
-  }
-
-  static Operation read_of(Call& call, const Lookup& lookup, std::string* bytes) {
-    Operation read;
-    read.key = call.session().key(lookup.key);
-    return lookup.field.empty() ? read
-                                : request_operation(read.key,
-                                                    {.what = types::ElementRequest::What::kFind,
-                                                     .arguments = {lookup.field}},
-                                                    bytes);
-  }
-
-  void take_batch(Call& call, size_t first, const std::vector<Outcome>& outcomes) {
-    auto outcome = outcomes.begin();
-    size_t work = 0;
-    for (size_t i = 0; i < lookups_.size(); ++i) {
-      std::optional<std::string_view> value;
-      if (lookups_[i]) {
-        if (outcome->code != OutcomeCode::kWrongType && call.failed(*outcome)) {
-          return;
+    const size_t total = table_->rows.size() * patterns.size();
+    for (size_t next = 0, batch_size = 1; next < total; batch_size = read_window(largest_bytes_)) {
+      std::deque<Cell> cells;  // The reads point into it.
+      std::vector<Operation> reads;
+      size_t work = 0;
+      for (; next < total && cells.size() < batch_size && work <= Call::kInlineBytesMax; ++next) {
+        Cell& cell = cells.emplace_back();
+        cell.pattern = patterns[next % patterns.size()];
+        cell.element = table_->rows[next / patterns.size()].element;
+        cell.lookup = lookup_of(cell.pattern, cell.element);
+        work += kLookupBytes + cell.pattern.size() + cell.element.size();
+        if (cell.lookup) {
+          reads.push_back(read_of(*cell.lookup));
         }
-        value = value_of(*outcome++, call.now_ms());
-        memory_.add(element_at(first + i).size());  // It is part of the key's name.
-      } else if (pattern_at(first + i) == "#") {
-        value = element_at(first + i);
+      }
+      const std::vector<Outcome> outcomes = co_await execute_all(call_, reads);
+      const size_t before = table_->found.size();
+      if (!take_batch(cells, outcomes)) {
+        co_return false;
+      }
+      co_await pace(call_, work + table_->found.size() - before);
+    }
+    co_return true;
+  }
+
+  Operation read_of(const Lookup& lookup) const {
+    Operation read;
+    read.key = call_.session().key(lookup.key);
+    return lookup.field.empty() ? read : command_operation(call_, read.key, "hget", lookup.field);
+  }
+
+  bool take_batch(const std::deque<Cell>& cells, const std::vector<Outcome>& outcomes) {
+    auto outcome = outcomes.begin();
+    for (const Cell& cell : cells) {
+      std::optional<std::string_view> value;
+      if (cell.lookup) {
+        if (outcome->code != OutcomeCode::kWrongType && call_.failed(*outcome)) {
+          return false;
+        }
+        value = value_of(*outcome++, call_.now_ms());
+        memory_.add(cell.element.size());  // It is part of the key's name.
+      } else if (cell.pattern == "#") {
+        value = cell.element;
       }
       const size_t bytes = value.value_or("").size();
       memory_.add_value(bytes);
-      if (call.lacks_memory(memory_)) {
-        return;
+      if (call_.lacks_memory(memory_)) {
+        return false;
       }
       value ? table_->found.add(*value) : table_->found.add_missing();
       largest_bytes_ = std::max(largest_bytes_, bytes);
-      work += kLookupBytes + bytes + pattern_at(first + i).size() + element_at(first + i).size();
     }
-    batch_size_ = read_window(largest_bytes_);
-    call.pace(work,
-              [this, end = first + lookups_.size()](Call& later) { look_up_from(later, end); });
+    return true;
   }
 
   /// Returns the field or string that a lookup found. A key of the wrong type counts as missing.
   static std::optional<std::string_view> value_of(const Outcome& outcome, uint64_t now_ms) {
-    if (outcome.code == OutcomeCode::kWrongType) {
-      return std::nullopt;
-    }
     if (outcome.is_answered) {
-      return types::ItemReader(outcome.value.bytes()).next();
+      return bulk_reply(outcome);
     }
     const Sibling* const found = found_sibling(outcome, now_ms);
     return found != nullptr && found->type == kTypeString ? std::optional(found->value.bytes())
                                                           : std::nullopt;
   }
 
+  Call& call_;
   SortOptions options_;
-  uint8_t type_ = kTypeList;
   std::shared_ptr<SortTable> table_ = std::make_shared<SortTable>();
   session::RequestMemory memory_;
-  std::span<const std::string_view> patterns_;
-  void (Sort::*after_lookups_)(Call&) = nullptr;
-  std::vector<std::optional<Lookup>> lookups_;  // The batch in flight.
-  size_t batch_size_ = 1;
   size_t largest_bytes_ = 0;
 };
 
-void run_sort(Call& call) {
+Async<> sort_key(Call& call) {
   if (auto options = sort_options(call); options) {
-    call.start(std::make_unique<Sort>(std::move(*options)));
+    Sort sort(call, std::move(*options));
+    co_await sort.run();
   }
 }
 
 constexpr CommandSpec kSortCommands[] = {
     {.name = "sort",
      .id = CommandId::kSort,
-     .run = run_sort,
+     .run = run_async<sort_key>,
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -386,7 +382,7 @@ constexpr CommandSpec kSortCommands[] = {
                "[ALPHA] [STORE destination]"},
     {.name = "sort_ro",
      .id = CommandId::kSortRo,
-     .run = run_sort,
+     .run = run_async<sort_key>,
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kMovablekeys},

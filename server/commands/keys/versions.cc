@@ -10,13 +10,14 @@
 #include "protocol/resp/number.h"
 #include "replication/causal/write.h"
 #include "replication/types/collections/elements.h"
+#include "replication/types/collections/named_elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
+#include "server/commands/common/steps.h"
 #include "server/commands/keys/key_description.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/cluster_text.h"
@@ -178,12 +179,13 @@ ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_fie
 /// Encodes a request that limits how much of a large collection DGET fetches: only the given field,
 /// or only the element count if there is none. See read_collection().
 std::string subset_request(std::optional<std::string_view> field) {
-  types::ElementRequest request;
-  request.what = field ? types::ElementRequest::What::kFind : types::ElementRequest::What::kCount;
+  types::Command request;
   if (field) {
-    request.arguments = {*field};
+    request.args = {*field};
   }
-  return types::encode_request(request);
+  std::string bytes;
+  types::encode_command(request, &bytes);
+  return bytes;
 }
 
 /// Writes a DGET reply: the causal context and the key's concurrent values. WITHMETA adds "strict"
@@ -562,27 +564,15 @@ void run_dmget(Call& call) {
   call.start(std::make_unique<ReadMany>());
 }
 
-/// Builds the operation for DPUT or DDEL with the FIELD option. The request is encoded into
-/// `bytes`, which must stay valid until the operation is submitted.
-Operation on_field(const KeyRef& key, types::ElementRequest::What what,
-                   std::vector<std::string_view> arguments, std::string* bytes) {
-  types::ElementRequest request{.what = what, .type = kTypeString};
-  request.arguments = std::move(arguments);
-  Operation operation = request_operation(key, request, bytes);
-  operation.flags |= op_flag::kVersioned;
-  return operation;
-}
-
 void run_dput(Call& call) {
   const auto options = version_options(call, 4);
   if (!options) {
     return;
   }
   Operation operation = call.operation(OpKind::kPut);
-  std::string request;
   if (options->field) {
-    operation = on_field(operation.key, types::ElementRequest::What::kPutVersion,
-                         {*options->field, call.arg(3)}, &request);
+    operation = step_operation(call, operation.key, put_version_step, *options->field, call.arg(3));
+    operation.flags = op_flag::kVersioned | op_flag::kMergeable | op_flag::kAddsFirst;
   } else {
     operation.value = Value::borrowed(call.arg(3));
     operation.expire_at_ms = options->expire_at_ms;
@@ -602,10 +592,9 @@ void run_ddel(Call& call) {
     return;
   }
   Operation operation = call.operation(OpKind::kRemove);
-  std::string request;
   if (options->field) {
-    operation = on_field(operation.key, types::ElementRequest::What::kRemoveVersion,
-                         {*options->field}, &request);
+    operation = step_operation(call, operation.key, remove_version_step, *options->field);
+    operation.flags = op_flag::kVersioned | op_flag::kMergeable;
   }
   if (!context_argument(call, call.arg(1), call.arg(2), &operation.context)) {
     return;
@@ -727,6 +716,14 @@ constexpr CommandSpec kVersionsCommands[] = {
 };
 
 }  // namespace
+
+void put_version_step(KeyCall& call) {
+  types::replace_versions(call.key(), call.arg(0), call.arg(1));
+}
+
+void remove_version_step(KeyCall& call) {
+  types::replace_versions(call.key(), call.arg(0), std::nullopt);
+}
 
 std::span<const CommandSpec> versions_commands() {
   return kVersionsCommands;

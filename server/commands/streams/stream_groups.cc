@@ -1,14 +1,14 @@
 #include <algorithm>
 #include <limits>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/types/stream/stream_requests.h"
-#include "server/commands/common/elements.h"
+#include "replication/types/stream/stream_groups.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
@@ -20,77 +20,39 @@ namespace kindred::commands {
 
 namespace {
 
-using What = types::ElementRequest::What;
-
-/// Builds a request for the consumer group whose name follows the key at `key_index`.
-types::ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
-  types::ElementRequest request{.what = what, .type = kTypeStream};
-  request.arguments = {call.arg(key_index), call.arg(key_index + 1)};
-  request.cursor = types::stream_flag::kRecordsAttempt;
-  return request;
+/// Reports what an XCLAIM or XAUTOCLAIM has done besides its reply, or replaces the reply with an
+/// error.
+void finish_claim(KeyCall& call, const types::ConsumerGroup& group) {
+  call.notify("xgroup-createconsumer", group.has_new_consumer());
+  call.add_memory(group.delivered_bytes());
+  if (group.error() != types::StreamError::kNone) {
+    call.discard_reply();
+    call.error(no_group_error(call.arg(1), call.arg(2)));
+  }
 }
 
-/// The key and group names of a submitted request.
-struct GroupNames {
-  std::string_view key;
-  std::string_view group;
-};
-
-GroupNames names_sent(Call& call) {
-  types::ElementRequest request;
-  // Decoding cannot fail, because group_request() built the request.
-  static_cast<void>(types::decode_request(call.slot().key, &request));
-  return {request.arguments[0], request.arguments[1]};
-}
-
-/// Checks that the request succeeded and the group exists. On failure, writes an error reply and
-/// returns false.
-bool has_group(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return false;
+/// If an XGROUP subcommand has failed, writes the error reply and returns true.
+bool xgroup_failed(KeyCall& call, const types::ConsumerGroup& group) {
+  if (group.error() == types::StreamError::kNoKey) {
+    call.error(
+        "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want "
+        "to use the MKSTREAM option to create an empty stream automatically.");
+  } else if (group.error() == types::StreamError::kNoGroup) {
+    call.error(no_group_of_key_error(call.arg(2), call.arg(3)));
+  } else if (group.error() == types::StreamError::kGroupExists) {
+    call.error("BUSYGROUP Consumer Group name already exists");
   }
-  if (outcome.integer < 0) {
-    const GroupNames names = names_sent(call);
-    call.error(no_group_error(names.key, names.group));
-    return false;
-  }
-  return true;
-}
-
-void render_changed_group(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  switch (static_cast<types::StreamError>(outcome.integer)) {
-    case types::StreamError::kNoKey:
-      return call.error(
-          "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want "
-          "to use the MKSTREAM option to create an empty stream automatically.");
-    case types::StreamError::kNoGroup: {
-      const GroupNames names = names_sent(call);
-      return call.error(no_group_of_key_error(names.key, names.group));
-    }
-    case types::StreamError::kGroupExists:
-      return call.error("BUSYGROUP Consumer Group name already exists");
-    default:
-      break;
-  }
-  if (call.spec().id == CommandId::kXgroupCreate || call.spec().id == CommandId::kXgroupSetid) {
-    call.reply().ok();
-  } else {
-    call.reply().integer(outcome.integer);
-  }
+  return group.error() != types::StreamError::kNone;
 }
 
 /// Handles XGROUP CREATE and XGROUP SETID.
-void run_xgroup_create_or_setid(Call& call) {
+void xgroup_create_or_setid(KeyCall& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreate;
-  types::ElementRequest request =
-      group_request(call, creates ? What::kCreateGroup : What::kSetGroupId, 2);
-  request.integer = types::StreamGroup::kUnknown;
+  bool makes_stream = false;
+  int64_t entries_read = types::StreamGroup::kUnknown;
   for (size_t i = 5; i < call.arg_count(); ++i) {
     if (creates && is_word(call.arg(i), "mkstream")) {
-      request.cursor |= types::stream_flag::kMakesStream;
+      makes_stream = true;
     } else if (is_word(call.arg(i), "entriesread") && i + 1 < call.arg_count()) {
       const auto read = integer_argument(call, ++i);
       if (!read) {
@@ -99,51 +61,65 @@ void run_xgroup_create_or_setid(Call& call) {
       if (*read < 0 && *read != types::StreamGroup::kUnknown) {
         return call.error("ERR value for ENTRIESREAD must be positive or -1");
       }
-      request.integer = *read;
+      entries_read = *read;
     } else {
       return call.error(subcommand_arity_error(*find_command("xgroup"), call.arg(1)));
     }
   }
-  types::StreamId id;
-  if (call.arg(4) == "$") {
-    request.cursor |= types::stream_flag::kOfLastEntry;
-  } else {
-    const auto given =
-        creates ? stream_id_argument(call, 4) : range_end_argument(call, 4, RangeEnd::kLowest);
-    if (!given) {
+  std::optional<types::StreamId> id;
+  if (call.arg(4) != "$") {
+    id = creates ? stream_id_argument(call, 4) : range_end_argument(call, 4, RangeEnd::kLowest);
+    if (!id) {
       return;
     }
-    id = *given;
   }
-  request.arguments.push_back(types::bytes_of(id));
-  submit_request(call, request, render_changed_group, 2);
-}
-
-void run_xgroup_destroy(Call& call) {
-  submit_request(call, group_request(call, What::kDestroyGroup, 2), render_changed_group, 2);
-}
-
-/// Handles XGROUP CREATECONSUMER and XGROUP DELCONSUMER.
-void run_xgroup_consumer(Call& call) {
-  const bool creates = call.spec().id == CommandId::kXgroupCreateconsumer;
-  types::ElementRequest request =
-      group_request(call, creates ? What::kCreateConsumer : What::kDeleteConsumer, 2);
-  request.arguments.push_back(call.arg(4));
-  submit_request(call, request, render_changed_group, 2);
-}
-
-void run_xack(Call& call) {
-  types::ElementRequest request = group_request(call, What::kAcknowledge);
-  std::vector<types::StreamId> ids;
-  if (!add_stream_ids(call, 3, &ids, &request)) {
-    refuse_stream_ids(call, call.arg(2));
-    return;
+  types::ConsumerGroup group(call.key(), call.arg(3));
+  creates ? group.create(id, entries_read, makes_stream) : group.set_id(id, entries_read);
+  if (!xgroup_failed(call, group)) {
+    call.notify("xgroup-create", creates);
+    call.notify("xgroup-setid", !creates);
+    call.reply().ok();
   }
-  submit_request(call, request, render_integer);
+}
+
+void xgroup_destroy(KeyCall& call) {
+  types::ConsumerGroup group(call.key(), call.arg(3));
+  const bool existed = group.destroy();
+  call.notify("xgroup-destroy", existed);
+  if (group.error() == types::StreamError::kNoGroup || !xgroup_failed(call, group)) {
+    call.reply().integer(existed ? 1 : 0);
+  }
+}
+
+void xgroup_createconsumer(KeyCall& call) {
+  types::ConsumerGroup group(call.key(), call.arg(3), call.arg(4));
+  const bool is_new = group.create_consumer();
+  call.notify("xgroup-createconsumer", is_new);
+  if (!xgroup_failed(call, group)) {
+    call.reply().integer(is_new ? 1 : 0);
+  }
+}
+
+void xgroup_delconsumer(KeyCall& call) {
+  types::ConsumerGroup group(call.key(), call.arg(3), call.arg(4));
+  const std::optional<size_t> pending = group.delete_consumer();
+  call.notify("xgroup-delconsumer", pending.has_value());
+  if (!xgroup_failed(call, group)) {
+    call.reply().integer(static_cast<int64_t>(pending.value_or(0)));
+  }
+}
+
+void xack(KeyCall& call) {
+  if (auto ids = parse_stream_ids(call, call.args().subspan(3), call.arg(2))) {
+    types::ConsumerGroup group(call.key(), call.arg(2));
+    call.reply().integer(static_cast<int64_t>(group.acknowledge(std::move(*ids))));
+  } else if (!reject_ids_if_present(call, call.arg(2))) {
+    call.reply().integer(0);
+  }
 }
 
 /// Parses argument `index` as an integer. On failure, replies with `error` and returns nullopt.
-std::optional<int64_t> number_or_error(Call& call, size_t index, std::string_view error) {
+std::optional<int64_t> number_or_error(KeyCall& call, size_t index, std::string_view error) {
   const auto number = resp::parse_int64(call.arg(index));
   if (!number) {
     call.error(error);
@@ -151,28 +127,9 @@ std::optional<int64_t> number_or_error(Call& call, size_t index, std::string_vie
   return number;
 }
 
-void write_claimed(Call& call, types::ItemReader& items, size_t count) {
-  const bool ids_only = call.slot().number != 0;
-  if (!ids_only) {
-    write_stream_entries(items, count, call.reply());
-    return;
-  }
-  call.reply().array(count);
-  for (size_t i = 0; i < count; ++i) {
-    write_stream_id(items.next().value_or(std::string_view()), call.reply());
-  }
-}
-
-void render_claimed(Call& call, Outcome& outcome) {
-  if (has_group(call, outcome)) {
-    types::ItemReader items(outcome.value.bytes());
-    write_claimed(call, items, items.count() / (call.slot().number != 0 ? 1 : 2));
-  }
-}
-
 /// Parses XCLAIM's options, starting at `index`. On failure, writes an error reply and returns
 /// false.
-bool read_claim_options(Call& call, size_t index, types::StreamClaim* claim) {
+bool read_claim_options(KeyCall& call, size_t index, types::StreamClaim* claim) {
   for (; index < call.arg_count(); ++index) {
     const std::string_view word = call.arg(index);
     const bool has_value = index + 1 < call.arg_count();
@@ -217,51 +174,28 @@ bool read_claim_options(Call& call, size_t index, types::StreamClaim* claim) {
   return true;
 }
 
-void run_xclaim(Call& call) {
+void xclaim(KeyCall& call) {
   types::StreamClaim claim;
   const auto idle_ms = number_or_error(call, 4, "ERR Invalid min-idle-time argument for XCLAIM");
   if (!idle_ms) {
     return;
   }
   claim.idle_min_ms = *idle_ms;
-  std::vector<types::StreamId> ids;
   size_t index = 5;
-  for (; index < call.arg_count(); ++index) {
-    const auto id = parse_stream_id(call.arg(index));
-    if (!id) {
-      break;
-    }
-    ids.push_back(*id);
+  while (index < call.arg_count() && parse_stream_id(call.arg(index))) {
+    ++index;
   }
   if (!read_claim_options(call, index, &claim)) {
     return;
   }
-  const std::string options = types::encode(claim);
-  types::ElementRequest request = group_request(call, What::kClaim);
-  request.arguments.push_back(call.arg(3));
-  request.arguments.push_back(options);
-  std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), types::bytes_of);
-  call.slot().number = claim.ids_only ? 1 : 0;
-  submit_request(call, request, render_claimed);
-}
-
-void render_next_claimed(Call& call, Outcome& outcome) {
-  if (!has_group(call, outcome)) {
-    return;
-  }
-  types::ItemReader items(outcome.value.bytes());
-  resp::ReplyWriter& reply = call.reply();
-  reply.array(3);
-  write_stream_id(items.next().value_or(std::string_view()), reply);
-  write_claimed(call, items, static_cast<size_t>(outcome.integer));
-  const size_t deleted = items.count();
-  reply.array(deleted);
-  for (size_t i = 0; i < deleted; ++i) {
-    write_stream_id(items.next().value_or(std::string_view()), reply);
+  if (const auto ids = parse_stream_ids(call, call.args().subspan(5, index - 5), call.arg(2))) {
+    types::ConsumerGroup group(call.key(), call.arg(2), call.arg(3));
+    group.claim(claim, *ids, EntryReply(call, claim.ids_only));
+    finish_claim(call, group);
   }
 }
 
-void run_xautoclaim(Call& call) {
+void xautoclaim(KeyCall& call) {
   constexpr int64_t kDefaultCount = 100;
   constexpr int64_t kCountMax = std::numeric_limits<int64_t>::max() / 16;
   types::StreamClaim claim;
@@ -290,60 +224,77 @@ void run_xautoclaim(Call& call) {
       return call.error(error_text::kSyntax);
     }
   }
-  const std::string options = types::encode(claim);
-  types::ElementRequest request = group_request(call, What::kClaimNext);
-  request.arguments.push_back(call.arg(3));
-  request.arguments.push_back(options);
-  call.slot().number = claim.ids_only ? 1 : 0;
-  submit_request(call, request, render_next_claimed);
+  call.reply().array(3);
+  const size_t cursor_gap = call.leave_gap();
+  types::ConsumerGroup group(call.key(), call.arg(2), call.arg(3));
+  std::vector<std::string> deleted;
+  types::StreamId cursor;
+  {
+    EntryReply claimed(call, claim.ids_only);
+    cursor = group.claim_next(claim, [&](const types::StreamEntry& entry) {
+      entry.fields.empty() ? deleted.push_back(types::text_of(entry.id)) : claimed(entry);
+    });
+  }
+  write_bulks(call.reply(), deleted);
+  call.fill_gap(cursor_gap, [&](resp::ReplyWriter& reply) { reply.bulk(types::text_of(cursor)); });
+  finish_claim(call, group);
 }
 
-void render_pending_summary(Call& call, Outcome& outcome) {
-  if (!has_group(call, outcome)) {
-    return;
+void summarize_pending(KeyCall& call) {
+  const std::string_view name = call.arg(2);
+  const auto view = types::StreamView::of_pending(call.key(), name);
+  const types::StreamGroup* group = view.stream().find_group(name);
+  if (group == nullptr) {
+    return call.error(no_group_error(call.arg(1), name));
   }
   resp::ReplyWriter& reply = call.reply();
   reply.array(4);
-  reply.integer(outcome.integer);
-  const std::vector<std::string_view> items = items_of(outcome);
-  if (items.empty()) {
+  reply.integer(static_cast<int64_t>(view.pending(name)));
+  if (group->pending.empty()) {
     reply.null();
     reply.null();
-    reply.null_array();
-    return;
+    return reply.null_array();
   }
-  write_stream_id(items[0], reply);
-  write_stream_id(items[1], reply);
-  reply.array((items.size() - 2) / 2);
-  for (size_t i = 2; i + 1 < items.size(); i += 2) {
+  reply.bulk(types::text_of(group->pending.front().id));
+  reply.bulk(types::text_of(group->pending.back().id));
+  std::set<std::string_view> consumers;
+  for (const types::PendingEntry& pending : group->pending) {
+    consumers.insert(pending.consumer);
+  }
+  reply.array(consumers.size());
+  for (const std::string_view consumer : consumers) {
     reply.array(2);
-    reply.bulk(items[i]);
-    reply.bulk(items[i + 1]);
+    reply.bulk(consumer);
+    reply.bulk(std::to_string(view.pending(name, consumer)));
   }
 }
 
-void render_pending_entries(Call& call, Outcome& outcome) {
-  constexpr size_t kItemsEach = 4;
-  if (!has_group(call, outcome)) {
-    return;
+void list_pending(KeyCall& call, const types::PendingRange& range) {
+  const auto view = types::StreamView::of_pending(call.key(), call.arg(2), range);
+  const types::StreamGroup* group = view.stream().find_group(call.arg(2));
+  if (group == nullptr) {
+    return call.error(no_group_error(call.arg(1), call.arg(2)));
+  }
+  std::vector<const types::PendingEntry*> listed;
+  for (const types::PendingEntry& pending : group->pending) {
+    if (std::ssize(listed) < range.count && range.matches(pending, call.now_ms())) {
+      listed.push_back(&pending);
+    }
   }
   resp::ReplyWriter& reply = call.reply();
-  const std::vector<std::string_view> items = items_of(outcome);
-  reply.array(items.size() / kItemsEach);
-  for (size_t i = 0; i + kItemsEach <= items.size(); i += kItemsEach) {
-    reply.array(kItemsEach);
-    write_stream_id(items[i], reply);
-    reply.bulk(items[i + 1]);
-    reply.integer(resp::parse_int64(items[i + 2]).value_or(0));
-    reply.integer(resp::parse_int64(items[i + 3]).value_or(0));
+  reply.array(listed.size());
+  for (const types::PendingEntry* pending : listed) {
+    reply.array(4);
+    reply.bulk(types::text_of(pending->id));
+    reply.bulk(pending->consumer);
+    reply.integer(std::max<int64_t>(pending->idle_ms(call.now_ms()), 0));
+    reply.integer(pending->deliveries);
   }
 }
 
-void run_xpending(Call& call) {
-  types::ElementRequest request = group_request(call, What::kPendingEntries);
+void xpending(KeyCall& call) {
   if (call.arg_count() == 3) {
-    submit_request(call, request, render_pending_summary);
-    return;
+    return summarize_pending(call);
   }
   if (call.arg_count() < 6 || call.arg_count() > 9) {
     return call.error(error_text::kSyntax);
@@ -373,15 +324,13 @@ void run_xpending(Call& call) {
   if (first + 3 < call.arg_count()) {
     range.consumer = call.arg(first + 3);
   }
-  const std::string wanted = types::encode(range);
-  request.arguments.push_back(wanted);
-  submit_request(call, request, render_pending_entries);
+  list_pending(call, range);
 }
 
 constexpr CommandSpec kXgroupSubcommands[] = {
     {.name = "xgroup|create",
      .id = CommandId::kXgroupCreate,
-     .run = run_xgroup_create_or_setid,
+     .on_key = xgroup_create_or_setid,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}, 2),
@@ -391,7 +340,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .syntax = "key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read]"},
     {.name = "xgroup|createconsumer",
      .id = CommandId::kXgroupCreateconsumer,
-     .run = run_xgroup_consumer,
+     .on_key = xgroup_createconsumer,
      .arity = 5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}, 2),
@@ -400,7 +349,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .summary = "Creates a consumer in a group. Returns 0 if the consumer already exists.",
      .syntax = "key group consumer"},
     {.name = "xgroup|delconsumer",
-     .run = run_xgroup_consumer,
+     .on_key = xgroup_delconsumer,
      .arity = 5,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}, 2),
@@ -409,7 +358,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .summary = "Removes a consumer and returns how many entries it had pending.",
      .syntax = "key group consumer"},
     {.name = "xgroup|destroy",
-     .run = run_xgroup_destroy,
+     .on_key = xgroup_destroy,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}, 2),
@@ -420,7 +369,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
     help_subcommand("xgroup|help", "5.0.0"),
     {.name = "xgroup|setid",
      .id = CommandId::kXgroupSetid,
-     .run = run_xgroup_create_or_setid,
+     .on_key = xgroup_create_or_setid,
      .arity = -5,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}, 2),
@@ -432,7 +381,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
 
 constexpr CommandSpec kStreamGroupsCommands[] = {
     {.name = "xack",
-     .run = run_xack,
+     .on_key = xack,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -441,7 +390,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .summary = "Acknowledges pending entries of a group and returns the number acknowledged.",
      .syntax = "key group id [id ...]"},
     {.name = "xautoclaim",
-     .run = run_xautoclaim,
+     .on_key = xautoclaim,
      .arity = -6,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -452,7 +401,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .syntax = "key group consumer min-idle-time start [COUNT count] [JUSTID]",
      .tips = "nondeterministic_output"},
     {.name = "xclaim",
-     .run = run_xclaim,
+     .on_key = xclaim,
      .arity = -6,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -468,7 +417,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .summary = "Manages consumer groups.",
      .subcommands = kXgroupSubcommands},
     {.name = "xpending",
-     .run = run_xpending,
+     .on_key = xpending,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "protocol/resp/number.h"
-#include "server/commands/common/elements.h"
+#include "replication/types/stream/stream_groups.h"
 #include "server/commands/common/replies.h"
 
 namespace kindred::commands {
@@ -44,7 +44,7 @@ std::optional<types::StreamId> parse_stream_id(std::string_view text, uint64_t m
   return ms && sequence ? std::optional(types::StreamId{*ms, *sequence}) : std::nullopt;
 }
 
-std::optional<types::StreamId> stream_id_argument(Call& call, size_t index) {
+std::optional<types::StreamId> stream_id_argument(session::Arguments& call, size_t index) {
   const auto id = parse_stream_id(call.arg(index));
   if (!id) {
     call.error(kInvalidStreamId);
@@ -52,7 +52,8 @@ std::optional<types::StreamId> stream_id_argument(Call& call, size_t index) {
   return id;
 }
 
-std::optional<types::StreamId> range_end_argument(Call& call, size_t index, RangeEnd end) {
+std::optional<types::StreamId> range_end_argument(session::Arguments& call, size_t index,
+                                                  RangeEnd end) {
   const std::string_view text = call.arg(index);
   const bool is_lowest = end == RangeEnd::kLowest;
   if (terminated(text) == "-") {
@@ -77,62 +78,47 @@ std::optional<types::StreamId> range_end_argument(Call& call, size_t index, Rang
   return next;
 }
 
-bool add_stream_ids(Call& call, size_t first, std::vector<types::StreamId>* ids,
-                    types::ElementRequest* request) {
-  ids->reserve(call.arg_count() - first);
-  for (size_t i = first; i < call.arg_count(); ++i) {
-    const auto id = parse_stream_id(call.arg(i));
+std::optional<std::vector<types::StreamId>> parse_stream_ids(
+    KeyCall& call, types::Names texts, std::optional<std::string_view> group) {
+  if (texts.size() * group.value_or("").size() > call.key().memory_bytes_max()) {
+    call.key().fail(OutcomeCode::kRequestTooLarge);
+  }
+  std::vector<types::StreamId> ids;
+  ids.reserve(texts.size());
+  for (const std::string_view text : texts) {
+    const auto id = parse_stream_id(text);
     if (!id) {
-      return false;
+      return std::nullopt;
     }
-    request->arguments.push_back(types::bytes_of(ids->emplace_back(*id)));
+    ids.push_back(*id);
   }
-  return true;
+  return ids;
 }
 
-void refuse_stream_ids(Call& call, std::optional<std::string_view> group) {
-  types::ElementRequest request{.what = types::ElementRequest::What::kExistence,
-                                .type = kTypeStream};
-  if (group) {
-    request.arguments = {*group};
+bool reject_ids_if_present(KeyCall& call, std::optional<std::string_view> group) {
+  const auto view = types::StreamView::of_group(call.key(), group.value_or(""));
+  const bool is_present =
+      view.stream().exists && (!group || view.stream().find_group(*group) != nullptr);
+  if (is_present) {
+    call.error(kInvalidStreamId);
   }
-  submit_request(call, request, [](Call& later, Outcome& outcome) {
-    if (later.failed(outcome)) {
-      return;
-    }
-    if (outcome.integer == 0) {
-      later.error(kInvalidStreamId);
-    } else {
-      later.reply().integer(0);
-    }
-  });
+  return is_present;
 }
 
-void write_stream_id(std::string_view bytes, resp::ReplyWriter& reply) {
-  reply.bulk(types::text_of(types::id_from(bytes).value_or(types::StreamId{})));
-}
-
-void write_stream_entry(std::string_view id, std::optional<std::string_view> fields,
-                        resp::ReplyWriter& reply) {
+void write_stream_entry(const types::StreamEntry& entry, resp::ReplyWriter& reply) {
   reply.array(2);
-  write_stream_id(id, reply);
-  if (!fields) {
-    return reply.null_array();
-  }
-  types::ItemReader items(*fields);
-  const size_t count = items.count();
-  reply.array(count);
-  for (size_t i = 0; i < count; ++i) {
-    reply.bulk(items.next().value_or(std::string_view()));
-  }
+  reply.bulk(types::text_of(entry.id));
+  entry.fields.empty() ? reply.null_array() : write_bulks(reply, types::split_items(entry.fields));
 }
 
-void write_stream_entries(types::ItemReader& items, size_t count, resp::ReplyWriter& reply) {
-  reply.array(count);
-  for (size_t i = 0; i < count; ++i) {
-    const std::string_view id = items.next().value_or(std::string_view());
-    write_stream_entry(id, items.next(), reply);
-  }
+EntryReply::~EntryReply() {
+  call_.fill_gap(header_, [this](resp::ReplyWriter& reply) { reply.array(count_); });
+}
+
+void EntryReply::operator()(const types::StreamEntry& entry) {
+  ids_only_ ? call_.reply().bulk(types::text_of(entry.id))
+            : write_stream_entry(entry, call_.reply());
+  ++count_;
 }
 
 std::string no_group_error(std::string_view key, std::string_view group) {

@@ -7,8 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/types/element_request.h"
 #include "replication/types/stream/stream.h"
+#include "replication/types/stream/stream_entries.h"
+#include "server/commands/common/key_call.h"
 #include "server/session/call.h"
 
 // Parsing and formatting of stream ids and entries.
@@ -23,31 +24,43 @@ inline constexpr std::string_view kInvalidStreamId =
 [[nodiscard]] std::optional<types::StreamId> parse_stream_id(std::string_view text,
                                                              uint64_t missing_sequence = 0);
 /// Parses an argument as a stream id. On failure, writes an error reply and returns nullopt.
-[[nodiscard]] std::optional<types::StreamId> stream_id_argument(Call& call, size_t index);
+[[nodiscard]] std::optional<types::StreamId> stream_id_argument(session::Arguments& call,
+                                                                size_t index);
 /// Selects which bound range_end_argument() parses. A bound may also be "-", "+", or an exclusive
 /// id such as "(5-1".
 enum class RangeEnd : uint8_t { kLowest, kHighest };
-[[nodiscard]] std::optional<types::StreamId> range_end_argument(Call& call, size_t index,
-                                                                RangeEnd end);
-/// Adds the ids starting at argument `first` to the request, using `ids` as their storage. Returns
-/// false if an id is invalid.
-[[nodiscard]] bool add_stream_ids(Call& call, size_t first, std::vector<types::StreamId>* ids,
-                                  types::ElementRequest* request);
+[[nodiscard]] std::optional<types::StreamId> range_end_argument(session::Arguments& call,
+                                                                size_t index, RangeEnd end);
 
-/// Replies to a command with an invalid id. As in Redis, the reply is an error only if the stream
-/// and the given group exist, and is 0 otherwise.
-void refuse_stream_ids(Call& call, std::optional<std::string_view> group);
+/// Parses a list of ids, or returns nullopt if one is invalid. The command looks up `group`, if it
+/// has one, with each id, so the key fails if that would take too much memory.
+[[nodiscard]] std::optional<std::vector<types::StreamId>> parse_stream_ids(
+    KeyCall& call, types::Names texts, std::optional<std::string_view> group);
 
-void write_stream_id(std::string_view bytes, resp::ReplyWriter& reply);
-/// Writes one entry. `fields` holds the encoded fields, or is nullopt for a deleted entry.
-void write_stream_entry(std::string_view id, std::optional<std::string_view> fields,
-                        resp::ReplyWriter& reply);
-/// Writes the next `count` entries of `items` as an array.
-void write_stream_entries(types::ItemReader& items, size_t count, resp::ReplyWriter& reply);
-inline void write_stream_entries(const Outcome& outcome, resp::ReplyWriter& reply) {
-  types::ItemReader items(outcome.value.bytes());
-  write_stream_entries(items, items.count() / 2, reply);
-}
+/// As in Redis, an invalid id is an error only if the stream and the group exist. Returns whether
+/// this has written that error.
+bool reject_ids_if_present(KeyCall& call, std::optional<std::string_view> group);
+
+/// Writes one entry. Empty fields stand for a deleted entry.
+void write_stream_entry(const types::StreamEntry& entry, resp::ReplyWriter& reply);
+
+/// Writes the entries that it visits as an array. Its destructor completes the array.
+class EntryReply {
+ public:
+  explicit EntryReply(KeyCall& call, bool ids_only = false)
+      : call_(call), header_(call.leave_gap()), ids_only_(ids_only) {}
+  EntryReply(const EntryReply&) = delete;
+  EntryReply& operator=(const EntryReply&) = delete;
+  ~EntryReply();
+
+  void operator()(const types::StreamEntry& entry);
+
+ private:
+  KeyCall& call_;
+  size_t header_;
+  bool ids_only_;
+  size_t count_ = 0;
+};
 
 /// Returns "NOGROUP No such key 'k' or consumer group 'g'".
 [[nodiscard]] std::string no_group_error(std::string_view key, std::string_view group);

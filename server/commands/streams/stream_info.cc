@@ -6,9 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
-#include "replication/types/stream/stream_report.h"
-#include "replication/types/stream/stream_requests.h"
-#include "server/commands/common/elements.h"
+#include "replication/types/stream/stream_groups.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
@@ -20,31 +18,6 @@
 namespace kindred::commands {
 
 namespace {
-
-/// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
-void request_stream_parts(Call& call, int64_t entries, types::StreamDetail detail,
-                          session::OutcomeRenderer render) {
-  types::ElementRequest request{.what = types::ElementRequest::What::kStreamParts,
-                                .type = kTypeStream};
-  request.integer = entries;
-  request.cursor = static_cast<uint64_t>(detail);
-  // The arguments are stored in the request only so that `render` can get the key and group names
-  // from it.
-  request.arguments.assign(call.args().begin() + 2, call.args().end());
-  submit_request(call, request, render, 2);
-}
-
-/// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
-/// an error reply and returns nullopt.
-std::optional<types::StreamReport> decode_stream_outcome(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return std::nullopt;
-  }
-  if (outcome.integer < 0) {
-    return reject_arguments(call, error_text::kNoSuchKey);
-  }
-  return types::decode_stream_report(outcome);
-}
 
 void write_id(std::string_view name, const types::StreamId& id, resp::ReplyWriter& reply) {
   reply.bulk(name);
@@ -82,57 +55,45 @@ PendingOfConsumers pending_of_consumers(const types::StreamGroup& group) {
   return pending;
 }
 
-void render_groups(Call& call, Outcome& outcome) {
-  const auto report = decode_stream_outcome(call, outcome);
-  if (!report) {
-    return;
+void xinfo_groups(KeyCall& call) {
+  const auto view = types::StreamView::of_groups(call.key());
+  if (!view.stream().exists) {
+    return call.error(error_text::kNoSuchKey);
   }
   resp::ReplyWriter& reply = call.reply();
-  reply.array(report->stream.groups.size());
-  for (const auto& [name, group] : report->stream.groups) {
+  reply.array(view.stream().groups.size());
+  for (const auto& [name, group] : view.stream().groups) {
     reply.map(6);
     session::write_text_field(reply, "name", name);
-    session::write_number_field(reply, "consumers", report->totals.at(name).consumers);
-    session::write_number_field(reply, "pending", report->totals.at(name).pending);
+    session::write_number_field(reply, "consumers", view.consumers(name));
+    session::write_number_field(reply, "pending", view.pending(name));
     write_id("last-delivered-id", group.last_id, reply);
-    write_progress(report->stream, group, reply);
+    write_progress(view.stream(), group, reply);
   }
 }
 
-void run_xinfo_groups(Call& call) {
-  request_stream_parts(call, 1, types::StreamDetail::kGroups, render_groups);
-}
-
-void render_consumers(Call& call, Outcome& outcome) {
-  const auto report = decode_stream_outcome(call, outcome);
-  if (!report) {
-    return;
+void xinfo_consumers(KeyCall& call) {
+  const auto view = types::StreamView::of_consumers(call.key(), call.arg(3));
+  if (!view.stream().exists) {
+    return call.error(error_text::kNoSuchKey);
   }
-  types::ElementRequest request;
-  // Decoding cannot fail, because request_stream_parts() built the request.
-  static_cast<void>(types::decode_request(call.slot().key, &request));
-  const types::StreamGroup* group = report->stream.find_group(request.arguments[1]);
+  const types::StreamGroup* group = view.stream().find_group(call.arg(3));
   if (group == nullptr) {
-    return call.error(no_group_of_key_error(request.arguments[0], request.arguments[1]));
+    return call.error(no_group_of_key_error(call.arg(2), call.arg(3)));
   }
   const uint64_t now_ms = call.now_ms();
   resp::ReplyWriter& reply = call.reply();
-  const auto& pending = report->totals.at(request.arguments[1]).pending_by_consumer;
   reply.array(group->consumers.size());
   for (const auto& [name, times] : group->consumers) {
     reply.map(4);
     session::write_text_field(reply, "name", name);
-    session::write_number_field(reply, "pending", pending.at(name));
+    session::write_number_field(reply, "pending", view.pending(call.arg(3), name));
     session::write_number_field(reply, "idle", now_ms - std::min(now_ms, times.seen_ms));
     reply.bulk("inactive");
     reply.integer(times.active_ms == types::StreamConsumer::kNever
                       ? -1
                       : static_cast<int64_t>(now_ms - std::min(now_ms, times.active_ms)));
   }
-}
-
-void run_xinfo_consumers(Call& call) {
-  request_stream_parts(call, 1, types::StreamDetail::kConsumers, render_consumers);
 }
 
 /// Writes the fields that XINFO STREAM reports both with and without FULL.
@@ -148,25 +109,22 @@ void write_metrics(const types::Stream& stream, resp::ReplyWriter& reply) {
   write_id("recorded-first-entry-id", stream.first_id(), reply);
 }
 
-void write_entry(const types::StreamEntry& entry, resp::ReplyWriter& reply) {
-  write_stream_entry(types::bytes_of(entry.id), entry.fields, reply);
-}
-
-void render_stream(Call& call, Outcome& outcome) {
-  const auto report = decode_stream_outcome(call, outcome);
-  if (!report) {
-    return;
+void describe_stream(KeyCall& call) {
+  const auto view = types::StreamView::of_first_entry(call.key());
+  if (!view.stream().exists) {
+    return call.error(error_text::kNoSuchKey);
   }
   resp::ReplyWriter& reply = call.reply();
   reply.map(10);
-  write_metrics(report->stream, reply);
-  session::write_number_field(reply, "groups", report->groups);
+  write_metrics(view.stream(), reply);
+  session::write_number_field(reply, "groups", view.groups());
   for (const bool is_first : {true, false}) {
     reply.bulk(is_first ? "first-entry" : "last-entry");
-    if (report->stream.entries.empty()) {
+    if (view.stream().entries.empty()) {
       reply.null();
     } else {
-      write_entry(is_first ? report->stream.entries.front() : report->stream.entries.back(), reply);
+      write_stream_entry(is_first ? view.stream().entries.front() : view.stream().entries.back(),
+                         reply);
     }
   }
 }
@@ -188,14 +146,13 @@ void write_pending(std::span<const types::PendingEntry* const> pending, bool nam
   }
 }
 
-void write_full_group(const types::StreamReport& report, std::string_view name,
+void write_full_group(const types::StreamView& view, std::string_view name,
                       const types::StreamGroup& group, size_t count, resp::ReplyWriter& reply) {
-  const types::StreamReport::GroupTotals& totals = report.totals.at(name);
   reply.map(7);
   session::write_text_field(reply, "name", name);
   write_id("last-delivered-id", group.last_id, reply);
-  write_progress(report.stream, group, reply);
-  session::write_number_field(reply, "pel-count", totals.pending);
+  write_progress(view.stream(), group, reply);
+  session::write_number_field(reply, "pel-count", view.pending(name));
   std::vector<const types::PendingEntry*> all;
   all.reserve(group.pending.size());
   for (const types::PendingEntry& entry : group.pending) {
@@ -211,38 +168,36 @@ void write_full_group(const types::StreamReport& report, std::string_view name,
     session::write_number_field(reply, "seen-time", times.seen_ms);
     reply.bulk("active-time");
     reply.integer(static_cast<int64_t>(times.active_ms));  // kNever becomes -1.
-    session::write_number_field(reply, "pel-count", totals.pending_by_consumer.at(consumer));
+    session::write_number_field(reply, "pel-count", view.pending(name, consumer));
     write_pending(pending.at(consumer), false, count, reply);
   }
 }
 
-void render_full_stream(Call& call, Outcome& outcome) {
-  const auto report = decode_stream_outcome(call, outcome);
-  if (!report) {
-    return;
+void describe_full_stream(KeyCall& call, size_t count) {
+  const auto view = types::StreamView::of_all(call.key(), count);
+  if (!view.stream().exists) {
+    return call.error(error_text::kNoSuchKey);
   }
-  const size_t count = call.slot().number == 0 ? SIZE_MAX : static_cast<size_t>(call.slot().number);
   resp::ReplyWriter& reply = call.reply();
   reply.map(9);
-  write_metrics(report->stream, reply);
+  write_metrics(view.stream(), reply);
   reply.bulk("entries");
-  const size_t entries = std::min(count, report->stream.entries.size());
+  const size_t entries = std::min(count, view.stream().entries.size());
   reply.array(entries);
   for (size_t i = 0; i < entries; ++i) {
-    write_entry(report->stream.entries[i], reply);
+    write_stream_entry(view.stream().entries[i], reply);
   }
   reply.bulk("groups");
-  reply.array(report->stream.groups.size());
-  for (const auto& [name, group] : report->stream.groups) {
-    write_full_group(*report, name, group, count, reply);
+  reply.array(view.stream().groups.size());
+  for (const auto& [name, group] : view.stream().groups) {
+    write_full_group(view, name, group, count, reply);
   }
 }
 
-void run_xinfo_stream(Call& call) {
+void xinfo_stream(KeyCall& call) {
   constexpr int64_t kDefaultCount = 10;
   if (call.arg_count() == 3) {
-    request_stream_parts(call, 1, types::StreamDetail::kStream, render_stream);
-    return;
+    return describe_stream(call);
   }
   const bool has_count = call.arg_count() == 6;
   if ((call.arg_count() != 4 && !has_count) || !is_word(call.arg(3), "full") ||
@@ -257,13 +212,12 @@ void run_xinfo_stream(Call& call) {
     }
     count = *given < 0 ? kDefaultCount : *given;
   }
-  call.slot().number = count;
-  request_stream_parts(call, count, types::StreamDetail::kFull, render_full_stream);
+  describe_full_stream(call, count == 0 ? SIZE_MAX : static_cast<size_t>(count));
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {
     {.name = "xinfo|consumers",
-     .run = run_xinfo_consumers,
+     .on_key = xinfo_consumers,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
@@ -273,7 +227,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .syntax = "key group",
      .tips = "nondeterministic_output"},
     {.name = "xinfo|groups",
-     .run = run_xinfo_groups,
+     .on_key = xinfo_groups,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
@@ -283,7 +237,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .syntax = "key"},
     help_subcommand("xinfo|help", "5.0.0"),
     {.name = "xinfo|stream",
-     .run = run_xinfo_stream,
+     .on_key = xinfo_stream,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),

@@ -9,12 +9,12 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/types/stream/stream_requests.h"
-#include "server/commands/common/elements.h"
+#include "replication/types/packing.h"
+#include "replication/types/stream/stream_groups.h"
 #include "server/commands/common/key_wait.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/stages.h"
+#include "server/commands/common/steps.h"
 #include "server/commands/streams/stream_ids.h"
 
 // Implements XREAD and XREADGROUP.
@@ -23,11 +23,9 @@ namespace kindred::commands {
 
 namespace {
 
-using What = types::ElementRequest::What;
-
 /// The parsed options of XREAD and XREADGROUP.
 struct ReadOptions {
-  int64_t count = 0;  // The COUNT option, or 0 for no limit.
+  int64_t count = INT64_MAX;
   // The argument index of the group name, or 0 for none. The consumer name follows it.
   size_t group = 0;
   bool no_ack = false;
@@ -36,245 +34,209 @@ struct ReadOptions {
   std::optional<uint64_t> timeout_ms = {};  // The BLOCK timeout. A value of 0 waits forever.
 };
 
+constexpr std::string_view kInGroupRead = " in XREADGROUP with GROUP option";
+
 /// Reads the entries after a given id from each stream, and optionally blocks until there are some.
-class ReadStreams final : public Stages {
+class ReadStreams {
  public:
-  explicit ReadStreams(const ReadOptions& options) : options_(options) {}
+  ReadStreams(Call& call, const ReadOptions& options) : call_(call), options_(options) {
+    for (size_t key = 0; key < options_.keys; ++key) {
+      ids_.push_back(id_argument(key) == "+" ? types::StreamId{}
+                                             : parse_stream_id(id_argument(key)));
+    }
+  }
+
+  Async<> run() {
+    if (options_.timeout_ms) {
+      wait_ = &AsyncTask::of(call_).begin_wait({.type = kTypeStream,
+                                                .takes = false,
+                                                .first_key = options_.first_key,
+                                                .keys = options_.keys,
+                                                .timeout_ms = *options_.timeout_ms,
+                                                .checks = is_group_read()});
+      if (is_group_read() && wait_->is_client_gone(call_)) {
+        co_return call_.reply().null_array();
+      }
+    }
+    std::vector<uint32_t> all(options_.keys);
+    std::iota(all.begin(), all.end(), 0);
+    for (keys_ = all;;) {
+      // A blocked XREADGROUP is woken without keys to check that its streams and groups still
+      // exist, because deleting them does not wake it.
+      const bool only_checks = keys_.empty();
+      if (only_checks) {
+        keys_ = all;
+      }
+      const Progress progress = co_await try_keys(only_checks);
+      if (progress == Progress::kReplied) {
+        co_return;
+      }
+      if (wait_ == nullptr) {
+        co_return call_.reply().null_array();
+      }
+      keys_ = co_await AsyncTask::of(call_).await_keys();
+    }
+  }
 
  private:
-  using Keys = std::span<const uint32_t>;  // Indexes into the command's list of stream keys.
-
-  void begin(Call& call) override {
-    prepare();
-    if (options_.timeout_ms) {
-      const KeyWait::Options wait_options{.type = kTypeStream,
-                                          .takes = false,
-                                          .first_key = options_.first_key,
-                                          .keys = options_.keys,
-                                          .timeout_ms = *options_.timeout_ms,
-                                          .checks = is_group_read()};
-      wait_.emplace(
-          wait_options, [this](Call& woken, Keys keys) { try_keys(woken, keys); },
-          [](Call& late) { late.reply().null_array(); });
-      wait_->begin(call, args());
-      if (is_group_read() && wait_->is_client_gone(call)) {
-        return call.reply().null_array();
-      }
-    }
-    try_keys(call, std::vector<uint32_t>(keys_));
-  }
+  enum class Progress : uint8_t { kGoesOn, kFoundNothing, kReplied };
 
   bool is_group_read() const { return options_.group != 0; }
-  What what() const { return is_group_read() ? What::kReadGroup : What::kEntries; }
-
-  void prepare() {
-    keys_.resize(options_.keys);
-    std::iota(keys_.begin(), keys_.end(), 0);
-    for (size_t i = options_.first_key + options_.keys; i < args().size(); ++i) {
-      ids_.push_back(arg(i) == "+" ? types::StreamId{} : parse_stream_id(arg(i)));
-    }
+  std::string_view id_argument(size_t key) const {
+    return call_.arg(options_.first_key + options_.keys + key);
   }
-
-  /// Tries to read from the given streams. In two cases it fetches their metadata first. XREADGROUP
-  /// must check that all groups exist before it delivers any entry. A blocking read must replace
-  /// "$" with the stream's last id, and note the latest write so that only newer writes wake it.
-  void try_keys(Call& call, Keys keys) {
-    keys_.assign(keys.begin(), keys.end());
-    only_checks_ = keys.empty();
-    if (only_checks_) {
-      keys_.resize(options_.keys);
-      std::iota(keys_.begin(), keys_.end(), 0);
-    }
-    results_.assign(options_.keys, Outcome{});
-    has_delivered_ = false;
-    memory_ = call.memory();
-    const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
-    const bool needs_metadata =
-        is_group_read() ? wait_.has_value() || options_.keys > 1 : wait_.has_value() && has_open_id;
-    submit_batch(call, 0, needs_metadata ? What::kExistence : what());
-  }
-
-  uint64_t group_read_flags() const {
-    using namespace types::stream_flag;
-    const bool is_retry = wait_ && wait_->has_waited();
-    return (options_.no_ack ? kNotPending : 0) | (is_retry ? 0 : kRecordsAttempt) |
-           (wait_ ? kMayBlock : 0);
-  }
-
-  Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
-    const size_t index = options_.first_key + key;
-    const std::optional<types::StreamId>& id = ids_[key];
-    // Read the entries after `id`. If the id is "$" (nullopt) or the highest possible id, there are
-    // none, so `from` and `to` form an empty range.
-    const types::StreamId from =
-        id ? types::id_after(*id).value_or(types::kHighestStreamId) : types::kHighestStreamId;
-    const types::StreamId to =
-        id && id != types::kHighestStreamId ? types::kHighestStreamId : types::StreamId{};
-    types::ElementRequest request{.what = what, .type = kTypeStream};
-    request.integer = options_.count;
-    if (what == What::kEntries) {
-      request.arguments = {types::bytes_of(from), types::bytes_of(to)};
-      if (arg(index + options_.keys) == "+") {
-        request.integer = 1;
-        request.cursor = types::stream_flag::kReversed;
-      }
-    } else if (what == What::kReadGroup) {
-      request.arguments = {arg(index), arg(options_.group), arg(options_.group + 1)};
-      request.cursor = group_read_flags();
-      request.reply_bytes_max = call.memory_limit() / std::min(keys_.size(), batch_size(call));
-      if (id) {
-        request.arguments.push_back(types::bytes_of(*id));
-      }
-    } else if (is_group_read()) {
-      request.arguments = {arg(options_.group)};
-    }
-    return request_operation(key_argument(call, index), request, bytes);
-  }
-
   /// A batch is limited because each read may scan a long stream.
-  static size_t batch_size(Call& call) { return call.session().internal().is_in_procedure ? 1 : 8; }
+  size_t batch_size() const { return call_.session().internal().is_in_procedure ? 1 : 8; }
 
-  /// Submits the next batch of requests, starting at position `first` of `keys_`.
-  void submit_batch(Call& call, size_t first, What what) {
-    const size_t end = std::min(keys_.size(), first + batch_size(call));
-    std::vector<std::string> bytes(end - first);
-    std::vector<Operation> operations;
-    operations.reserve(end - first);
-    for (size_t i = first; i < end; ++i) {
-      operations.push_back(operation_on(call, keys_[i], what, &bytes[i - first]));
-      if (wait_ && what == What::kReadGroup) {
-        wait_->set_wait_position(&operations.back());
+  /// Tries to read from the streams in `keys_`. In two cases it fetches their metadata first.
+  /// XREADGROUP must check that all groups exist before it delivers any entry. A blocking read must
+  /// replace "$" with the stream's last id, and note the latest write so that only newer ones wake
+  /// it.
+  Async<Progress> try_keys(bool only_checks) {
+    results_.assign(options_.keys, Value());
+    has_delivered_ = false;
+    memory_ = call_.memory();
+    const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
+    bool checks =
+        is_group_read() ? wait_ != nullptr || options_.keys > 1 : wait_ != nullptr && has_open_id;
+    for (size_t first = 0; first < keys_.size();) {
+      const auto batch =
+          std::span(keys_).subspan(first, std::min(batch_size(), keys_.size() - first));
+      std::vector<Operation> operations;
+      for (const uint32_t key : batch) {
+        operations.push_back(checks            ? check_operation(key)
+                             : is_group_read() ? group_operation(key)
+                                               : range_operation(key));
+      }
+      std::vector<Outcome> outcomes = co_await execute_all(call_, operations);
+      if (const Progress progress = examine(batch, checks, first > 0, &outcomes);
+          progress != Progress::kGoesOn) {
+        co_return progress;
+      }
+      for (size_t i = 0; i < batch.size() && !only_checks; ++i) {
+        checks ? take_metadata(batch[i], outcomes[i]) : take_entries(batch[i], outcomes[i]);
+      }
+      // A blocking XREADGROUP cannot be rolled back, so it returns what it has delivered and leaves
+      // the other streams for the next call.
+      if (is_group_read() && !call_.session().internal().is_in_procedure &&
+          memory_.exceeds(call_.memory_limit())) {
+        break;
+      }
+      if (call_.lacks_memory(memory_)) {
+        co_return Progress::kReplied;
+      }
+      first += batch.size();
+      if (first == keys_.size() && !only_checks && std::exchange(checks, false)) {
+        first = 0;
       }
     }
-    submit_all(
-        call, operations, [this, first, end, what](Call& later, std::vector<Outcome>& outcomes) {
-          if (what == What::kReadGroup && has_delivered(outcomes)) {
-            leave_out_failed(&outcomes);
-          }
-          if (should_keep_waiting(outcomes)) {
-            return wait_->found_nothing(later);
-          }
-          if (is_refused(later, outcomes, first)) {
-            return;
-          }
-          what == What::kExistence ? take_metadata(outcomes, first) : take_answers(outcomes, first);
-          if (stop_if_too_large(later)) {
-            return;
-          }
-          if (end < keys_.size()) {
-            submit_batch(later, end, what);
-          } else if (only_checks_) {
-            wait_->found_nothing(later);
-          } else if (what == What::kExistence) {
-            submit_batch(later, 0, this->what());
-          } else {
-            write_reply(later);
-          }
-        });
+    co_return write_reply();
   }
 
-  /// Ends the command if its results exceed the memory limit. A blocking XREADGROUP cannot be
-  /// rolled back, so it returns what it has delivered and leaves the other streams for the next
-  /// call.
-  bool stop_if_too_large(Call& call) {
-    if (is_group_read() && !call.session().internal().is_in_procedure &&
-        memory_.exceeds(call.memory_limit())) {
-      write_reply(call);
-      return true;
+  Operation check_operation(uint32_t key) const {
+    return step_operation(call_, call_.key(options_.first_key + key), check_group_step,
+                          is_group_read() ? "group" : "",
+                          is_group_read() ? call_.arg(options_.group) : "");
+  }
+
+  Operation range_operation(uint32_t key) const {
+    const KeyRef stream = call_.key(options_.first_key + key);
+    if (id_argument(key) == "+") {
+      return command_operation(call_, stream, "xrevrange", "+", "-", "count", "1");
     }
-    return call.lacks_memory(memory_);
+    // No entry follows "$" or the highest possible id, but the key's type must still be checked.
+    const auto from = ids_[key] ? types::id_after(*ids_[key]) : std::nullopt;
+    return command_operation(call_, stream, "xrange", from ? types::text_of(*from) : "+",
+                             from ? "+" : "-", "count", std::to_string(options_.count));
   }
 
-  /// Returns whether XREADGROUP has already assigned entries of any stream to the consumer. No
-  /// other consumer will receive those entries, so the reply must include them even if reading
-  /// another stream fails.
-  bool has_delivered(const std::vector<Outcome>& outcomes) {
-    const auto has_entries = [](const Outcome& outcome) {
-      return outcome.code == OutcomeCode::kOk && outcome.has_value && outcome.value.size() > 0;
+  Operation group_operation(uint32_t key) const {
+    using Attempt = types::ConsumerGroup::Attempt;
+    const Attempt attempt = wait_ == nullptr      ? Attempt::kRecorded
+                            : wait_->has_waited() ? Attempt::kUnrecorded
+                                                  : Attempt::kBlocking;
+    const std::string terms = types::pack_fields(options_.count, options_.no_ack, attempt);
+    types::Command read = new_command(call_);
+    read.name = name_of_step(read_group_step);
+    read.args = {terms, call_.arg(options_.group), call_.arg(options_.group + 1), id_argument(key)};
+    read.memory_bytes_max /= std::min(keys_.size(), batch_size());
+    Operation operation = operation_for(call_.key(options_.first_key + key), read);
+    if (wait_ != nullptr) {
+      wait_->set_wait_position(&operation);
+    }
+    return operation;
+  }
+
+  /// Deals with the failures among a batch's outcomes.
+  Progress examine(std::span<const uint32_t> batch, bool checks, bool is_later_batch,
+                   std::vector<Outcome>* outcomes) {
+    const auto lacks_group = [&](const Outcome& one) {
+      return is_group_read() && one.value.bytes().starts_with('-');
     };
-    has_delivered_ = has_delivered_ || std::ranges::any_of(outcomes, has_entries);
-    return has_delivered_;
-  }
-  static void leave_out_failed(std::vector<Outcome>* outcomes) {
-    for (Outcome& outcome : *outcomes) {
-      if (outcome.code != OutcomeCode::kOk || outcome.integer < 0) {
-        outcome = Outcome{};
+    // No other consumer will receive the entries that XREADGROUP has assigned to this one, so the
+    // reply must include them even if reading another stream fails.
+    has_delivered_ |=
+        is_group_read() && !checks && std::ranges::any_of(*outcomes, [](const Outcome& one) {
+          return one.value.bytes().starts_with('*') && one.value.bytes() != kNoEntries;
+        });
+    for (Outcome& one : *outcomes) {
+      if (has_delivered_ && (one.code != OutcomeCode::kOk || lacks_group(one))) {
+        one = Outcome{};
       }
+      const bool has_lost_group = is_group_read() && one.code == OutcomeCode::kWrongType;
+      if (wait_ != nullptr && one.code != OutcomeCode::kOk && !has_lost_group &&
+          wait_->should_keep_waiting(one)) {
+        return Progress::kFoundNothing;
+      }
+    }
+    for (size_t i = 0; i < batch.size(); ++i) {
+      if (failed_midway(call_, (*outcomes)[i], is_group_read() && is_later_batch)) {
+        return Progress::kReplied;
+      }
+      if (lacks_group((*outcomes)[i])) {
+        call_.error(
+            no_group_error(call_.arg(options_.first_key + batch[i]), call_.arg(options_.group))
+                .append(kInGroupRead));
+        return Progress::kReplied;
+      }
+    }
+    return Progress::kGoesOn;
+  }
+
+  void take_metadata(uint32_t key, const Outcome& outcome) {
+    if (wait_ != nullptr) {
+      wait_->saw(key, outcome.state.highest_stamp());
+    }
+    if (!is_group_read() && !ids_[key]) {
+      ids_[key] = parse_stream_id(bulk_reply(outcome).value_or("0"));
     }
   }
 
-  bool should_keep_waiting(const std::vector<Outcome>& outcomes) {
-    return wait_ && std::any_of(outcomes.begin(), outcomes.end(), [this](const Outcome& outcome) {
-             const bool has_lost_group = is_group_read() && outcome.code == OutcomeCode::kWrongType;
-             return outcome.code != OutcomeCode::kOk && !has_lost_group &&
-                    wait_->should_keep_waiting(outcome);
-           });
-  }
-
-  void take_metadata(const std::vector<Outcome>& outcomes, size_t first) {
-    for (size_t i = 0; i < outcomes.size(); ++i) {
-      const uint32_t key = keys_[first + i];
-      if (wait_ && !only_checks_) {
-        wait_->saw(key, outcomes[i].state.highest_stamp());
-      }
-      if (!is_group_read() && !ids_[key]) {
-        ids_[key] = types::id_from(outcomes[i].value.bytes()).value_or(types::StreamId{});
-      }
+  /// A stream without entries is left out, except when XREADGROUP reads pending entries.
+  void take_entries(uint32_t key, const Outcome& outcome) {
+    if (wait_ != nullptr && !is_group_read()) {
+      wait_->saw(key, outcome.state.highest_stamp());
+    }
+    memory_.add_value(outcome.value.size());
+    memory_.add(static_cast<uint64_t>(outcome.integer));
+    if (outcome.value.bytes() != kNoEntries || (is_group_read() && ids_[key])) {
+      results_[key] = outcome.value;
     }
   }
 
-  void take_answers(std::vector<Outcome>& outcomes, size_t first) {
-    for (size_t i = 0; i < outcomes.size(); ++i) {
-      const uint32_t key = keys_[first + i];
-      if (wait_ && !is_group_read()) {
-        wait_->saw(key, outcomes[i].state.highest_stamp());
-      }
-      memory_.add_value(outcomes[i].value.size());
-      if (is_group_read() && outcomes[i].applied) {
-        const size_t entries =
-            options_.no_ack ? 0 : types::ItemReader(outcomes[i].value.bytes()).count() / 2;
-        // A stream without entries still stores the consumer.
-        memory_.add(types::delivery_bytes(std::max<size_t>(entries, 1), arg(options_.group),
-                                          arg(options_.group + 1)));
-      }
-      results_[key] = std::move(outcomes[i]);
-    }
-  }
-
-  /// If any key failed, writes the first error and returns true.
-  bool is_refused(Call& call, std::span<const Outcome> outcomes, size_t first) {
-    for (size_t i = 0; i < outcomes.size(); ++i) {
-      if (any_failed(call, outcomes.subspan(i, 1), is_group_read() && first > 0)) {
-        return true;
-      }
-      if (is_group_read() && outcomes[i].integer < 0) {
-        call.error(no_group_error(arg(options_.first_key + keys_[first + i]), arg(options_.group)) +
-                   " in XREADGROUP with GROUP option");
-        return true;
-      }
-    }
-    return false;
-  }
-
-  /// Returns whether a stream is included in the reply. Streams without entries are omitted, except
-  /// when XREADGROUP reads a consumer's pending entries.
-  bool is_in_reply(const Outcome& answer) const {
-    return answer.has_value && (is_group_read() || answer.value.size() > 0);
-  }
-
-  void write_reply(Call& call) {
-    std::vector<std::pair<std::string, Outcome>> streams;
+  Progress write_reply() {
+    std::vector<std::pair<std::string, Value>> streams;
     size_t bytes = 0;
     for (size_t i = 0; i < results_.size(); ++i) {
-      if (is_in_reply(results_[i])) {
-        bytes += results_[i].value.size();
-        streams.emplace_back(arg(options_.first_key + i), std::move(results_[i]));
+      if (results_[i].size() != 0) {
+        bytes += results_[i].size();
+        streams.emplace_back(call_.arg(options_.first_key + i), std::move(results_[i]));
       }
     }
     if (streams.empty()) {
-      return wait_ ? wait_->found_nothing(call) : call.reply().null_array();
+      return Progress::kFoundNothing;
     }
-    format_reply(call, bytes, [all = std::move(streams)](resp::ReplyWriter& reply) {
+    format_reply(call_, bytes, [all = std::move(streams)](resp::ReplyWriter& reply) {
       const bool is_map = reply.version() == resp::RespVersion::kResp3;
       is_map ? reply.map(all.size()) : reply.array(all.size());
       for (const auto& [key, entries] : all) {
@@ -282,22 +244,23 @@ class ReadStreams final : public Stages {
           reply.array(2);
         }
         reply.bulk(key);
-        write_stream_entries(entries, reply);
+        reply.raw(entries.bytes());
       }
     });
+    return Progress::kReplied;
   }
 
+  static constexpr std::string_view kNoEntries = "*0\r\n";
+
+  Call& call_;
   ReadOptions options_;
+  KeyWait* wait_ = nullptr;
   // The start id for each key, or nullopt for "$" and ">".
   std::vector<std::optional<types::StreamId>> ids_;
   std::vector<uint32_t> keys_;     // The keys of the current attempt.
-  std::vector<Outcome> results_;   // The outcome for each key.
+  std::vector<Value> results_;     // Each key's entries as a RESP array, or nothing.
   session::RequestMemory memory_;  // Includes the values in `results_`.
   bool has_delivered_ = false;
-  std::optional<KeyWait> wait_;
-  // Whether this attempt only checks that the streams and groups still exist. A blocked XREADGROUP
-  // checks periodically, because deleting a stream or group does not wake it.
-  bool only_checks_ = false;
 };
 
 /// Parses the BLOCK timeout. On failure, writes an error reply and returns nullopt.
@@ -334,7 +297,7 @@ std::optional<ReadOptions> read_options(Call& call, bool is_group_read) {
       if (!count) {
         return std::nullopt;
       }
-      options.count = std::max<int64_t>(*count, 0);
+      options.count = *count > 0 ? *count : INT64_MAX;
     } else if (left > 0 && is_word(word, "streams")) {
       if (left % 2 != 0) {
         return reject_arguments(call, "ERR Unbalanced '" + std::string(call.spec().name) +
@@ -394,16 +357,17 @@ bool validate_ids(Call& call, const ReadOptions& options) {
 }
 
 /// Handles XREAD and XREADGROUP.
-void run_xread(Call& call) {
+Async<> xread(Call& call) {
   const auto options = read_options(call, call.spec().id == CommandId::kXreadgroup);
   if (options && validate_ids(call, *options)) {
-    call.start(std::make_unique<ReadStreams>(*options));
+    ReadStreams streams(call, *options);
+    co_await streams.run();
   }
 }
 
 constexpr CommandSpec kStreamReadsCommands[] = {
     {.name = "xread",
-     .run = run_xread,
+     .run = run_async<xread>,
      .waits_for_all = true,
      .arity = -4,
      .flags = {CommandFlag::kReadonly, CommandFlag::kBlocking},
@@ -418,7 +382,7 @@ constexpr CommandSpec kStreamReadsCommands[] = {
      .syntax = "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]"},
     {.name = "xreadgroup",
      .id = CommandId::kXreadgroup,
-     .run = run_xread,
+     .run = run_async<xread>,
      .waits_for_all = true,
      .arity = -7,
      .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
@@ -435,6 +399,33 @@ constexpr CommandSpec kStreamReadsCommands[] = {
 };
 
 }  // namespace
+
+/// Replies with the stream's last id, or with an error if the stream lacks the group.
+void check_group_step(KeyCall& call) {
+  const auto view = types::StreamView::of_group(call.key(), call.arg(1));
+  !call.arg(0).empty() && view.stream().find_group(call.arg(1)) == nullptr
+      ? call.error("NOGROUP")
+      : call.reply().bulk(types::text_of(view.stream().metadata.last_id));
+}
+
+void read_group_step(KeyCall& call) {
+  size_t count = 0;
+  bool no_ack = false;
+  types::ConsumerGroup::Attempt attempt{};
+  types::PackedDecoder(call.arg(0)).read(&count, &no_ack, &attempt);
+  types::ConsumerGroup group(call.key(), call.arg(1), call.arg(2));
+  const auto after = parse_stream_id(call.arg(3));
+  after ? group.read_pending(*after, count, EntryReply(call))
+        : group.read_new(count, !no_ack, attempt, EntryReply(call));
+  call.notify("xgroup-createconsumer", group.has_new_consumer());
+  // A stream without entries still stores the consumer.
+  call.add_memory(
+      std::max(group.delivered_bytes(), types::delivery_bytes(1, call.arg(1), call.arg(2))));
+  if (group.error() != types::StreamError::kNone) {
+    call.discard_reply();
+    call.error("NOGROUP");
+  }
+}
 
 std::span<const CommandSpec> stream_reads_commands() {
   return kStreamReadsCommands;

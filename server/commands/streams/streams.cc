@@ -6,7 +6,6 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/types/stream/stream_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -19,17 +18,9 @@ namespace kindred::commands {
 
 namespace {
 
-using What = types::ElementRequest::What;
-
-/// XADD's id argument, which is an explicit id, "*", or a partial id such as "5-*".
-struct IdToAdd {
-  types::StreamId id;
-  uint64_t flags = 0;
-};
-
-std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
+std::optional<types::IdToAdd> parse_id_to_add(std::string_view text) {
   if (text == "*") {
-    return IdToAdd{{}, types::stream_flag::kAnyId};
+    return types::IdToAdd{{}, /*is_any=*/true};
   }
   const size_t hyphen = text.find('-');
   const bool has_any_sequence = hyphen != std::string_view::npos && text.substr(hyphen) == "-*";
@@ -37,30 +28,30 @@ std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
   if (!id) {
     return std::nullopt;
   }
-  return IdToAdd{*id, has_any_sequence ? types::stream_flag::kAnySequence : 0};
+  return types::IdToAdd{*id, /*is_any=*/false, has_any_sequence};
 }
 
-/// Parses KEEPREF, DELREF or ACKED into stream_flag bits. Returns nullopt for any other word.
-std::optional<uint64_t> reference_policy(std::string_view word) {
+/// Parses KEEPREF, DELREF or ACKED. Returns nullopt for any other word.
+std::optional<types::References> reference_policy(std::string_view word) {
   if (is_word(word, "delref")) {
-    return types::stream_flag::kDropsReferences;
+    return types::References::kDrop;
   }
   if (is_word(word, "acked")) {
-    return types::stream_flag::kOnlyAcknowledged;
+    return types::References::kOnlyAcknowledged;
   }
-  return is_word(word, "keepref") ? std::optional<uint64_t>(0) : std::nullopt;
+  return is_word(word, "keepref") ? std::optional(types::References::kKeep) : std::nullopt;
 }
 
 /// The options of XADD and XTRIM.
 struct TrimOptions {
   types::StreamTrim trim;
   bool only_if_present = false;
-  std::optional<uint64_t> policy;  // See reference_policy().
-  size_t end = 0;                  // The index of the first argument after the options.
+  std::optional<types::References> policy;  // See reference_policy().
+  size_t end = 0;                           // The index of the first argument after the options.
 };
 
 /// Parses the threshold that follows MAXLEN or MINID.
-bool read_trim(Call& call, size_t* index, types::StreamTrim::By by, types::StreamTrim* trim) {
+bool read_trim(KeyCall& call, size_t* index, types::StreamTrim::By by, types::StreamTrim* trim) {
   if (trim->by != types::StreamTrim::By::kNothing) {
     call.error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
     return false;
@@ -101,7 +92,7 @@ std::string_view trim_options_error(const types::StreamTrim& trim, bool has_limi
 
 /// Parses the options. For XADD, they end at the first argument that is not an option. On failure,
 /// writes an error reply and returns nullopt.
-std::optional<TrimOptions> trim_options(Call& call, bool adds) {
+std::optional<TrimOptions> trim_options(KeyCall& call, bool adds) {
   constexpr uint64_t kDefaultLimit = 10'000;  // Redis's default, 100 * stream-node-max-entries.
   TrimOptions options;
   bool has_limit = false;
@@ -142,6 +133,7 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
     }
   }
   options.end = i;
+  options.trim.references = options.policy.value_or(types::References::kKeep);
   if (const std::string_view error = trim_options_error(options.trim, has_limit, adds);
       !error.empty()) {
     // Redis reports an invalid XADD id before an invalid combination of options.
@@ -154,86 +146,73 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
   return options;
 }
 
-void render_added(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.has_value) {
-    write_stream_id(outcome.value.bytes(), call.reply());
-    return;
-  }
-  switch (static_cast<types::StreamError>(outcome.integer)) {
-    case types::StreamError::kIdTooLow:
-    case types::StreamError::kNoSequenceLeft:
-      return call.error(
-          "ERR The ID specified in XADD is equal or smaller than the target stream top item");
-    case types::StreamError::kNoIdLeft:
-      return call.error(
-          "ERR The stream has exhausted the last possible ID, unable to add more items");
-    default:
-      call.reply().null();  // The key is missing and NOMKSTREAM was given.
-      return;
-  }
-}
-
-void run_xadd(Call& call) {
+void xadd(KeyCall& call) {
   const auto options = trim_options(call, true);
   if (!options) {
     return;
   }
   const size_t first = options->end + 1;
   const auto id = options->end < call.arg_count() ? parse_id_to_add(call.arg(options->end))
-                                                  : std::optional(IdToAdd{});
+                                                  : std::optional(types::IdToAdd{});
   if (!id) {
     return call.error(kInvalidStreamId);
   }
   if (first + 2 > call.arg_count() || (call.arg_count() - first) % 2 != 0) {
     return call.error(arity_error(call.spec()));
   }
-  if (id->flags == 0 && id->id.is_zero()) {
+  if (!id->is_any && !id->has_any_sequence && id->id.is_zero()) {
     return call.error("ERR The ID specified in XADD must be greater than 0-0");
   }
   types::ItemWriter fields;
   for (size_t i = first; i < call.arg_count(); ++i) {
     fields.add(call.arg(i));
   }
-  const std::string trim = types::encode(options->trim);
-  types::ElementRequest request{.what = What::kAddEntry, .type = kTypeStream};
-  request.cursor = id->flags | options->policy.value_or(0) |
-                   (options->only_if_present ? types::stream_flag::kOnlyIfPresent : 0);
-  request.arguments = {types::bytes_of(id->id), trim, fields.bytes()};
-  submit_request(call, request, render_added);
+  const types::AddedEntry added =
+      types::add_entry(call.key(), *id, fields.bytes(), options->trim, options->only_if_present);
+  switch (added.error) {
+    case types::StreamError::kNone:
+      call.notify("xadd");
+      call.notify("xtrim", added.has_trimmed);
+      return call.reply().bulk(types::text_of(added.id));
+    case types::StreamError::kIdTooLow:
+      return call.error(
+          "ERR The ID specified in XADD is equal or smaller than the target stream top item");
+    case types::StreamError::kNoIdLeft:
+      return call.error(
+          "ERR The stream has exhausted the last possible ID, unable to add more items");
+    default:
+      return call.reply().null();  // The key is missing and NOMKSTREAM was given.
+  }
 }
 
-void run_xtrim(Call& call) {
-  const auto options = trim_options(call, false);
-  if (!options) {
-    return;
+void xtrim(KeyCall& call) {
+  if (const auto options = trim_options(call, false)) {
+    const size_t removed = types::trim_entries(call.key(), options->trim);
+    call.notify("xtrim", removed > 0);
+    call.reply().integer(static_cast<int64_t>(removed));
   }
-  const std::string trim = types::encode(options->trim);
-  types::ElementRequest request{.what = What::kTrimEntries, .type = kTypeStream};
-  request.cursor = options->policy.value_or(0);
-  request.arguments = {trim};
-  submit_request(call, request, render_integer);
 }
 
-void run_xdel(Call& call) {
-  types::ElementRequest request{.what = What::kRemoveEntries, .type = kTypeStream};
-  std::vector<types::StreamId> ids;
-  if (!add_stream_ids(call, 2, &ids, &request)) {
-    refuse_stream_ids(call, {});
+void xdel(KeyCall& call) {
+  size_t deleted = 0;
+  if (const auto ids = parse_stream_ids(call, call.args().subspan(2), std::nullopt)) {
+    std::vector<types::EntryDeletion> results;
+    deleted =
+        types::delete_entries(call.key(), *ids, types::References::kKeep, std::nullopt, &results);
+  } else if (reject_ids_if_present(call, std::nullopt)) {
     return;
   }
-  submit_request(call, request, render_integer);
+  call.notify("xdel", deleted > 0);
+  call.reply().integer(static_cast<int64_t>(deleted));
 }
 
 /// The options of XDELEX and XACKDEL.
 struct DeletionOptions {
-  std::optional<uint64_t> policy;  // See reference_policy().
+  std::optional<types::References> policy;  // See reference_policy().
   std::span<const std::string_view> ids;
 };
 
-std::optional<DeletionOptions> deletion_options(Call& call, size_t first) {
+std::optional<DeletionOptions> deletion_options(KeyCall& call, size_t first) {
   DeletionOptions options;
   for (size_t i = first; i < call.arg_count(); ++i) {
     if (!options.policy && reference_policy(call.arg(i))) {
@@ -256,83 +235,35 @@ std::optional<DeletionOptions> deletion_options(Call& call, size_t first) {
   return options;
 }
 
-void render_deletions(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().array(outcome.value.size());
-    for (const char deletion : outcome.value.bytes()) {
-      call.reply().integer(static_cast<int8_t>(deletion));
-    }
-  }
-}
-
-/// As in Redis, an invalid id is an error only if the stream and the group exist.
-void render_invalid_deletion(Call& call, Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kOk && outcome.integer >= 0) {
-    return call.error(kInvalidStreamId);
-  }
-  outcome.value = Value::taken(std::string(static_cast<size_t>(call.slot().number),
-                                           static_cast<char>(types::EntryDeletion::kNotFound)));
-  render_deletions(call, outcome);
-}
-
 /// Runs XDELEX, or XACKDEL if there is a group.
-void delete_entries(Call& call, std::optional<std::string_view> group) {
+void delete_entries(KeyCall& call, std::optional<std::string_view> group) {
   const auto options = deletion_options(call, group ? 3 : 2);
   if (!options) {
     return;
   }
-  std::vector<types::StreamId> ids;
-  for (const std::string_view text : options->ids) {
-    const auto id = parse_stream_id(text);
-    if (!id) {
-      types::ElementRequest check{.what = What::kExistence, .type = kTypeStream};
-      check.arguments.assign(group ? 1 : 0, group.value_or(""));
-      call.slot().number = std::ssize(options->ids);
-      return submit_request(call, check, render_invalid_deletion);
-    }
-    ids.push_back(*id);
+  std::vector<types::EntryDeletion> results;
+  if (const auto ids = parse_stream_ids(call, options->ids, group)) {
+    const types::References references = options->policy.value_or(types::References::kKeep);
+    call.notify("xdel", types::delete_entries(call.key(), *ids, references, group, &results) > 0);
+  } else if (reject_ids_if_present(call, group)) {
+    return;
   }
-  types::ElementRequest request{.what = What::kDeleteEntries, .type = kTypeStream};
-  request.cursor = options->policy.value_or(0) | (group ? types::stream_flag::kAcknowledges : 0);
-  request.arguments = {call.arg(1), group.value_or("")};
-  std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), types::bytes_of);
-  submit_request(call, request, render_deletions);
+  results.resize(options->ids.size(), types::EntryDeletion::kNotFound);
+  call.reply().array(results.size());
+  for (const types::EntryDeletion result : results) {
+    call.reply().integer(static_cast<int8_t>(result));
+  }
 }
 
-void run_xdelex(Call& call) {
+void xdelex(KeyCall& call) {
   delete_entries(call, std::nullopt);
 }
 
-void run_xackdel(Call& call) {
+void xackdel(KeyCall& call) {
   delete_entries(call, call.arg(2));
 }
 
-void run_xlen(Call& call) {
-  submit_request(call, request_of(call, kTypeStream, What::kCount), render_integer);
-}
-
-void render_last_id_set(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  switch (static_cast<types::StreamError>(outcome.integer)) {
-    case types::StreamError::kNoKey:
-      return call.error(error_text::kNoSuchKey);
-    case types::StreamError::kBelowDeletedEntry:
-      return call.error(
-          "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
-    case types::StreamError::kBelowTopEntry:
-      return call.error(
-          "ERR The ID specified in XSETID is smaller than the target stream top item");
-    case types::StreamError::kEntriesAddedTooSmall:
-      return call.error(
-          "ERR The entries_added specified in XSETID is smaller than the target stream length");
-    default:
-      return call.reply().ok();
-  }
-}
-
-void run_xsetid(Call& call) {
+void xsetid(KeyCall& call) {
   const auto id = stream_id_argument(call, 2);
   if (!id) {
     return;
@@ -364,31 +295,26 @@ void run_xsetid(Call& call) {
       return call.error(error_text::kSyntax);
     }
   }
-  const std::string metadata = types::encode(given);
-  types::ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
-  request.arguments = {metadata};
-  submit_request(call, request, render_last_id_set);
-}
-
-void render_stream_range(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  const bool wants_none = call.slot().number == 0;
-  if (wants_none && outcome.has_value) {
-    // For COUNT 0, Redis returns null if the key exists and an empty array otherwise.
-    call.reply().null_array();
-  } else if (wants_none) {
-    call.reply().array(0);
-  } else {
-    format_outcome(call, outcome, [](const Outcome& found, resp::ReplyWriter& reply) {
-      write_stream_entries(found, reply);
-    });
+  switch (types::set_last_id(call.key(), given)) {
+    case types::StreamError::kNoKey:
+      return call.error(error_text::kNoSuchKey);
+    case types::StreamError::kBelowDeletedEntry:
+      return call.error(
+          "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+    case types::StreamError::kBelowTopEntry:
+      return call.error(
+          "ERR The ID specified in XSETID is smaller than the target stream top item");
+    case types::StreamError::kEntriesAddedTooSmall:
+      return call.error(
+          "ERR The entries_added specified in XSETID is smaller than the target stream length");
+    default:
+      call.notify("xsetid");
+      return call.reply().ok();
   }
 }
 
 /// Handles XRANGE and XREVRANGE.
-void run_range(Call& call) {
+void xrange(KeyCall& call) {
   const bool is_reversed = call.spec().id == CommandId::kXrevrange;
   const auto lowest = range_end_argument(call, is_reversed ? 3 : 2, RangeEnd::kLowest);
   if (!lowest) {
@@ -409,17 +335,16 @@ void run_range(Call& call) {
     }
     wanted = std::max<int64_t>(*count, 0);
   }
-  types::ElementRequest request{.what = What::kEntries, .type = kTypeStream};
-  request.integer = std::max<int64_t>(wanted, 1);
-  request.cursor = is_reversed ? types::stream_flag::kReversed : 0;
-  request.arguments = {types::bytes_of(*lowest), types::bytes_of(*highest)};
-  call.slot().number = wanted;
-  submit_request(call, request, render_stream_range);
+  if (wanted == 0 && call.key().holds(kTypeStream)) {
+    return call.reply().null_array();  // Redis returns an empty array only for a missing key.
+  }
+  types::visit_entries(call.key(), *lowest, *highest, static_cast<size_t>(wanted), is_reversed,
+                       EntryReply(call));
 }
 
 constexpr CommandSpec kStreamsCommands[] = {
     {.name = "xackdel",
-     .run = run_xackdel,
+     .on_key = xackdel,
      .arity = -6,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate, KeyFlag::kDelete}),
@@ -429,7 +354,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .syntax = "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"},
     {.name = "xadd",
      .id = CommandId::kXadd,
-     .run = run_xadd,
+     .on_key = xadd,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -441,7 +366,7 @@ constexpr CommandSpec kStreamsCommands[] = {
                "value [field value ...]",
      .tips = "nondeterministic_output"},
     {.name = "xdel",
-     .run = run_xdel,
+     .on_key = xdel,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -450,7 +375,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .summary = "Removes entries from a stream and returns the number removed.",
      .syntax = "key id [id ...]"},
     {.name = "xdelex",
-     .run = run_xdelex,
+     .on_key = xdelex,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
@@ -459,7 +384,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .summary = "Removes entries from a stream, taking its consumer groups into account.",
      .syntax = "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"},
     {.name = "xlen",
-     .run = run_xlen,
+     .on_key = count_elements<kTypeStream>,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo}),
@@ -468,7 +393,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .summary = "Returns how many entries a stream has.",
      .syntax = "key"},
     {.name = "xrange",
-     .run = run_range,
+     .on_key = xrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -478,7 +403,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .syntax = "key start end [COUNT count]"},
     {.name = "xrevrange",
      .id = CommandId::kXrevrange,
-     .run = run_range,
+     .on_key = xrange,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -487,7 +412,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .summary = "Returns the entries of a stream between two ids, newest first.",
      .syntax = "key end start [COUNT count]"},
     {.name = "xsetid",
-     .run = run_xsetid,
+     .on_key = xsetid,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -496,7 +421,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .summary = "Sets the last id of a stream.",
      .syntax = "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]"},
     {.name = "xtrim",
-     .run = run_xtrim,
+     .on_key = xtrim,
      .arity = -4,
      .flags = {CommandFlag::kWrite},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),

@@ -1,8 +1,5 @@
 #include "server/session/pubsub/key_events.h"
 
-#include "replication/types/data_type.h"
-#include "replication/types/element_request.h"
-#include "replication/types/hash/field_requests.h"
 #include "replication/types/mutation.h"
 
 namespace kindred::session {
@@ -12,29 +9,6 @@ namespace {
 struct Event {
   std::string_view name;
   uint32_t event_class = event_class::kString;
-};
-
-Event of_elements(const Operation& operation) {
-  types::ElementRequest request;
-  if (!types::decode_request(operation.value.bytes(), &request)) {
-    return {};
-  }
-  const types::DataType& type = types::data_type(request.type);
-  return {type.event_name(request), type.traits().events};
-}
-
-bool reports_field_changes(const Operation& operation) {
-  using What = types::ElementRequest::What;
-  const auto write = types::element_write_of(operation);
-  return write && (write->what == What::kExpireFields || write->what == What::kGetAndExpireFields ||
-                   write->what == What::kSetFields);
-}
-
-constexpr std::pair<int64_t, std::string_view> kFieldChangeEvents[] = {
-    {types::field_change::kValueSet, "hset"},
-    {types::field_change::kDeleted, "hdel"},
-    {types::field_change::kTtlSet, "hexpire"},
-    {types::field_change::kTtlRemoved, "hpersist"},
 };
 
 Event of_modification(const Operation& operation, uint64_t now_ms) {
@@ -59,8 +33,8 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
       return {"persist", event_class::kGeneric};
     case Modification::kBitfield:
       return {"setbit"};
-    case Modification::kElements:
-      return of_elements(operation);
+    case Modification::kCommand:
+    case Modification::kRemoveExpiredFields:
     case Modification::kProcedure:
     case Modification::kMigrate:
     case Modification::kSplitString:
@@ -103,11 +77,6 @@ Event event_of(const commands::CommandSpec& spec, const Operation& operation, ui
       case commands::CommandId::kZdiffstore:
       case commands::CommandId::kZrangestore:
       case commands::CommandId::kGeosearchstore:
-      case commands::CommandId::kZpopmin:
-      case commands::CommandId::kZpopmax:
-      case commands::CommandId::kZremrangebyrank:
-      case commands::CommandId::kZremrangebyscore:
-      case commands::CommandId::kZremrangebylex:
         return {spec.name, event_class::kSortedSet};
       case commands::CommandId::kGeoradius:
       case commands::CommandId::kGeoradiusbymember:
@@ -159,21 +128,8 @@ KeyEvents::KeyEvents(const commands::CommandSpec& spec, const Operation& operati
   name_ = event.name;
   class_ = event.event_class;
   sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
-  is_of_elements_ = operation.modification == Modification::kElements;
-  reports_field_changes_ = reports_field_changes(operation);
+  is_of_elements_ = operation.modification == Modification::kCommand;
   is_deferred_event_ = name_ == "rename_to" || name_ == "move_to";
-}
-
-bool KeyEvents::has_changed(const Outcome& outcome) const {
-  if (name_ == "ltrim" && outcome.integer > 0) {
-    return true;  // Redis emits ltrim even if nothing was removed.
-  }
-  // SADD and PFADD perform a write even for elements that already exist, so that the addition wins
-  // over a concurrent removal. Redis emits no event in that case, so require at least one new
-  // element.
-  const bool counts_new_elements = name_ == "sadd" || name_ == "pfadd";
-  return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
-         (!counts_new_elements || outcome.integer > 0);
 }
 
 void KeyEvents::add_to(std::vector<notifications::KeyEvent>* events, const Outcome& outcome) const {
@@ -186,18 +142,16 @@ void KeyEvents::add_to(std::vector<notifications::KeyEvent>* events, const Outco
     return;
   }
   add_if(may_miss_ && !is_hit(outcome, now_ms_), "keymiss", event_class::kKeyMiss);
-  if (!has_changed(outcome)) {
+  if (outcome.events == 0 &&
+      (reads_ || !outcome.applied || (outcome.effects & effect::kUnchanged) != 0)) {
     return;
   }
-  const bool did_more = (outcome.effects & effect::kSecondaryChange) != 0;
   add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);
   add_if(!name_.empty(), name_, class_);
-  for (const auto& [change, name] : kFieldChangeEvents) {
-    add_if(reports_field_changes_ && (outcome.integer & change) != 0, name, event_class::kHash);
+  for (size_t i = 0; i < std::size(kCommandEvents); ++i) {
+    add_if((outcome.events >> i & 1) != 0, kCommandEvents[i].first, kCommandEvents[i].second);
   }
   add_if(sets_expiry_, "expire", event_class::kGeneric);
-  add_if(did_more && name_ == "xadd", "xtrim", event_class::kStream);
-  add_if(did_more && name_.empty(), "xgroup-createconsumer", event_class::kStream);
   add_if(is_of_elements_ && (outcome.effects & effect::kRemoved) != 0, "del",
          event_class::kGeneric);
 }

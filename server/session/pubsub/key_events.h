@@ -3,13 +3,65 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/command_spec.h"
+#include "replication/keyspace/event_class.h"
 #include "replication/notifications/changes.h"
 #include "replication/ports/operation.h"
 
 namespace kindred::session {
+
+/// The events that a KeyHandler can report, with their classes. Each is a bit of Outcome::events,
+/// and a command's events are emitted in this order.
+inline constexpr std::pair<std::string_view, uint32_t> kCommandEvents[] = {
+    {"hset", event_class::kHash},
+    {"hincrby", event_class::kHash},
+    {"hincrbyfloat", event_class::kHash},
+    {"hdel", event_class::kHash},
+    {"hexpire", event_class::kHash},
+    {"hpersist", event_class::kHash},
+    {"sadd", event_class::kSet},
+    {"srem", event_class::kSet},
+    {"spop", event_class::kSet},
+    {"zadd", event_class::kSortedSet},
+    {"zincr", event_class::kSortedSet},
+    {"zrem", event_class::kSortedSet},
+    {"zpopmin", event_class::kSortedSet},
+    {"zpopmax", event_class::kSortedSet},
+    {"zremrangebyrank", event_class::kSortedSet},
+    {"zremrangebyscore", event_class::kSortedSet},
+    {"zremrangebylex", event_class::kSortedSet},
+    {"lpush", event_class::kList},
+    {"rpush", event_class::kList},
+    {"lpop", event_class::kList},
+    {"rpop", event_class::kList},
+    {"lset", event_class::kList},
+    {"linsert", event_class::kList},
+    {"lrem", event_class::kList},
+    {"ltrim", event_class::kList},
+    {"xadd", event_class::kStream},
+    {"xtrim", event_class::kStream},
+    {"xdel", event_class::kStream},
+    {"xsetid", event_class::kStream},
+    {"xgroup-create", event_class::kStream},
+    {"xgroup-setid", event_class::kStream},
+    {"xgroup-destroy", event_class::kStream},
+    {"xgroup-createconsumer", event_class::kStream},
+    {"xgroup-delconsumer", event_class::kStream},
+    {"pfadd", event_class::kString},
+};
+
+/// One of kCommandEvents. An unknown name does not compile.
+struct CommandEvent {
+  consteval CommandEvent(const char* name) {  // NOLINT(google-explicit-constructor)
+    for (size_t i = 0; kCommandEvents[i].first != name; ++i) {
+      bit <<= 1;
+    }
+  }
+  uint64_t bit = 1;
+};
 
 /// Derives the keyspace events of one operation, with the same names and order as Redis 7.0.
 /// Source: the "Keyspace notifications" page of the Redis manual.
@@ -25,8 +77,6 @@ class KeyEvents {
   bool is_deferred_event() const { return is_deferred_event_; }
 
  private:
-  bool has_changed(const Outcome& outcome) const;
-
   uint8_t database_;
   std::string key_;
   uint64_t now_ms_;
@@ -37,7 +87,6 @@ class KeyEvents {
   bool may_miss_ = false;
   bool sets_expiry_ = false;
   bool is_of_elements_ = false;
-  bool reports_field_changes_ = false;  // Whether Outcome::integer has field_change bits.
   bool is_deferred_event_ = false;
 };
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/types/element_request.h"
+#include "replication/types/command.h"
 #include "replication/types/execution/large_strings.h"
-#include "replication/types/stream/stream_requests.h"
+#include "replication/types/items.h"
 #include "replication/types/string/bitfield.h"
 #include "replication/types/string/string_change.h"
 #include "server/session/command_traits.h"
@@ -21,24 +21,7 @@ constexpr size_t kWriteOverheadBytes = 128;
 /// Returns the memory that a write keeps until the commit.
 uint64_t written_bytes(const Operation& write) {
   constexpr uint64_t kElementOverheadBytes = 64;
-  const auto elements = types::element_write_of(write);
-  return write.value.size() + (elements ? kElementOverheadBytes * elements->arguments : 0);
-}
-
-/// Returns the memory of the entries that XREADGROUP, XCLAIM or XAUTOCLAIM has made pending.
-uint64_t pending_bytes(const Operation& write, const Outcome& outcome) {
-  using enum types::ElementRequest::What;
-  const auto head = types::element_write_of(write);
-  types::ElementRequest request;
-  if (!head || (head->what != kReadGroup && head->what != kClaim && head->what != kClaimNext) ||
-      !types::decode_request(write.value.bytes(), &request)) {
-    return 0;
-  }
-  // The reply has two items for each entry, or one with JUSTID.
-  const size_t items = types::ItemReader(outcome.value.bytes()).count();
-  return types::delivery_bytes(head->what == kReadGroup ? items / 2 : items,
-                               types::stream_argument(request, 1),
-                               types::stream_argument(request, 2));
+  return write.value.size() + kElementOverheadBytes * types::argument_count(write);
 }
 
 /// Returns the byte offsets at which SETRANGE, SETBIT or BITFIELD writes.
@@ -270,7 +253,9 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
     last_partition_ = key.partition;
     last_written_.database = key.database;
     last_written_.name = key.key;
-    memory_.add(kWriteOverheadBytes + key.key.size() + pending_bytes(operation, outcome));
+    const bool is_command = operation.modification == Modification::kCommand;
+    memory_.add(kWriteOverheadBytes + key.key.size() +
+                static_cast<uint64_t>(is_command ? outcome.integer : 0));
     memory_.add_value(written_bytes(operation));
   } else if (!request_.is_transaction && !request_.commands.front().script &&
              spec.has(commands::CommandFlag::kReadonly) && is_per_key(spec)) {

@@ -26,11 +26,6 @@ constexpr uint32_t kFirstProbePart = 3;
 constexpr uint32_t kProbesInFlightMax = 256;
 static_assert(kFirstProbePart + kProbesInFlightMax <= kPartsMax);
 
-/// Returns whether the command can take effect where none of its key's data is reachable.
-bool adds_data(const ProcedureCommand& command) {
-  return command.spec->has(commands::CommandFlag::kDenyoom);
-}
-
 /// Makes the request's scripts use this node's command names wherever they run.
 void attach_renames(SessionHub& hub, ProcedureRequest* request) {
   const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
@@ -288,7 +283,8 @@ uint16_t ProcedureCall::leaderless_flags() const {
     return 0;
   }
   const auto is_versioned = [](const ProcedureCommand& one) { return is_on_versions(*one.spec); };
-  return op_flag::kMergeable | (adds_data(commands.front()) ? op_flag::kAddsFirst : 0) |
+  return op_flag::kMergeable |
+         (adds_data(*commands.front().spec, commands.front().args) ? op_flag::kAddsFirst : 0) |
          (std::ranges::all_of(commands, is_versioned) ? op_flag::kVersioned : 0);
 }
 
@@ -369,8 +365,8 @@ void ProcedureCall::begin_key_by_key(Call& call) {
       Operation& read = probes_.emplace_back();
       read.key = gateway.layout().client_key(command.database, command.args[index]);
       const core::QuorumDefaults quorum = gateway.smallest_quorums(read.key);
-      const bool needs_data =
-          !is_on_versions(*command.spec) && !(quorum.is_sloppy() && adds_data(command));
+      const bool needs_data = !is_on_versions(*command.spec) &&
+                              !(quorum.is_sloppy() && adds_data(*command.spec, command.args));
       read.flags = op_flag::kWithoutValues | (needs_data ? 0 : op_flag::kVersioned);
       read.quorum.r = std::max(quorum.read, quorum.write);
     });

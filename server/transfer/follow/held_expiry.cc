@@ -6,7 +6,7 @@
 #include "protocol/rdb/value_type.h"
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 
 namespace kindred::transfer {
 
@@ -91,7 +91,7 @@ void hold_fields_of_payload(std::string* payload, HoldResult* result) {
   for (size_t i = 0; i + 1 < count; ++i) {
     held.add(items.next().value_or(""));
   }
-  std::vector<int64_t> times = types::decode_field_numbers(items.next().value_or(""));
+  std::vector<int64_t> times = types::field_expiries_in(std::array{items.next().value_or("")});
   for (int64_t& time : times) {
     time = held_time(time, result);
   }

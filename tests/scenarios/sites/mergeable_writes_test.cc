@@ -11,14 +11,12 @@ namespace {
 
 class MergeableWrites : public SiteCluster {
  protected:
-  using What = types::ElementRequest::What;
+  using What = calls::What;
   using Fields = std::map<std::string, std::string>;
 
   Operation elements(What what, std::vector<std::string_view> arguments,
                      uint8_t type = kTypeHash) const {
-    return modify(
-        Modification::kElements,
-        types::encode_request({.what = what, .type = type, .arguments = std::move(arguments)}));
+    return typed({.what = what, .type = type, .arguments = std::move(arguments)});
   }
   Operation remove_field(std::string_view name) const { return elements(What::kRemove, {name}); }
   Operation del() const { return modify(Modification::kDelete); }
@@ -115,9 +113,9 @@ TEST_F(MergeableWrites, FieldTtlDoesNotArriveWithoutItsField) {
       return to == 3 && from == 1 && std::holds_alternative<Replicate>(message);
     };
     const auto at_ms = static_cast<int64_t>(world_.now.cluster_ms + 600'000);
-    const std::string expire = types::encode_request(
-        {.what = What::kExpireFields, .integer = at_ms, .arguments = {"token"}});
-    const Dot ttl = run(2, modify(Modification::kElements, expire)).dot;
+    const Operation expire =
+        typed({.what = What::kExpireFields, .integer = at_ms, .arguments = {"token"}});
+    const Dot ttl = run(2, expire).dot;
     ASSERT_TRUE(run_until([&] { return stored(3).context.covers(ttl); }));
     run(3, remove_field("token"));
     converge();

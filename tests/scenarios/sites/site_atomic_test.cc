@@ -3,7 +3,6 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/list/list_positions.h"
 #include "tests/scenarios/sites/site_cluster.h"
 
 namespace kindred::site_test {
@@ -14,21 +13,18 @@ class SiteAtomic : public SiteCluster {
   static constexpr uint64_t kOneTripMs = 75;
   static constexpr uint64_t kTwoTripsMs = 135;
 
-  Operation on_list(types::ElementRequest request, size_t key = 0) const {
+  Operation on_list(calls::TypedCall request, size_t key = 0) const {
     request.type = kTypeList;
-    return modify(Modification::kElements, types::encode_request(request), key);
+    return typed(request, key);
   }
   Operation push(std::string_view job, size_t key = 0) const {
-    return on_list({.what = types::ElementRequest::What::kPush, .arguments = {job}}, key);
+    return on_list({.what = calls::What::kPush, .arguments = {job}}, key);
   }
   Operation pop_last(size_t key = 0) const {
-    return on_list({.what = types::ElementRequest::What::kPop,
-                    .integer = 1,
-                    .cursor = static_cast<uint64_t>(types::ListEnd::kLast)},
-                   key);
+    return on_list({.what = calls::What::kPopLast, .integer = 1}, key);
   }
   void fill_paged_list(size_t key = 0) {
-    run(1, on_list({.what = types::ElementRequest::What::kPush,
+    run(1, on_list({.what = calls::What::kPush,
                     .arguments = std::vector<std::string_view>(600, "old element")},
                    key));
     pass_ms(1000);

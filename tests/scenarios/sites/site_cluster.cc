@@ -243,7 +243,7 @@ void SiteCluster::mark_down(NodeId node) {
 void SiteCluster::restart(NodeId node) {
   killed_.erase(node);
   world_.restart(node);
-  shard(node).set_config(config_);
+  world_.peer(node).configure(config_);
   report_distances(node);
   for_each_link([&](NodeId from, NodeId to) {
     if (from == node || to == node) {

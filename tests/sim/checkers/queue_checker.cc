@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
 #include "replication/types/stream/stream.h"
-#include "replication/types/zset/sorted_set.h"
 
 namespace kindred::sim {
 
@@ -27,7 +27,7 @@ std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_
     return jobs;
   }
   for (const types::Element& element : type == kTypeSortedSet
-                                           ? types::sorted_members(state, now_ms)
+                                           ? types::data_type(type).ordered_elements(state, now_ms)
                                            : types::Elements(state, type, now_ms).all()) {
     jobs.emplace_back(element.name);
   }

@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
 #include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
-#include "replication/types/zset/sorted_set.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -219,7 +219,8 @@ void WorkloadChecker::check_counted(size_t workload, const State& state, uint64_
 /// Checks that reads through the replicas' indexes returned the stored elements.
 void WorkloadChecker::check_ranked(size_t workload, const State& state, uint64_t now_ms) {
   std::vector<std::string> stored = jobs_in(state, kTypeList, now_ms);
-  for (const types::Element& member : types::sorted_members(state, now_ms)) {
+  for (const types::Element& member :
+       types::data_type(kTypeSortedSet).ordered_elements(state, now_ms)) {
     stored.emplace_back(member.name);
     stored.emplace_back(member.value);
   }

@@ -101,8 +101,7 @@ class BankClient final : public WorkloadClient {
     }
     const std::string entry = sign + std::to_string(checker().next_id());
     if (use.key >= kBankStrings) {
-      return on_elements(workload_, use.key,
-                         {.what = types::ElementRequest::What::kPush, .arguments = {entry}});
+      return on_elements(workload_, use.key, {.what = calls::What::kPush, .arguments = {entry}});
     }
     Request request = use.kind == kSet
                           ? on(workload_, use.key, OpKind::kSet, Modification::kNone)

@@ -18,18 +18,17 @@ class BoardClient final : public WorkloadClient {
   void act(size_t workload) override {
     const std::string member = std::to_string(prng_.below(16));
     const std::string score = types::score_bytes(static_cast<double>(prng_.below(8)));
-    types::ElementRequest request{.what = types::ElementRequest::What::kAddScored,
-                                  .arguments = {score, member}};
+    calls::TypedCall request{.what = calls::What::kSetScore, .arguments = {score, member}};
     switch (prng_.below(6)) {
       case 0:
         return ask(workload, range_of(workload, 0), [this](const Call& call, const Reply& reply) {
           check(call, items_of(reply.outcome));
         });
       case 1:
-        request = {.what = types::ElementRequest::What::kRemove, .arguments = {member}};
+        request = {.what = calls::What::kRemove, .arguments = {member}};
         break;
       case 2:
-        request.cursor = types::score_flag::kIncrement;
+        request.what = calls::What::kIncrementScore;
         break;
       default:
         break;

@@ -56,7 +56,7 @@ class CacheClient final : public WorkloadClient {
 
   Request writing(uint32_t key, const std::string& value) const {
     if (cache_role(key) == CacheRole::kHash) {
-      types::ElementRequest change{.what = types::ElementRequest::What::kPut};
+      calls::TypedCall change{.what = calls::What::kPut};
       for (const char* field : kFields) {
         change.arguments.push_back(field);
         change.arguments.push_back(value);

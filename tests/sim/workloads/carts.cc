@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -18,9 +18,7 @@ class CartClient final : public WorkloadClient {
  private:
   void act(size_t workload) override {
     if (prng_.one_in(4)) {
-      return used_.empty() || prng_.one_in(16)
-                 ? add(workload, types::ElementRequest::What::kReplace)
-                 : look_up();
+      return used_.empty() || prng_.one_in(16) ? add(workload, calls::What::kReplace) : look_up();
     }
     switch (prng_.below(30)) {
       case 0:
@@ -34,13 +32,13 @@ class CartClient final : public WorkloadClient {
     }
   }
 
-  Request on_fields(size_t workload, types::ElementRequest::What what,
+  Request on_fields(size_t workload, calls::What what,
                     std::vector<std::string_view> arguments) const {
     return on_elements(workload, 0, {.what = what, .arguments = std::move(arguments)});
   }
 
   /// Adds a few new, unique fields. kReplace also removes all other fields.
-  void add(size_t workload, types::ElementRequest::What what = types::ElementRequest::What::kPut) {
+  void add(size_t workload, calls::What what = calls::What::kPut) {
     std::vector<std::string> fields(prng_.between(1, 3));
     std::vector<std::string_view> arguments;
     for (std::string& field : fields) {
@@ -48,7 +46,7 @@ class CartClient final : public WorkloadClient {
       arguments.insert(arguments.end(), type_of(workload) == kTypeHash ? 2 : 1, field);
     }
     Request request = on_fields(workload, what, arguments);
-    request.is_mergeable = what == types::ElementRequest::What::kPut;
+    request.is_mergeable = what == calls::What::kPut;
     request_on(workload, std::move(request),
                [this, workload, fields, what](const Call& call, const Reply& reply) {
                  const Stamp stamp = call.is_known() ? reply.outcome.dot.stamp : 0;
@@ -57,7 +55,7 @@ class CartClient final : public WorkloadClient {
                    fields_.emplace_back(workload, field);
                    used_.emplace_back(workload, field);
                  }
-                 if (what == types::ElementRequest::What::kReplace) {
+                 if (what == calls::What::kReplace) {
                    checker_.cart(workload).removed(
                        {call, std::nullopt, true, false, stamp_unix_ms(stamp)});
                  }
@@ -71,11 +69,14 @@ class CartClient final : public WorkloadClient {
       return add(workload);
     }
     fields_.erase(fields_.begin() + static_cast<std::ptrdiff_t>(place));
-    request_on(workload, on_fields(workload, types::ElementRequest::What::kRemove, {field}),
+    Request request = on_fields(workload, calls::What::kRemove, {field});
+    request.operation.flags |= op_flag::kWantEffects;
+    request_on(workload, std::move(request),
                [this, workload, field = field](const Call& call, const Reply& reply) {
                  const bool took = !call.is_known() || reply.outcome.integer > 0;
-                 checker_.cart(workload).removed(
-                     {call, field, took, call.is_known() && took && reply.outcome.has_value});
+                 const bool left_none =
+                     call.is_known() && took && (reply.outcome.effects & effect::kRemoved) != 0;
+                 checker_.cart(workload).removed({call, field, took, left_none});
                });
   }
 
@@ -84,7 +85,7 @@ class CartClient final : public WorkloadClient {
     const auto [workload, field] =
         used_[used_.size() - 1 - prng_.below(std::min<size_t>(used_.size(), 8))];
     request_on(
-        workload, on_fields(workload, types::ElementRequest::What::kFind, {field}),
+        workload, on_fields(workload, calls::What::kFind, {field}),
         [this, workload = workload, field = field](const Call& call, const Reply& reply) {
           if (call.is_known() && reply.outcome.strict &&
               cluster_.plan().is_strict(key_of(workload, 0))) {

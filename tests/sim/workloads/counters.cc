@@ -1,7 +1,6 @@
 // The counter workloads. Some counters are also set, deleted and given a TTL.
 #include <utility>
 
-#include "replication/types/element_request.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -33,12 +32,9 @@ class CounterClient final : public WorkloadClient {
     Request request = on(workload, 0, OpKind::kModify, Modification::kIncrement);
     request.operation.integer = 1;
     if (is_in_hash_) {
-      types::ElementRequest increment;
-      increment.what = types::ElementRequest::What::kIncrement;
-      increment.integer = 1;
-      increment.arguments = {kCountedField};
-      request.operation.modification = Modification::kElements;
-      request.operation.value = Value::copied(types::encode_request(increment));
+      request.operation = calls::operation_for(
+          request.operation.key,
+          {.what = calls::What::kIncrement, .integer = 1, .arguments = {kCountedField}});
     }
     Effect effect;
     effect.kind = Effect::Kind::kAdd;

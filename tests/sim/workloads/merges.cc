@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "replication/types/element_request.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -32,7 +31,7 @@ class MergeClient final : public WorkloadClient {
   }
 
   Request request_for(size_t workload, uint32_t key, Kind kind, const std::string& token) {
-    using What = types::ElementRequest::What;
+    using What = calls::What;
     Request request = on(workload, key, OpKind::kModify, Modification::kNone);
     Operation& operation = request.operation;
     request.is_mergeable = kind != Kind::kAppend;
@@ -47,11 +46,10 @@ class MergeClient final : public WorkloadClient {
         break;
       case Kind::kAddMember:
       case Kind::kPush:
-        operation.modification = Modification::kElements;
-        operation.value = Value::copied(
-            types::encode_request({.what = kind == Kind::kPush ? What::kPush : What::kPut,
-                                   .type = kind == Kind::kPush ? kTypeList : kTypeSet,
-                                   .arguments = {token}}));
+        operation = calls::operation_for(operation.key,
+                                         {.what = kind == Kind::kPush ? What::kPush : What::kPut,
+                                          .type = kind == Kind::kPush ? kTypeList : kTypeSet,
+                                          .arguments = {token}});
         break;
       case Kind::kDelete:
         operation.modification = Modification::kDelete;

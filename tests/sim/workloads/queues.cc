@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "replication/types/data_type.h"
-#include "replication/types/stream/stream_requests.h"
+#include "replication/types/stream/stream.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/sim/workloads/workload_client.h"
 
@@ -20,7 +20,7 @@ class QueueClient final : public WorkloadClient {
   using WorkloadClient::WorkloadClient;
 
  private:
-  using What = ElementRequest::What;
+  using What = calls::What;
   using Jobs = std::vector<std::string>;
 
   void act(size_t workload) override {
@@ -49,13 +49,9 @@ class QueueClient final : public WorkloadClient {
     switch (type_of(workload)) {
       case kTypeSortedSet:
         return on_elements(workload, 0,
-                           {.what = What::kAddScored, .arguments = {score, jobs.front()}});
+                           {.what = What::kSetScore, .arguments = {score, jobs.front()}});
       case kTypeStream:
-        return on_elements(
-            workload, 0,
-            {.what = What::kAddEntry,
-             .cursor = stream_flag::kAnyId,
-             .arguments = {bytes_of(StreamId{}), encode(StreamTrim{}), fields.bytes()}});
+        return on_elements(workload, 0, {.what = What::kAddEntry, .arguments = {fields.bytes()}});
       default:
         return on_elements(workload, 0,
                            {.what = type_of(workload) == kTypeList ? What::kPush : What::kPut,
@@ -75,24 +71,13 @@ class QueueClient final : public WorkloadClient {
 
   /// Builds the request that dequeues jobs: LPOP, SPOP, ZPOPMIN or XREADGROUP.
   Request taking(size_t workload, uint32_t key, int64_t count) {
-    SortedRange lowest;
-    lowest.last = count - 1;
-    switch (type_of(workload)) {
-      case kTypeSet:
-        return on_elements(workload, key,
-                           {.what = What::kTake, .integer = count, .cursor = prng_.next()});
-      case kTypeSortedSet:
-        return on_elements(workload, key,
-                           {.what = What::kTakeRange, .arguments = {encode_range(lowest)}});
-      case kTypeStream:
-        return on_elements(workload, key,
-                           {.what = What::kReadGroup,
-                            .integer = count,
-                            .cursor = stream_flag::kNotPending,
-                            .arguments = {"", kGroup, "consumer"}});
-      default:
-        return on_elements(workload, key, {.what = What::kPop, .integer = count});
+    if (type_of(workload) == kTypeStream) {
+      return on_elements(
+          workload, key,
+          {.what = What::kReadGroup, .integer = count, .arguments = {kGroup, "consumer"}});
     }
+    const auto seed = static_cast<uint32_t>(type_of(workload) == kTypeSet ? prng_.next() : 0);
+    return on_elements(workload, key, {.what = What::kPop, .integer = count, .seed = seed});
   }
 
   Jobs jobs_returned(size_t workload, const Outcome& outcome) {
@@ -114,8 +99,7 @@ class QueueClient final : public WorkloadClient {
     const uint64_t most = prng_.between(1, 2);
     ask(workload, taking(workload, key, static_cast<int64_t>(most)),
         [this, workload, most](const Call& call, const Reply& reply) {
-          const bool has_jobs = call.is_known() && reply.outcome.integer >= 0;
-          const Jobs jobs = has_jobs ? jobs_returned(workload, reply.outcome) : Jobs();
+          const Jobs jobs = call.is_known() ? jobs_returned(workload, reply.outcome) : Jobs();
           cluster_.probes().add("taken_of_type_" + std::to_string(type_of(workload)), jobs.size());
           checker_.queue(workload).took(call, jobs, most);
         });
@@ -124,14 +108,11 @@ class QueueClient final : public WorkloadClient {
   /// Sends XGROUP CREATE until this client has read an entry. After that, trims the entries that
   /// the group has read.
   void maintain_stream(size_t workload) {
-    const StreamTrim trim{.by = StreamTrim::By::kId, .id = read_up_to_[workload]};
+    const StreamId id = read_up_to_[workload];
     ask(workload,
-        trim.id.is_zero()
-            ? on_elements(workload, 0,
-                          {.what = What::kCreateGroup,
-                           .cursor = stream_flag::kMakesStream,
-                           .arguments = {"", kGroup, bytes_of(trim.id)}})
-            : on_elements(workload, 0, {.what = What::kTrimEntries, .arguments = {encode(trim)}}),
+        id.is_zero()
+            ? on_elements(workload, 0, {.what = What::kCreateGroup, .arguments = {kGroup}})
+            : on_elements(workload, 0, {.what = What::kTrimEntries, .arguments = {bytes_of(id)}}),
         nothing);
   }
 

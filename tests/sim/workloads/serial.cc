@@ -80,7 +80,7 @@ class SerialClient final : public WorkloadClient {
   }
 
   Request request_for(const Command& command) const {
-    using What = types::ElementRequest::What;
+    using What = calls::What;
     const std::string token = command.token == 0 ? "" : std::to_string(command.token);
     Request request = on(workload_, command.key, OpKind::kModify, Modification::kNone);
     Operation& operation = request.operation;

@@ -26,7 +26,7 @@ class SessionClient final : public WorkloadClient {
   }
 
  private:
-  using What = types::ElementRequest::What;
+  using What = calls::What;
 
   enum class Form : uint8_t {
     kPlain,       // A read or a mergeable write.
@@ -116,7 +116,7 @@ class SessionClient final : public WorkloadClient {
 
   Request writing(const std::string& value) const {
     if (value_->key() == kSessionHash) {
-      types::ElementRequest change{.what = What::kRemove, .arguments = {value_->field()}};
+      calls::TypedCall change{.what = What::kRemove, .arguments = {value_->field()}};
       if (!value.empty()) {
         change = {.what = What::kPut, .arguments = {value_->field(), value}};
       }

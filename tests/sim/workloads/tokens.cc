@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -15,7 +15,7 @@ class TokenClient final : public WorkloadClient {
   using WorkloadClient::WorkloadClient;
 
  private:
-  using What = types::ElementRequest::What;
+  using What = calls::What;
   using Fate = TokenChecker::Fate;
   enum class Step : uint8_t { kCreate, kExpire, kChange };
 
@@ -47,7 +47,7 @@ class TokenClient final : public WorkloadClient {
     write({.what = What::kPut, .arguments = pair}, [this](const Reply&) { next_ = Step::kExpire; });
   }
 
-  void set_ttl(types::ElementRequest request) {
+  void set_ttl(calls::TypedCall request) {
     const uint64_t at_ms = replied_ms_ + prng_.between(20, 2'000);
     request.integer = static_cast<int64_t>(at_ms);
     write(std::move(request), [this, at_ms](const Reply& reply) {
@@ -76,7 +76,7 @@ class TokenClient final : public WorkloadClient {
           leads_to(Fate::kRenewed));
   }
 
-  void write(types::ElementRequest request, std::function<void(const Reply&)> on_applied) {
+  void write(calls::TypedCall request, std::function<void(const Reply&)> on_applied) {
     if (cluster_.trace().on()) {
       cluster_.trace().add(cluster_.queue().now_us(),
                            "token " + field_ + ": request " +

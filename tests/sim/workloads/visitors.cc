@@ -18,8 +18,7 @@ class VisitorClient final : public WorkloadClient {
     }
     const std::string visitor = std::to_string(prng_.next());
     ask(workload,
-        on_elements(workload, 0,
-                    {.what = types::ElementRequest::What::kAddHashed, .arguments = {visitor}}),
+        on_elements(workload, 0, {.what = calls::What::kAddHashed, .arguments = {visitor}}),
         [this, workload, visitor](const Call& call, const Reply&) {
           checker_.counted(workload, visitor, call.is_known());
         });

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "replication/types/execution/fingerprint.h"
-#include "replication/types/zset/sorted_set.h"
 #include "tests/sim/world/trace.h"
 
 namespace kindred::sim {
@@ -123,22 +122,15 @@ Request WorkloadClient::on(size_t workload, uint32_t key, OpKind kind,
   return request;
 }
 
-Request WorkloadClient::on_elements(size_t workload, uint32_t key,
-                                    types::ElementRequest request) const {
-  request.type = type_of(workload);
-  Request asked = request.writes() ? on(workload, key, OpKind::kModify, Modification::kElements)
-                                   : on(workload, key, OpKind::kRead, Modification::kNone);
-  asked.operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
-  asked.operation.value = Value::copied(types::encode_request(request));
-  return asked;
+Request WorkloadClient::on_elements(size_t workload, uint32_t key, calls::TypedCall call) const {
+  call.type = type_of(workload);
+  Request request = on(workload, key, OpKind::kRead, Modification::kNone);
+  request.operation = calls::operation_for(request.operation.key, call);
+  return request;
 }
 
 Request WorkloadClient::range_of(size_t workload, uint32_t key) const {
-  using What = types::ElementRequest::What;
-  return type_of(workload) == kTypeList
-             ? on_elements(workload, key, {.what = What::kListRange, .cursor = ~uint64_t{0}})
-             : on_elements(workload, key,
-                           {.what = What::kRange, .arguments = {types::encode_range({})}});
+  return on_elements(workload, key, {.what = calls::What::kRange});
 }
 
 void WorkloadClient::read_final_state() {

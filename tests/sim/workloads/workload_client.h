@@ -7,7 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
+#include "tests/calls/typed_call.h"
 #include "tests/sim/checkers/workload_checker.h"
 #include "tests/sim/world/cluster.h"
 
@@ -34,7 +35,7 @@ class WorkloadClient {
   /// Builds a request on one key of a workload.
   Request on(size_t workload, uint32_t key, OpKind kind, Modification modification) const;
   /// Builds a request on the elements of a collection of the workload's type.
-  Request on_elements(size_t workload, uint32_t key, types::ElementRequest request) const;
+  Request on_elements(size_t workload, uint32_t key, calls::TypedCall call) const;
   /// Builds an LRANGE or ZRANGE of all elements.
   Request range_of(size_t workload, uint32_t key) const;
   uint8_t type_of(size_t workload) const { return cluster_.plan().workloads[workload].type; }

@@ -10,6 +10,7 @@
 #include "protocol/record/record.h"
 #include "replication/membership/addresses/identity.h"
 #include "replication/ring/slot.h"
+#include "tests/calls/typed_call.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -722,6 +723,7 @@ void SimNode::install_in_shard(uint8_t shard,
       config.fragment_bytes = 16 + plan.seed % 50;
     }
     config.hinted_changes_min = 4 + plan.seed % 9;
+    config.interpreter = calls::interpret;
     config.shard_index = shard;
     config.shard_count = static_cast<uint8_t>(shard_count_);
     config.lanes = lanes_;

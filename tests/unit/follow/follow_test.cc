@@ -4,7 +4,7 @@
 #include <sstream>
 
 #include "protocol/rdb/payload.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 #include "server/transfer/follow/batch_reader.h"
 #include "server/transfer/follow/held_expiry.h"
 #include "server/transfer/follow/source_info.h"

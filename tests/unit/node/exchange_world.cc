@@ -5,6 +5,7 @@
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
+#include "tests/calls/typed_call.h"
 
 namespace kindred::exchange_test {
 
@@ -117,6 +118,7 @@ namespace {
 core::ShardConfig config_of_life(uint64_t number) {
   core::ShardConfig config;
   config.id_seed = number << 20;
+  config.interpreter = calls::interpret;
   return config;
 }
 
@@ -124,6 +126,11 @@ core::ShardConfig config_of_life(uint64_t number) {
 
 Peer::Peer(World& world, NodeId id)
     : world_(world), id_(id), shard_(config_of_life(++world.lives), id, *this) {}
+
+void Peer::configure(core::ShardConfig config) {
+  config.interpreter = calls::interpret;
+  shard_.set_config(config);
+}
 
 void Peer::send(NodeId to, const Message& message) {
   if (world_.observe) {

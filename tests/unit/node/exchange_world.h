@@ -42,6 +42,8 @@ class Peer final : public MemoryPagePorts {
   Peer(World& world, NodeId id);
 
   shard::Shard& shard() { return shard_; }
+  /// Replaces the shard's settings, except for its interpreter.
+  void configure(core::ShardConfig config);
   const entropy::MerkleTree& tree() { return shard_.replicas().at(kPartition).tree.tree(); }
   std::map<std::string, std::string>& engine() { return engine_; }
   /// Stores a key as if the node had found it in the engine at startup.

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
 #include "tests/unit/node/node.h"
 
 // Tests how large collections are paged, and written during a network partition.
@@ -28,22 +27,12 @@ State many_elements(const Node& node) {
   return state;
 }
 
-Operation put(const std::string& name, std::string* bytes) {
-  types::ElementRequest request;
-  request.type = kTypeSet;
-  request.what = types::ElementRequest::What::kPut;
-  request.arguments = {name};
-  *bytes = types::encode_request(request);
-  return Node::modify(Modification::kElements, 0, *bytes);
+Operation put(std::string_view name) {
+  return Node::typed({.what = calls::What::kPut, .type = kTypeSet, .arguments = {name}});
 }
 
 Operation count_members() {
-  types::ElementRequest request;
-  request.type = kTypeSet;
-  request.what = types::ElementRequest::What::kCount;
-  Operation operation = Node::operation(OpKind::kRead, types::encode_request(request));
-  operation.flags = op_flag::kWantAnswer;
-  return operation;
+  return Node::typed({.what = calls::What::kCount, .type = kTypeSet});
 }
 
 class LargeCollection : public ::testing::Test {
@@ -100,8 +89,7 @@ class LargeCollectionWithoutMajorityTest : public ::testing::Test {
     node_.shard().set_alive(2, false, node_.now);
     node_.shard().set_alive(3, false, node_.now);
     for (const char* name : {"a", "b", "c", "b"}) {
-      std::string bytes;
-      tokens_.push_back(node_.submit(put(name, &bytes)));
+      tokens_.push_back(node_.submit(put(name)));
     }
   }
 
@@ -148,8 +136,7 @@ TEST_F(LargeCollectionWithoutMajorityTest, BatchedWritesFailTogether) {
 
 TEST_F(LargeCollectionWithoutMajorityTest, NewWritesGoToALeaderOnceAMajorityIsBack) {
   node_.shard().set_alive(2, true, node_.now);
-  std::string bytes;
-  node_.submit(put("d", &bytes));
+  node_.submit(put("d"));
   EXPECT_FALSE(node_.ports.take<LeaderMessage>().empty());
 }
 

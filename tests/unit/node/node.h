@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "replication/shard/shard.h"
+#include "tests/calls/typed_call.h"
 #include "tests/unit/node/recording_ports.h"
 
 namespace kindred::node_test {
@@ -35,6 +36,7 @@ class Node {
   static core::ShardConfig default_config() {
     core::ShardConfig config;
     config.durability = Durability::kLogged;
+    config.interpreter = calls::interpret;
     return config;
   }
 
@@ -139,6 +141,9 @@ class Node {
     made.flags = op_flag::kWantState;
     made.quorum.r = r;
     return made;
+  }
+  static Operation typed(const calls::TypedCall& call) {
+    return calls::operation_for(key("k"), call);
   }
   static Operation modify(Modification what, int64_t integer = 0, std::string_view value = {}) {
     Operation made = operation(OpKind::kModify, value);

@@ -123,12 +123,9 @@ TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
 TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
   node_.reown({1}, kEpoch + 1);
   node_.ports.hold("k", members(1));
-  Operation pop = Node::operation(
-      OpKind::kModify, types::encode_request({.what = types::ElementRequest::What::kRemove,
-                                              .type = kTypeSortedSet,
-                                              .arguments = {"0"}}));
-  pop.modification = Modification::kElements;
-  pop.flags = op_flag::kBehindOthers;
+  Operation pop =
+      Node::typed({.what = calls::What::kRemove, .type = kTypeSortedSet, .arguments = {"0"}});
+  pop.flags |= op_flag::kBehindOthers;
   node_.shard().receive(2, wait(kOthersClient), node_.now);
   const ClientToken late = node_.submit(pop);
   ASSERT_TRUE(node_.ports.replied(late));
@@ -154,7 +151,7 @@ class SimultaneousWakeupTest : public WaitsTest {
 
   ClientToken pop(uint64_t turn) {
     Operation operation = Node::operation(OpKind::kModify, "");
-    operation.modification = Modification::kElements;
+    operation.modification = Modification::kCommand;
     operation.set_blocked_since(turn);
     return node_.submit(operation);
   }

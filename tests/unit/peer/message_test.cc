@@ -56,6 +56,7 @@ Outcome some_outcome() {
   outcome.unmet = QuorumPart::kPrimaries;
   outcome.strict = false;
   outcome.has_value = true;
+  outcome.events = uint64_t{1} << 34 | 1;
   outcome.integer = -1;
   outcome.dot = {70, 4};
   outcome.value = Value::copied("old");
@@ -269,6 +270,7 @@ TEST_F(MessageTest, ForwardRepliesRoundTrip) {
   EXPECT_FALSE(outcome.strict);
   EXPECT_TRUE(outcome.has_value);
   EXPECT_FALSE(outcome.applied);
+  EXPECT_EQ(outcome.events, outcome_.events);
   EXPECT_EQ(outcome.integer, -1);
   EXPECT_EQ(outcome.dot, outcome_.dot);
   EXPECT_EQ(outcome.value, outcome_.value);

@@ -11,7 +11,7 @@
 #include "protocol/record/dump.h"
 #include "protocol/resp/number.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
 #include "replication/types/stream/stream.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/unit/rdb/samples.h"

@@ -1,1 +1,1 @@
-kindred_test(session_test DEPENDS kindred_session NO_UNITY scripts_test.cc)
+kindred_test(session_test DEPENDS kindred_commands kindred_session NO_UNITY scripts_test.cc)

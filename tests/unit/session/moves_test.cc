@@ -3,7 +3,7 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
-#include "replication/types/element_request.h"
+#include "replication/types/items.h"
 #include "server/session/transactions/procedure_messages.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"

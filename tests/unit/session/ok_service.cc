@@ -6,6 +6,7 @@
 #include "protocol/resp/glob.h"
 #include "replication/membership/changes/key_edits.h"
 #include "replication/types/collections/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/session/hub.h"
 #include "server/session/transactions/leader_procedure.h"
 #include "server/session/transactions/store_overlay.h"
@@ -173,6 +174,7 @@ types::StagingContext OkService::context() {
   types::StagingContext context;
   context.time = now_ms_;
   context.resolve = &resolve_;
+  context.interpreter = commands::interpret;
   context.actor = kActor;
   context.stamp_above = std::max(last_stamp_, stamp_at_ms(now_ms_));
   return context;

@@ -7,7 +7,7 @@
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
 #include "replication/types/string/bitfield.h"
-#include "replication/types/string/string_read.h"
+#include "tests/unit/types/redis_commands.h"
 
 namespace kindred::chunked_string_test {
 namespace {
@@ -20,15 +20,11 @@ class ChunkedStrings : public testing::Test {
 
   Outcome run(StagedKey& key, const Operation& operation, ActorId actor = 1,
               uint32_t chunk_bytes = 4) {
-    StagingContext context;
-    context.time = now_ms_;
+    StagingContext context = redis_commands::staging_context(now_ms_, actor);
     context.limits.value_bytes_max = 200;
     context.keyspace = keyspace_;
-    context.resolve = &resolve_;
     context.paging.pages = {.leaf_bytes = 128, .children = 4};
     context.paging.chunk_bytes = chunk_bytes;
-    context.actor = actor;
-    context.stamp_above = stamp_at_ms(now_ms_);
     return key.run(operation, context);
   }
 
@@ -109,13 +105,21 @@ class ChunkedStrings : public testing::Test {
     return write;
   }
   Operation random_query() {
-    const std::string program = random_fields(false);
-    Operation read;
-    read.flags = op_flag::kWantAnswer;
-    read.value = Value::copied(encode_string_query(
-        {static_cast<StringQuery::What>(1 + below(8)), int64_t{below(500)} - 200,
-         int64_t{below(500)} - 200, below(2) == 0, below(2) == 0, below(2) == 0, program}));
-    return read;
+    const std::string first = std::to_string(int64_t{below(500)} - 200);
+    const std::string last = std::to_string(int64_t{below(500)} - 200);
+    const std::string unit = below(2) == 0 ? "BIT" : "BYTE";
+    const std::string bit = below(2) == 0 ? "1" : "0";
+    const redis_commands::Words reads[] = {{"STRLEN", "k"},
+                                           {"GETRANGE", "k", first, last},
+                                           {"BITCOUNT", "k"},
+                                           {"BITCOUNT", "k", first, last, unit},
+                                           {"BITPOS", "k", bit, first},
+                                           {"BITPOS", "k", bit, first, last, unit},
+                                           {"+read-bitfield", random_fields(false)},
+                                           {"OBJECT", "ENCODING", "k"},
+                                           {"+contents"},
+                                           {"PFCOUNT", "k"}};
+    return redis_commands::operation_of(reads[below(std::size(reads))]);
   }
 
   uint64_t now_ms_ = 1'700'000'000'000;
@@ -124,7 +128,6 @@ class ChunkedStrings : public testing::Test {
 
  private:
   std::mt19937 random_{1};
-  const Resolve resolve_;
 };
 
 TEST_F(ChunkedStrings, BehaveLikeOrdinaryStringsAndReplicateByDeltas) {

@@ -9,9 +9,8 @@
 #include <vector>
 
 #include "replication/types/data_type.h"
-#include "replication/types/execution/read_answer.h"
-#include "replication/types/execution/workspace.h"
 #include "tests/unit/types/key_replica.h"
+#include "tests/unit/types/nearly_full_key.h"
 
 namespace kindred::elements_test {
 
@@ -22,12 +21,12 @@ namespace {
 TEST(Elements, AddsSurviveANetworkPartition) {
   KeyReplica a(1);
   KeyReplica b(2);
-  EXPECT_EQ(a.set({"milk", "1", "bread", "2"}).integer, 2);
+  EXPECT_EQ(a.set({"milk", "1", "bread", "2"}), "2");
   exchange(a, b);
   a.set({"milk", "3"});
   a.set({"eggs", "6"});
   b.set({"salt", "1"});
-  EXPECT_EQ(b.write(kTypeHash, What::kRemove, {"bread", "nothing"}).integer, 1);
+  EXPECT_EQ(b.call({"HDEL", "k", "bread", "nothing"}), "1");
   exchange(a, b);
   EXPECT_EQ(a.shown(), "eggs=6 milk=3 salt=1");
 }
@@ -37,7 +36,7 @@ TEST(Elements, RemovalAffectsOnlyObservedVersions) {
   KeyReplica b(2);
   a.set({"f", "old"});
   exchange(a, b);
-  b.write(kTypeHash, What::kRemove, {"f"}, 0, kNowMs + 1);
+  b.call({"HDEL", "k", "f"}, kNowMs + 1);
   a.set({"f", "new"});
   exchange(a, b);
   EXPECT_EQ(b.shown(), "f=new");
@@ -112,7 +111,7 @@ TEST(Elements, RemovingTheLastElementClearsTheTtl) {
   a.set({"f", "1"});
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(collection_of(a.state, kNowMs)->expire_at_ms, kNowMs + 100);
-  EXPECT_TRUE(a.write(kTypeHash, What::kRemove, {"f"}).has_value);
+  EXPECT_EQ(a.run({"HDEL", "k", "f"}).effects, effect::kRemoved);
   // A leftover TTL would expire elements that an isolated replica adds.
   EXPECT_TRUE(a.state.siblings.empty());
   a.set({"g", "1"});
@@ -128,11 +127,7 @@ TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
   exchange(quorum, part);
   quorum.simple(Modification::kPersist);
   quorum.set({"b", "1"}, kNowMs + 10);
-  const std::string bytes = bytes_of(kTypeHash, What::kPut, {"c", "1"});
-  Operation operation;
-  operation.modification = Modification::kElements;
-  operation.value = Value::borrowed(bytes);
-  EXPECT_EQ(part.run(operation, kNowMs + 200, ReadCoverage::kPart).integer, 1);
+  EXPECT_EQ(part.call({"HSET", "k", "c", "1"}, kNowMs + 200, ReadCoverage::kPart), "1");
   EXPECT_EQ(part.shown(kNowMs + 200), "c=1");
   exchange(quorum, part);
   EXPECT_EQ(part.shown(kNowMs + 200), "a=1 b=1 c=1");
@@ -147,7 +142,7 @@ TEST(Elements, ALeftoverTtlSparesNewElements) {
   b.simple(Modification::kDelete);
   exchange(a, b);
   EXPECT_EQ(a.shown(), "");
-  EXPECT_EQ(a.set({"g", "1"}).integer, 1);
+  EXPECT_EQ(a.set({"g", "1"}), "1");
   EXPECT_EQ(a.shown(kNowMs + 2000), "g=1");
 }
 
@@ -170,7 +165,7 @@ TEST(Elements, WritesAfterExpiryAreVisible) {
     KeyReplica a(1);
     a.set({"f", "1"});
     a.simple(Modification::kExpire, kNowMs + 100);
-    EXPECT_EQ(a.set({"g", "1", "h", "2"}, kNowMs + 100 + late_ms).integer, 2);
+    EXPECT_EQ(a.set({"g", "1", "h", "2"}, kNowMs + 100 + late_ms), "2");
     EXPECT_EQ(a.shown(kNowMs + 100 + late_ms), "g=1 h=2");
   }
 }
@@ -191,31 +186,24 @@ TEST(Elements, ExpireOnAStringIgnoresDeadElements) {
 
 TEST(Elements, TooManyAreRefusedAndNothingChanges) {
   KeyReplica a(1);
-  a.write(kTypeSet, What::kPut, {"7", "8"});
-  MutationLimits limits;
-  limits.omitted = {kElementsMax - 2, 0, kTypeSet};
-  const auto put = [&](std::vector<std::string_view> names) {
-    ElementRequest request;
-    request.type = kTypeSet;
-    request.what = What::kPut;
-    request.arguments = std::move(names);
-    return data_type(request.type).write(request, &a.state, kNowMs, limits);
-  };
-  EXPECT_EQ(put({"7", "8"}).integer, 0);
-  EXPECT_EQ(put({"one more"}).code, OutcomeCode::kTooManyElements);
-  EXPECT_EQ(a.shown(kNowMs, kTypeSet), "7= 8=");
+  a.call({"SADD", "k", "7", "8", "9"});
+  NearlyFullKey full(a.state, kElementsMax);
+  EXPECT_EQ(full.call({"SADD", "k", "7", "8"}), "0");
+  const Digest before = full.digest();
+  EXPECT_EQ(full.call({"SADD", "k", "7", "one more"}), failure_text(OutcomeCode::kTooManyElements));
+  EXPECT_EQ(full.digest(), before);
 }
 
 TEST(Elements, TheNewerTypeWinsAConflict) {
   KeyReplica a(1);
   KeyReplica b(2);
-  a.write(kTypeSet, What::kPut, {"member"});
+  a.call({"SADD", "k", "member"});
   b.set({"f", "1"});
-  EXPECT_EQ(b.write(kTypeSet, What::kPut, {"x"}).code, OutcomeCode::kWrongType);
+  EXPECT_EQ(b.run({"SADD", "k", "x"}).code, OutcomeCode::kWrongType);
   exchange(a, b);
   EXPECT_EQ(collection_of(a.state, kNowMs)->type, kTypeHash);
-  EXPECT_EQ(a.write(kTypeSet, What::kPut, {"x"}).code, OutcomeCode::kWrongType);
-  a.write(kTypeHash, What::kRemove, {"f"});
+  EXPECT_EQ(a.run({"SADD", "k", "x"}).code, OutcomeCode::kWrongType);
+  a.call({"HDEL", "k", "f"});
   EXPECT_FALSE(collection_of(a.state, kNowMs));
 }
 
@@ -223,23 +211,10 @@ TEST(Elements, CanAllBeReplaced) {
   KeyReplica a(1);
   KeyReplica b(2);
   a.set({"f", "1"});
-  b.write(kTypeSet, What::kReplace, {"x", "y"}, 0, kNowMs + 1);
+  b.call(replace_step(kTypeSet, {"x", "y"}), kNowMs + 1);
   exchange(a, b);
   EXPECT_EQ(a.shown(kNowMs + 1, kTypeSet), "x= y=");
   EXPECT_EQ(a.shown(kNowMs + 1), "");
-}
-
-TEST(Elements, RequestsThatAreDamagedAreRefused) {
-  const std::string whole = bytes_of(kTypeHash, What::kPut, {"field", "value"});
-  ElementRequest request;
-  EXPECT_TRUE(decode_request(whole, &request));
-  EXPECT_EQ(request.arguments.size(), 2U);
-  for (size_t size = 0; size < whole.size(); ++size) {
-    EXPECT_FALSE(decode_request(std::string_view(whole).substr(0, size), &request));
-  }
-  EXPECT_FALSE(decode_request(whole + "x", &request));
-  KeyReplica a(1);
-  EXPECT_EQ(a.write(kTypeHash, What::kIncrement, {}).code, OutcomeCode::kStorageFailed);
 }
 
 /// Compares random requests with a std::map, on small collections and on large, indexed ones.
@@ -256,20 +231,21 @@ TEST_P(ElementMapModelTest, RandomRequestsMatchStdMap) {
     std::vector<std::string> names(1 + random() % 8);
     std::generate(names.begin(), names.end(), name);
     const std::string value = std::to_string(i);
-    std::vector<std::string_view> arguments;
+    Words arguments;
     int64_t changed = 0;
     if (random() % 2 == 0) {
       for (const std::string& one : names) {
         changed += expected.insert_or_assign(one, value).second ? 1 : 0;
         arguments.insert(arguments.end(), {one, value});
       }
-      ASSERT_EQ(copy.set(arguments).integer, changed);
+      ASSERT_EQ(copy.set(arguments), std::to_string(changed));
     } else {
+      arguments = {"HDEL", "k"};
       for (const std::string& one : names) {
         changed += static_cast<int64_t>(expected.erase(one));
         arguments.push_back(one);
       }
-      ASSERT_EQ(copy.write(kTypeHash, What::kRemove, arguments).integer, changed);
+      ASSERT_EQ(copy.call(arguments), std::to_string(changed));
     }
     const std::vector<Element> all = Elements(copy.state, kTypeHash, kNowMs).all();
     ASSERT_EQ(all.size(), expected.size());
@@ -287,24 +263,21 @@ TEST(Elements, AScanReturnsEveryRemainingElement) {
   for (int i = 0; i < 1'000; ++i) {
     names.push_back("member:" + std::to_string(i));
   }
-  copy.write(kTypeSet, What::kPut, {names.begin(), names.end()});
+  Words add = {"SADD", "k"};
+  add.insert(add.end(), names.begin(), names.end());
+  copy.call(add);
   std::map<std::string, int> met;
-  uint64_t cursor = 0;
+  std::string cursor = "0";
   int pages = 0;
   do {
-    Outcome outcome;
-    outcome.state = copy.state;
-    answer_read(op_flag::kWantAnswer, bytes_of(kTypeSet, What::kPage, {}, 10, cursor), kNowMs,
-                &outcome);
-    ItemReader items(outcome.value.bytes());
-    size_t count = items.count();
-    cursor = std::stoull(std::string(*items.next()));
-    while (--count > 0) {
-      ++met[std::string(*items.next())];
+    const Words page = reply_items(copy.run({"SSCAN", "k", cursor, "COUNT", "10"}));
+    cursor = page.at(0);
+    for (size_t i = 1; i < page.size(); ++i) {
+      ++met[page[i]];
     }
     ++pages;
-    copy.write(kTypeSet, What::kRemove, {names[static_cast<size_t>(pages)]});
-  } while (cursor != 0);
+    copy.call({"SREM", "k", names.at(static_cast<size_t>(pages))});
+  } while (cursor != "0");
   EXPECT_GE(pages, 90);
   for (size_t i = static_cast<size_t>(pages) + 1; i < names.size(); ++i) {
     EXPECT_EQ(met[names[i]], 1) << names[i];
@@ -313,12 +286,14 @@ TEST(Elements, AScanReturnsEveryRemainingElement) {
 
 TEST(Elements, RandomPopsRemoveElements) {
   KeyReplica copy(1);
-  copy.write(kTypeSet, What::kPut, {"a", "b", "c"});
-  const Outcome taken = copy.write(kTypeSet, What::kTake, {}, 2);
-  EXPECT_EQ(ItemReader(taken.value.bytes()).count(), 2U);
-  EXPECT_EQ(copy.shown(kNowMs, kTypeSet).size(), 2U);
-  EXPECT_EQ(ItemReader(copy.write(kTypeSet, What::kTake, {}, 5).value.bytes()).count(), 1U);
-  EXPECT_EQ(ItemReader(copy.write(kTypeSet, What::kTake, {}, 5).value.bytes()).count(), 0U);
+  copy.call({"SADD", "k", "a", "b", "c"});
+  Words taken = reply_items(copy.run({"SPOP", "k", "2"}));
+  EXPECT_EQ(taken.size(), 2U);
+  EXPECT_EQ(copy.call({"SCARD", "k"}), "1");
+  taken.push_back(copy.call({"SPOP", "k", "5"}));
+  std::ranges::sort(taken);
+  EXPECT_EQ(taken, (Words{"a", "b", "c"}));
+  EXPECT_EQ(copy.call({"SPOP", "k", "5"}), "");
 }
 
 }  // namespace

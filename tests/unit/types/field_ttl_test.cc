@@ -7,7 +7,9 @@
 
 #include "replication/types/collections/difference.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/hash/field_requests.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/items.h"
+#include "tests/unit/types/redis_commands.h"
 
 namespace kindred::types {
 namespace {
@@ -15,7 +17,7 @@ namespace {
 /// Two replicas start with the field f = 1, and then accept writes independently.
 class FieldTtls : public testing::Test {
  protected:
-  using What = ElementRequest::What;
+  using Words = redis_commands::Words;
   /// The value and the expiry time of each field.
   using Fields = std::map<std::string, std::pair<std::string, int64_t>>;
   static constexpr int64_t kSoonMs = 50'000;
@@ -27,11 +29,7 @@ class FieldTtls : public testing::Test {
   }
 
   Outcome run(StagedKey& key, const Operation& operation) {
-    const Resolve resolve;
-    StagingContext context;
-    context.time = MutationTime{now_ms_};
-    context.resolve = &resolve;
-    context.actor = &key == &east_ ? 1 : 2;
+    StagingContext context = redis_commands::staging_context(now_ms_, &key == &east_ ? 1 : 2);
     context.stamp_above = std::max(last_stamp_, stamp_at_ms(now_ms_));
     context.paging = paging_;
     context.coverage = coverage_;
@@ -40,39 +38,46 @@ class FieldTtls : public testing::Test {
     last_stamp_ = std::max(last_stamp_, outcome.dot.stamp);
     return outcome;
   }
-  Outcome ask(StagedKey& key, const ElementRequest& request) {
+  /// Runs a command, and returns the items of its reply.
+  Words ask(StagedKey& key, const Words& words) {
+    const Words reply = redis_commands::reply_items(
+        run(key, redis_commands::operation_of(words, static_cast<uint32_t>(++commands_))));
+    EXPECT_FALSE(reply.size() == 1 && reply[0].starts_with("-ERR")) << reply[0];
+    return reply;
+  }
+  void put(StagedKey& key, const std::string& value, const std::string& name = "f") {
+    ask(key, {"HSET", "k", name, value});
+  }
+  void put_expiring(StagedKey& key, const std::string& value, int64_t time,
+                    const std::string& name = "f") {
+    ask(key, time == kNoFieldTtl
+                 ? Words{"HSETEX", "k", "FIELDS", "1", name, value}
+                 : Words{"HSETEX", "k", "PXAT", std::to_string(time), "FIELDS", "1", name, value});
+  }
+  void expire(StagedKey& key, int64_t time, const std::string& name = "f") {
+    ask(key, time == kNoFieldTtl
+                 ? Words{"HPERSIST", "k", "FIELDS", "1", name}
+                 : Words{"HPEXPIREAT", "k", std::to_string(time), "FIELDS", "1", name});
+  }
+  int64_t clean_up(StagedKey& key, uint16_t flags = 0) {
     Operation operation;
-    operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
-    operation.modification = request.writes() ? Modification::kElements : Modification::kNone;
-    operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
-    operation.value = Value::taken(encode_request(request));
-    return run(key, operation);
-  }
-  void put(StagedKey& key, std::string_view value, std::string_view name = "f") {
-    ask(key, {.what = What::kPut, .arguments = {name, value}});
-  }
-  void expire(StagedKey& key, int64_t time, std::string_view name = "f") {
-    ask(key, {.what = What::kExpireFields, .integer = time, .arguments = {name}});
-  }
-  int64_t clean_up(StagedKey& key, uint64_t flags = 0) {
-    return ask(key, {.what = What::kRemoveExpiredFields, .integer = now(), .cursor = flags})
-        .integer;
+    operation.kind = OpKind::kModify;
+    operation.modification = Modification::kRemoveExpiredFields;
+    operation.flags = flags;
+    operation.expire_at_ms = now_ms_;
+    return run(key, operation).integer;
   }
   int64_t now() const { return static_cast<int64_t>(now_ms_); }
   void page_from(size_t elements) { paging_ = {.elements_min = elements, .pages = {128, 4}}; }
 
-  static std::vector<std::string> items(const Outcome& outcome) {
-    ItemReader reader(outcome.value.bytes());
-    std::vector<std::string> all(reader.count());
-    std::ranges::generate(all, [&reader] { return reader.next().value_or("nil"); });
-    return all;
-  }
   Fields contents(StagedKey key) {
-    const std::vector<std::string> all = items(ask(key, contents_request(kTypeHash)));
-    const auto times = field_expiries_in(std::vector<std::string_view>(all.begin(), all.end()));
+    const Outcome read = run(key, redis_commands::operation_of({"+contents"}));
+    const std::vector<std::string_view> all = split_items(read.value.bytes());
+    const auto times = field_expiries_in(all);
     Fields fields;
     for (size_t i = 0; i < all.size() / 2; ++i) {
-      fields[all[2 * i]] = {all[2 * i + 1], times.empty() ? kNoFieldTtl : times[i]};
+      fields[std::string(all[2 * i])] = {std::string(all[2 * i + 1]),
+                                         times.empty() ? kNoFieldTtl : times[i]};
     }
     return fields;
   }
@@ -102,7 +107,7 @@ class FieldTtls : public testing::Test {
     const int64_t time =
         random_() % 12 == 0 ? kNoFieldTtl : now() + static_cast<int64_t>(random_() % 60);
     if (const uint64_t choice = random_() % 16; choice < 6) {
-      ask(key, {.what = What::kSetFields, .integer = time, .arguments = {name, "7"}});
+      put_expiring(key, "7", time, name);
       model[name] = {"7", time};
     } else if (choice < 12) {
       expire(key, time, name);
@@ -110,25 +115,23 @@ class FieldTtls : public testing::Test {
         model[name].second = time;
       }
     } else if (choice == 12) {
-      ask(key, {.what = What::kIncrement, .integer = 1, .arguments = {name}});
+      ask(key, {"HINCRBY", "k", name, "1"});
       std::string& value = model.try_emplace(name, "0", kNoFieldTtl).first->second.first;
       value = std::to_string(std::stoi(value) + 1);
     } else if (choice == 13) {
-      clean_up(key, random_() % 2 == 0 ? field_flag::kOnlyRetire : 0);
+      clean_up(key, random_() % 2 == 0 ? op_flag::kOnlyRetire : uint16_t{0});
     } else {
-      EXPECT_EQ(ask(key, {.what = What::kRemove, .arguments = {name}}).applied,
-                model.erase(name) == 1);
+      EXPECT_EQ(ask(key, {"HDEL", "k", name}), Words{std::to_string(model.erase(name))});
     }
     drop_expired();
   }
 
   void expect_shows(StagedKey& key, const Fields& model) {
     ASSERT_EQ(contents(key), model);
-    EXPECT_EQ(ask(key, {.what = What::kCount}).integer, std::ssize(model));
+    EXPECT_EQ(ask(key, {"HLEN", "k"}), Words{std::to_string(model.size())});
     EXPECT_EQ(run(key, Operation()).state.has_live_sibling(now_ms_), !model.empty());
-    for (const int64_t count : {1, -1}) {
-      const auto picked =
-          items(ask(key, {.what = What::kPick, .integer = count, .cursor = random_()}));
+    for (const char* count : {"1", "-1"}) {
+      const Words picked = ask(key, {"HRANDFIELD", "k", count, "WITHVALUES"});
       ASSERT_EQ(picked.empty(), model.empty());
       EXPECT_TRUE(picked.empty() || model.at(picked[0]).first == picked[1]);
     }
@@ -142,6 +145,7 @@ class FieldTtls : public testing::Test {
 
   uint64_t now_ms_ = 1000;
   Stamp last_stamp_ = 0;
+  size_t commands_ = 0;
   PagingLimits paging_;
   ReadCoverage coverage_ = ReadCoverage::kPart;
   std::mt19937_64 random_;
@@ -162,7 +166,7 @@ TEST_F(FieldTtls, ALaterTtlAppliesToTheNewValue) {
 }
 
 TEST_F(FieldTtls, ATtlDoesNotRestoreADeletedField) {
-  ask(east_, {.what = What::kRemove, .arguments = {"f"}});
+  ask(east_, {"HDEL", "k", "f"});
   expire(west_, kSoonMs);
   east_ = merged();
   expect_shows(east_, {});
@@ -182,16 +186,16 @@ TEST_F(FieldTtls, TheLaterChangeOfATtlWins) {
 TEST_F(FieldTtls, AnIncrementDoesNotUndoARenewal) {
   share_ttl();
   expire(west_, kLateMs);
-  ask(east_, {.what = What::kIncrement, .integer = 1, .arguments = {"f"}});
+  ask(east_, {"HINCRBY", "k", "f", "1"});
   expect_merged("2", kLateMs);
 }
 
 TEST_F(FieldTtls, AnExpiryDoesNotExposeAnOlderVersion) {
   put(west_, "older");
-  ask(east_, {.what = What::kSetFields, .integer = kSoonMs, .arguments = {"f", "newer"}});
+  put_expiring(east_, "newer", kSoonMs);
   now_ms_ = kSoonMs;
   EXPECT_EQ(contents(merged()), Fields());
-  clean_up(east_, field_flag::kOnlyRetire);
+  clean_up(east_, op_flag::kOnlyRetire);
   EXPECT_EQ(contents(merged()), Fields());
 }
 
@@ -202,7 +206,7 @@ TEST_F(FieldTtls, RetiringAFieldOverridesNoUnseenWrite) {
   const StagedKey overwritten = std::exchange(west_, shared);
   expire(west_, kLateMs);
   now_ms_ = kSoonMs;
-  EXPECT_EQ(clean_up(east_, field_flag::kOnlyRetire),
+  EXPECT_EQ(clean_up(east_, op_flag::kOnlyRetire),
             field_removal::kExpired | field_removal::kEmptied);
   expect_merged("1", kLateMs);
   west_ = overwritten;
@@ -225,7 +229,7 @@ TEST_F(FieldTtls, AnUnseenRenewalRestoresAFieldUnlessItWasDeleted) {
     EXPECT_EQ(run(east_, delete_key).integer, 0);
     EXPECT_EQ(contents(merged()), Fields());
     east_ = expired;
-    EXPECT_EQ(ask(east_, {.what = What::kRemove, .arguments = {"f"}}).integer, 0);
+    EXPECT_EQ(ask(east_, {"HDEL", "k", "f"}), Words{"0"});
     EXPECT_EQ(contents(merged()), Fields());
   }
 }
@@ -243,8 +247,8 @@ TEST_F(FieldTtls, AKeyWhoseFieldsHaveExpiredIsRecreatedWithoutItsTtl) {
     coverage_ = coverage;
     for (const uint8_t type : {kTypeHash, kTypeSet}) {
       for (StagedKey key : {east_, StagedKey(Collection(east_.head()))}) {
-        ask(key, {.what = What::kPut, .type = type, .arguments = {"g", "g"}});
-        EXPECT_EQ(ask(key, {.what = What::kCount, .type = type}).integer, 1);
+        ask(key, {type == kTypeHash ? "HSET" : "SADD", "k", "g", "g"});
+        EXPECT_EQ(ask(key, {type == kTypeHash ? "HLEN" : "SCARD", "k"}), Words{"1"});
         EXPECT_EQ(run(key, Operation()).state.siblings.at(0).expire_at_ms, 0U);
       }
     }
@@ -286,21 +290,27 @@ TEST_F(FieldTtls, CommandsDoNotReadTheExpiredFieldsOfALargeHash) {
   StagedKey key;
   for (int64_t i = 1; i <= kFields; ++i) {
     const std::string name = std::to_string(i);
-    ask(key, {.what = What::kSetFields, .integer = kSoonMs + i, .arguments = {name, "1"}});
+    put_expiring(key, "1", kSoonMs + i, name);
   }
   now_ms_ = kSoonMs + kFields - 3;
-  for (const What what : {What::kCount, What::kPick, What::kPage, What::kAll, What::kFind,
-                          What::kFieldExpiries, What::kIncrement, What::kRemove}) {
-    const auto work = [&] { ask(key, {.what = what, .integer = 2, .arguments = {"1"}}); };
-    EXPECT_EQ(pages::try_without_blocking(work, 500), pages::PageStatus::kOk);
+  const Words commands[] = {{"HLEN", "k"},
+                            {"HRANDFIELD", "k", "2"},
+                            {"HSCAN", "k", "0", "COUNT", "2"},
+                            {"HGETALL", "k"},
+                            {"HGET", "k", "1"},
+                            {"HPEXPIRETIME", "k", "FIELDS", "1", "1"},
+                            {"HINCRBY", "k", "1", "2"},
+                            {"HDEL", "k", "1"}};
+  for (const Words& words : commands) {
+    EXPECT_LE(redis_commands::work_of([&] { ask(key, words); }), 500U) << words.front();
   }
   size_t scanned = 0;
-  uint64_t cursor = 0;
+  std::string cursor = "0";
   do {
-    const auto page = items(ask(key, {.what = What::kPage, .integer = 100, .cursor = cursor}));
+    const Words page = ask(key, {"HSCAN", "k", cursor, "COUNT", "100"});
     scanned += page.size() / 2;
-    cursor = std::stoull(page.at(0));
-  } while (cursor != 0);
+    cursor = page.at(0);
+  } while (cursor != "0");
   EXPECT_EQ(scanned, 3U);
   now_ms_ = kLateMs;
   EXPECT_EQ(clean_up(key), field_removal::kExpired | field_removal::kMayHaveMore);

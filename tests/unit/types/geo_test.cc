@@ -121,18 +121,5 @@ TEST(GeoSearch, GivesNoMoreThanItsCount) {
   EXPECT_EQ(places.find(search), "c b");
 }
 
-TEST(GeoSearch, RoundTrips) {
-  GeoSearch search = circle(kPalermo, 7);
-  search.member = "m";
-  search.count = 3;
-  search.is_any = true;
-  const std::string bytes = encode_search(search);
-  GeoSearch read;
-  ASSERT_TRUE(decode_search(bytes, &read));
-  EXPECT_EQ(encode_search(read), bytes);
-  EXPECT_FALSE(decode_search(std::string_view(bytes).substr(1), &read));
-  EXPECT_FALSE(decode_search(bytes + "x", &read));
-}
-
 }  // namespace
 }  // namespace kindred

@@ -69,8 +69,9 @@ TEST(HyperLogLog, RefusesCorruptedPayloads) {
 
 // The remaining tests cover HyperLogLogs stored in replicated keys.
 
-Outcome add(KeyReplica& copy, std::vector<std::string_view> elements, uint64_t now_ms = kNowMs) {
-  return copy.write(kTypeHyperLogLog, What::kAddHashed, std::move(elements), 0, now_ms);
+std::string add(KeyReplica& copy, Words elements) {
+  elements.insert(elements.begin(), {"PFADD", "k"});
+  return copy.call(elements);
 }
 
 std::optional<Sibling> shown(const KeyReplica& copy, uint64_t now_ms = kNowMs) {
@@ -90,8 +91,8 @@ TEST(HyperLogLogs, CountWhatBothSidesAdded) {
   add(b, {"z", "z2"});
   exchange(a, b);
   EXPECT_EQ(count(a), 4);
-  EXPECT_EQ(add(a, {"x", "y", "z"}).integer, 0);
-  EXPECT_EQ(add(a, {"w"}).integer, 1);
+  EXPECT_EQ(add(a, {"x", "y", "z"}), "0");
+  EXPECT_EQ(add(a, {"w"}), "1");
   EXPECT_EQ(a.state.siblings.size(), 1U);
   exchange(a, b);
   EXPECT_EQ(count(b), 5);
@@ -108,7 +109,7 @@ TEST(HyperLogLogs, AreShownAsStrings) {
   append.value = Value::borrowed("!");
   EXPECT_EQ(copy.run(append).integer, size + 1);
   EXPECT_FALSE(shown(copy));
-  EXPECT_EQ(add(copy, {"y"}).integer, kCorrupted);
+  EXPECT_EQ(add(copy, {"y"}), "-INVALIDOBJ Corrupted HLL object detected");
 }
 
 TEST(HyperLogLogs, AcceptPayloadsWrittenBySet) {
@@ -119,8 +120,8 @@ TEST(HyperLogLogs, AcceptPayloadsWrittenBySet) {
   set.value = Value::borrowed(payload);
   set.expire_at_ms = kNowMs + 1000;
   copy.run(set);
-  EXPECT_EQ(add(copy, {"e1"}).integer, 0);
-  EXPECT_EQ(add(copy, {"new"}).integer, 1);
+  EXPECT_EQ(add(copy, {"e1"}), "0");
+  EXPECT_EQ(add(copy, {"new"}), "1");
   EXPECT_EQ(count(copy), 11);
   EXPECT_EQ(shown(copy)->expire_at_ms, kNowMs + 1000);
   EXPECT_FALSE(shown(copy, kNowMs + 1000));
@@ -132,10 +133,10 @@ TEST(HyperLogLogs, RefuseOtherStringsAndTypes) {
   set.modification = Modification::kSet;
   set.value = Value::borrowed("text");
   text.run(set);
-  EXPECT_EQ(add(text, {"x"}).integer, kNoHyperLogLog);
+  EXPECT_EQ(add(text, {"x"}), "-WRONGTYPE Key is not a valid HyperLogLog string value.");
   KeyReplica hash(1);
   hash.set({"f", "1"});
-  EXPECT_EQ(add(hash, {"x"}).code, OutcomeCode::kWrongType);
+  EXPECT_EQ(add(hash, {"x"}), failure_text(OutcomeCode::kWrongType));
 }
 
 TEST(HyperLogLogs, KeepWhatAnotherSideAddedBeforeAnExpiryWasSet) {

@@ -1,82 +1,52 @@
 #pragma once
 
-#include <algorithm>
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
-#include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/execution/workspace.h"
+#include "tests/unit/types/redis_commands.h"
 
 // A replica of a collection key, for tests in which two replicas diverge and then merge.
 
 namespace kindred::elements_test {
 
-using What = types::ElementRequest::What;
+using namespace redis_commands;
 
 inline constexpr uint64_t kNowMs = 1'700'000'000'000;
 
-inline std::string bytes_of(uint8_t type, What what, std::vector<std::string_view> arguments,
-                            int64_t integer = 0, uint64_t cursor = 0) {
-  types::ElementRequest request;
-  request.type = type;
-  request.what = what;
-  request.arguments = std::move(arguments);
-  request.integer = integer;
-  request.cursor = cursor;
-  return types::encode_request(request);
-}
-
-/// One replica of a key, which coordinates its own writes.
+/// One replica of a key, which coordinates its own writes. The key is never paged.
 class KeyReplica {
  public:
   explicit KeyReplica(ActorId actor) : actor_(actor) {}
 
   Outcome run(Operation operation, uint64_t now_ms = kNowMs,
               types::ReadCoverage coverage = types::ReadCoverage::kQuorum) {
-    operation.kind = OpKind::kModify;
-    const std::optional<Sibling> collection = types::collection_of(state, now_ms);
-    types::Workspace workspace(state, collection ? nullptr : types::winner(state, now_ms), now_ms,
-                               0, coverage, omitted);
-    Outcome outcome = workspace.run(operation, types::MutationLimits{});
-    types::Mutation result = workspace.result();
-    const Stamp above =
-        std::max({stamp_at_ms(now_ms), state.highest_stamp(), lowest_stamp(result.elements)});
-    const Dot dot{above + stamps_of(result.elements) + 1, actor_};
-    keep_expiry_after_write(result.elements, dot.stamp, now_ms);
-    switch (result.effect) {
-      case types::Mutation::Effect::kNothing:
-        break;
-      case types::Mutation::Effect::kElements:
-        apply_elements(state, dot, std::move(result.elements));
-        break;
-      case types::Mutation::Effect::kDelete:
-        apply_register(state, dot, nullptr);
-        break;
-      default: {
-        NewVersion version;
-        version.dot = dot;
-        version.value = result.value;
-        version.expire_at_ms = result.expire_at_ms;
-        apply_register(state, dot, &version);
-      }
+    if (operation.modification != Modification::kNone) {
+      operation.kind = OpKind::kModify;
+      operation.flags |= op_flag::kWantEffects;
     }
-    state.own();
+    types::StagingContext context = staging_context(now_ms, actor_);
+    context.limits = limits;
+    context.coverage = coverage;
+    context.paging.elements_min = context.paging.bytes_min = SIZE_MAX;
+    types::StagedKey key(std::move(state));
+    Outcome outcome = key.run(operation, context);
+    state = key.head();
     return outcome;
   }
-  Outcome write(uint8_t type, What what, std::vector<std::string_view> arguments,
-                int64_t integer = 0, uint64_t now_ms = kNowMs) {
-    const std::string bytes = bytes_of(type, what, std::move(arguments), integer);
-    Operation operation;
-    operation.modification = Modification::kElements;
-    operation.value = Value::borrowed(bytes);
-    return run(operation, now_ms);
+  Outcome run(std::initializer_list<std::string> words, uint64_t now_ms = kNowMs) {
+    return run(operation_of(words), now_ms);
   }
-  Outcome set(std::vector<std::string_view> arguments, uint64_t now_ms = kNowMs) {
-    return write(kTypeHash, What::kPut, std::move(arguments), 0, now_ms);
+  /// Runs a command and returns its reply_text().
+  std::string call(const Words& words, uint64_t now_ms = kNowMs,
+                   types::ReadCoverage coverage = types::ReadCoverage::kQuorum) {
+    return reply_text(run(operation_of(words), now_ms, coverage));
+  }
+  /// Runs HSET with these fields and values.
+  std::string set(Words words, uint64_t now_ms = kNowMs) {
+    words.insert(words.begin(), {"HSET", "k"});
+    return call(words, now_ms);
   }
   Outcome simple(Modification modification, uint64_t expire_at_ms = 0, uint64_t now_ms = kNowMs) {
     Operation operation;
@@ -99,7 +69,7 @@ class KeyReplica {
   }
 
   State state;
-  types::OmittedElements omitted;
+  types::MutationLimits limits;
 
  private:
   ActorId actor_;

@@ -331,7 +331,7 @@ TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
 
 TEST(StringChange, OtherRequestsAreNotStringChanges) {
   for (const Modification what : {Modification::kNone, Modification::kProcedure,
-                                  Modification::kElements, Modification::kMigrate}) {
+                                  Modification::kCommand, Modification::kMigrate}) {
     Operation operation;
     operation.modification = what;
     Operation again;

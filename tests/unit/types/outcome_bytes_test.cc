@@ -38,6 +38,17 @@ TEST(OutcomeBytes, EveryFieldSurvives) {
   }
 }
 
+TEST(OutcomeBytes, EventsSurviveAndAreReset) {
+  Outcome outcome = with_every_field();
+  Outcome decoded;
+  for (const uint64_t events : {uint64_t{1} << 63 | 1, uint64_t{0}}) {
+    outcome.events = events;
+    ASSERT_TRUE(types::decode_outcome(types::encode_outcome(outcome), &decoded));
+    EXPECT_TRUE(fields(decoded) == fields(outcome));
+    EXPECT_EQ(decoded.events, events);
+  }
+}
+
 TEST(OutcomeBytes, IntegerReplyHasAStableCompactFormat) {
   Outcome outcome;
   outcome.applied = true;

@@ -1,4 +1,4 @@
-// Every request must have the same result on a paged collection as on a packed one.
+// Every command must have the same result on a paged collection as on a packed one.
 
 #include <gtest/gtest.h>
 
@@ -6,10 +6,7 @@
 #include <string>
 #include <tuple>
 
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/geo/geo_search.h"
-#include "replication/types/list/list_positions.h"
 #include "tests/unit/types/random_requests.h"
 
 namespace kindred::elements_test {
@@ -20,32 +17,42 @@ namespace {
 
 constexpr pages::PageLimits kDeepTrees{.leaf_bytes = 128, .children = 4};
 
+/// Returns whether the reply is an error that does not depend on the key. Two such replies would be
+/// equal without proving anything.
+bool rejects_arguments(const Outcome& outcome) {
+  constexpr std::string_view kErrorsOfTheKey[] = {"-ERR no such key",
+                                                  "-ERR index out of range",
+                                                  "-ERR hash value is not",
+                                                  "-ERR The ID specified in X",
+                                                  "-ERR The entries_added specified",
+                                                  "-ERR could not decode requested zset member"};
+  const std::string_view reply = outcome.value.bytes();
+  return reply.starts_with("-ERR") && std::ranges::none_of(kErrorsOfTheKey, [&](auto error) {
+           return reply.starts_with(error);
+         });
+}
+
 /// One key in both representations.
 class PagedAndPacked {
  public:
   explicit PagedAndPacked(const State& state, ActorId actor = kActor)
       : paged_(Collection(state, kDeepTrees)), packed_(state), actor_(actor) {}
 
-  void run(const std::string& request) {
-    const Operation operation = action_of(request);
-    ElementRequest decoded;
-    ASSERT_TRUE(decode_request(request, &decoded));
-    SCOPED_TRACE(testing::Message() << "request kind " << static_cast<int>(decoded.what));
+  void run(const Words& words) {
+    SCOPED_TRACE(testing::PrintToString(words));
+    Operation operation = operation_of(words);
+    operation.flags |= is_write(operation.kind) ? op_flag::kWantEffects : 0;
     ++now_ms_;
-    if (const Collection* all = paged_.collection();
-        all != nullptr && decoded.what != What::kPage) {
-      EXPECT_TRUE(decoded.writes()
-                      ? CollectionSubset(*all).add(operation)
-                      : read_collection(*all, operation.flags, request, now_ms_).has_value())
-          << "The request needs the entire collection.";
-    }
     const Outcome actual = paged_.run(operation, context(1));
     const Outcome expected = packed_.run(operation, context(SIZE_MAX));
     const auto reply = [](const Outcome& of) {
-      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.value.bytes());
+      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.events,
+                        of.value.bytes());
     };
     ASSERT_EQ(reply(actual), reply(expected));
     ASSERT_EQ(paged_.digest(), packed_.digest());
+    ASSERT_EQ(actual.code, OutcomeCode::kOk);
+    ASSERT_FALSE(rejects_arguments(actual)) << actual.value.bytes();
   }
 
   const State& checked_state() const {
@@ -55,19 +62,16 @@ class PagedAndPacked {
 
  private:
   StagingContext context(size_t paged_from) const {
-    StagingContext staging;
-    staging.time = now_ms_;
-    staging.resolve = &resolve_;
+    StagingContext staging = staging_context(now_ms_, actor_);
+    staging.stamp_above = 0;
     staging.paging.elements_min = staging.paging.bytes_min = paged_from;
     staging.paging.pages = kDeepTrees;
-    staging.actor = actor_;
     return staging;
   }
 
   StagedKey paged_;
   StagedKey packed_;
   ActorId actor_;
-  Resolve resolve_;
   uint64_t now_ms_ = kNowMs;
 };
 
@@ -78,14 +82,13 @@ TEST_P(PagedTypes, RandomRequestsMatchThePackedForm) {
   size_t merges_with_hidden = 0;
   for (const size_t size : {1, 2, 9, 40, 130, 400}) {
     State state = with_elements(GetParam(), size);
-    const Collection shape(state);
     RandomRequests requests(GetParam(), size, /*names=*/size + 5);
     for (int round = 0; round < 8 && !state.siblings.empty(); ++round) {
       PagedAndPacked sides[] = {PagedAndPacked(state, 1), PagedAndPacked(state, 2)};
       for (int i = 0; i < 60; ++i) {
-        const std::string action = requests.action(shape);
+        const Words action = requests.action(size);
         ASSERT_NO_FATAL_FAILURE(sides[0].run(action));
-        ASSERT_NO_FATAL_FAILURE(sides[1].run(i % 4 == 3 ? requests.action(shape) : action));
+        ASSERT_NO_FATAL_FAILURE(sides[1].run(i % 4 == 3 ? requests.action(size) : action));
         ASSERT_NO_FATAL_FAILURE(sides[0].run(requests.read()));
       }
       state = merge(sides[0].checked_state(), sides[1].checked_state());
@@ -95,6 +98,47 @@ TEST_P(PagedTypes, RandomRequestsMatchThePackedForm) {
     }
   }
   EXPECT_GT(merges_with_hidden, 10U);
+}
+
+// Any command that loads the entire collection takes at least as much work as full_state().
+TEST_P(PagedTypes, RandomRequestsDoNotNeedTheEntireCollection) {
+  constexpr size_t kSize = 1500;
+  RandomRequests requests(GetParam(), /*seed=*/1, /*names=*/kSize);
+  KeyReplica east(1);
+  KeyReplica west(2);
+  const State plain = east.state = west.state = with_elements(GetParam(), kSize);
+  for (int i = 0; i < 20; ++i) {
+    const Words action = GetParam() == kTypeList ? Words{"LSET", "k", std::to_string(70 * i), "set"}
+                                                 : requests.action(kSize);
+    east.run(operation_of(action));
+    west.run(operation_of(action));
+  }
+  exchange(east, west);
+  ASSERT_FALSE(Collection(east.state).has_no_hidden_versions());
+  for (const StagedKey& first : {StagedKey(Collection(plain)), StagedKey(Collection(east.state))}) {
+    StagedKey key = first;
+    size_t checked = 0;
+    for (uint64_t i = 0; i < 600; ++i) {
+      const StagedKey before = key = key.collection()->count() < kSize / 2 ? first : key;
+      const Collection& all = *before.collection();
+      const Words words = i % 2 == 0 ? requests.action(kSize) : requests.read();
+      Outcome outcome;
+      const size_t work = work_of(
+          [&] { outcome = key.run(operation_of(words), staging_context(kNowMs + i, kActor)); });
+      ASSERT_TRUE(key.is_large());
+      const bool is_bulky =
+          outcome.value.size() > 2000 || key.collection()->size() + 50 < all.size();
+      // OBJECT ENCODING reads a collection of a few kilobytes in full. With hidden versions,
+      // LINSERT has to scan the list for each position that it needs.
+      if (!is_bulky && words.front() != "OBJECT" &&
+          (words.front() != "LINSERT" || all.has_no_hidden_versions())) {
+        ++checked;
+        ASSERT_LT(work, work_of([&] { std::ignore = all.full_state(); }))
+            << testing::PrintToString(words);
+      }
+    }
+    EXPECT_GT(checked, 500U);
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(AllTypes, PagedTypes,
@@ -113,8 +157,8 @@ TEST(PagedList, RepeatedInsertionsRewriteOnlyTheirSurroundings) {
     std::string pivot = "e3";
     for (uint64_t i = 0; i < kInsertions; ++i) {
       const std::string name = std::to_string(i);
-      ASSERT_NO_FATAL_FAILURE(list.run(bytes_of(kTypeList, What::kInsertAt, {pivot, name}, 0,
-                                                (i * 0x9e3779b9) << 1 | i % sides)));
+      ASSERT_NO_FATAL_FAILURE(
+          list.run({"LINSERT", "k", i % sides == 0 ? "BEFORE" : "AFTER", pivot, name}));
       expected.insert(std::ranges::find(expected, pivot) + static_cast<int>(i % sides), name);
       pivot = name;
     }
@@ -129,68 +173,63 @@ TEST(PagedList, RepeatedInsertionsRewriteOnlyTheirSurroundings) {
 
 TEST(PagedSortedSet, LexicographicRangesMatchThePackedForm) {
   std::mt19937_64 random(1);
-  for (const double score_step : {0, 1}) {
+  const auto bound = [&random](uint64_t name) {
+    return (random() % 2 == 0 ? "(" : "[") + std::to_string(name);
+  };
+  for (const int score_step : {0, 1}) {
     KeyReplica key(kActor);
     for (int i = 100; i < 400; ++i) {
-      key.write(kTypeSortedSet, What::kAddScored, {score_bytes(score_step * i), std::to_string(i)});
+      key.call({"ZADD", "k", std::to_string(score_step * i), std::to_string(i)});
     }
     PagedAndPacked members(key.state);
     for (int i = 0; i < 200; ++i) {
-      const std::string names[] = {std::to_string(random() % 450), std::to_string(random() % 450)};
-      SortedRange range;
-      range.by = SortedRange::By::kName;
-      range.from = {.name = names[0], .is_open = random() % 2 == 0, .is_lowest = i % 7 == 0};
-      range.to = {.name = names[1], .is_open = random() % 2 == 0, .is_highest = i % 5 == 0};
-      range.is_reversed = random() % 2 == 0;
-      members.run(bytes_of(kTypeSortedSet, What::kRangeCount, {encode_range(range)}));
-      range.skipped = i % 3;
-      range.count = 2;
-      members.run(bytes_of(kTypeSortedSet, i % 4 == 0 ? What::kTakeRange : What::kRange,
-                           {encode_range(range)}));
+      const std::string from = i % 7 == 0 ? "-" : bound(random() % 450);
+      const std::string to = i % 5 == 0 ? "+" : bound(random() % 450);
+      members.run({"ZLEXCOUNT", "k", from, to});
+      members.run({"ZRANGEBYLEX", "k", from, to, "LIMIT", std::to_string(i % 3), "2"});
+      members.run({"ZREVRANGEBYLEX", "k", to, from, "LIMIT", std::to_string(i % 3), "2"});
+      if (const uint64_t first = 100 + random() % 300; i % 4 == 0) {
+        members.run({"ZREMRANGEBYLEX", "k", bound(first), bound(first + 2)});
+      }
     }
   }
 }
 
 TEST(PagedSortedSet, ExtremeScoresMatchThePackedForm) {
-  const double scores[] = {-HUGE_VAL, -1e308, -5e-324, -0.0, 0.0, 5e-324, 1e308, HUGE_VAL};
+  const std::string scores[] = {"-inf", "-1e308", "-5e-324", "-0", "0", "5e-324", "1e308", "inf"};
   PagedAndPacked members(with_elements(kTypeSortedSet, 3));
-  for (const double score : scores) {
-    members.run(
-        bytes_of(kTypeSortedSet, What::kAddScored, {score_bytes(score), score_bytes(score)}));
+  for (const std::string& score : scores) {
+    members.run({"ZADD", "k", score, score});
   }
   for (size_t i = 0; i < 256; ++i) {
-    SortedRange range;
-    range.by = SortedRange::By::kScore;
-    range.low = scores[i % 8];
-    range.high = scores[i / 8 % 8];
-    range.is_low_open = (i & 64) != 0;
-    range.is_high_open = (i & 128) != 0;
-    members.run(bytes_of(kTypeSortedSet, What::kRangeCount, {encode_range(range)}));
+    members.run({"ZCOUNT", "k", ((i & 64) != 0 ? "(" : "") + scores[i % 8],
+                 ((i & 128) != 0 ? "(" : "") + scores[i / 8 % 8]});
   }
-  members.run(bytes_of(kTypeSortedSet, What::kAll, {}));
+  members.run({"ZRANGE", "k", "0", "-1", "WITHSCORES"});
+  members.run({"+contents"});
 }
 
 TEST(PagedSortedSet, GeoSearchesMatchThePackedForm) {
   std::mt19937_64 random(1);
   const auto point = [&random] {
-    return GeoPoint{static_cast<double>(random() % 361) - 180,
-                    static_cast<double>(random() % 171) - 85};
+    return Words{std::to_string(static_cast<int>(random() % 361) - 180),
+                 std::to_string(static_cast<int>(random() % 171) - 85)};
   };
+  const Words orders[] = {{}, {"ASC"}, {"DESC"}};
+  const Words counts[] = {
+      {}, {}, {"COUNT", "7"}, {"COUNT", "21"}, {"COUNT", "7", "ANY"}, {"COUNT", "21", "ANY"}};
   PagedAndPacked members(with_elements(kTypeSortedSet, 1));
   for (uint64_t i = 0; i < 400; ++i) {
-    members.run(bytes_of(kTypeSortedSet, What::kAddScored,
-                         {score_bytes(geo_score(point())), std::to_string(i)}));
-    const std::string name = std::to_string(random() % (i + 20));
-    GeoSearch search;
-    search.center = point();
-    search.member = i % 3 == 0 ? std::optional<std::string_view>(name) : std::nullopt;
-    search.width = search.height = 1e5 * (1 << random() % 10);
-    search.radius = i % 2 == 0 ? std::optional(search.width) : std::nullopt;
-    search.order = static_cast<GeoSearch::Order>(random() % 3);
-    search.count = static_cast<int64_t>(random() % 4) * 7;
-    search.is_any = search.count > 0 && random() % 2 == 0;
+    members.run(joined({{"GEOADD", "k"}, point(), {std::to_string(i)}}));
+    const std::string km = std::to_string(100 << random() % 10);
     ASSERT_NO_FATAL_FAILURE(
-        members.run(bytes_of(kTypeSortedSet, What::kGeoSearch, {encode_search(search)})));
+        members.run(joined({{"GEOSEARCH", "k"},
+                            i % 3 == 0 ? Words{"FROMMEMBER", std::to_string(random() % (i + 20))}
+                                       : joined({{"FROMLONLAT"}, point()}),
+                            i % 2 == 0 ? Words{"BYRADIUS", km} : Words{"BYBOX", km, km},
+                            {"km", "WITHDIST", "WITHHASH"},
+                            orders[random() % std::size(orders)],
+                            counts[random() % std::size(counts)]})));
   }
 }
 

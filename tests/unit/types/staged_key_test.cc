@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/data_type.h"
 #include "replication/types/execution/fingerprint.h"
 #include "tests/unit/types/random_requests.h"
@@ -25,12 +24,9 @@ const Resolve kConcatenate = [](auto resolver, const auto&, auto values, std::st
 };
 
 StagingContext context_at(uint64_t now_ms = kNowMs, const Keyspace* keyspace = nullptr) {
-  StagingContext context;
-  context.time = now_ms;
+  StagingContext context = staging_context(now_ms, kLeader);
   context.keyspace = keyspace;
   context.resolve = &kConcatenate;
-  context.actor = kLeader;
-  context.stamp_above = stamp_at_ms(now_ms);
   return context;
 }
 
@@ -49,12 +45,6 @@ Operation command(Modification what, uint64_t expire_at_ms = 0, uint16_t flags =
   return operation;
 }
 
-Operation element_command(const std::string& request) {
-  Operation operation = action_of(request);
-  operation.value.own();
-  return operation;
-}
-
 State with_effect(const State& held, const StagedEffect& effect) {
   State merged = merge(held, effect.state);
   if (!effect.through.is_zero() && held.context.stamp_of(effect.through.actor) >= effect.after) {
@@ -68,7 +58,7 @@ class RandomHistory {
  public:
   RandomHistory(uint8_t type, uint64_t seed)
       : first_(with_elements(type, seed % 2 == 0 ? 300 : 12)),
-        shape_(first_),
+        type_(type),
         requests_(type, seed),
         random_(seed),
         key_(first_),
@@ -142,12 +132,12 @@ class RandomHistory {
         return remove;
       }
       case 7:
-        return element_command(bytes_of(shape_.type() == kTypeList ? kTypeList : kTypeSet,
-                                        What::kReplace, {"a", "b"}));
+        return operation_of(replace_step(type_ == kTypeList ? kTypeList : kTypeSet, {"a", "b"}));
       case 8:
-        return element_command(requests_.write());
+        return operation_of(requests_.write());
       default:
-        return element_command(random_() % 4 == 0 ? requests_.read() : requests_.action(shape_));
+        return operation_of(random_() % 4 == 0 ? requests_.read()
+                                               : requests_.action(first_.siblings.size()));
     }
   }
 
@@ -157,8 +147,8 @@ class RandomHistory {
     const Outcome actual = key_.run(operation, context_);
     const Outcome expected = reference_.run(operation, reference_context());
     const auto reply = [](const Outcome& of) {
-      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.dot.stamp,
-                        of.value.bytes());
+      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.events,
+                        of.dot.stamp, of.value.bytes());
     };
     ASSERT_EQ(reply(actual), reply(expected));
     ASSERT_TRUE(key_.full_state() == reference_.head());
@@ -180,7 +170,7 @@ class RandomHistory {
   }
 
   const State first_;
-  const Collection shape_;
+  const uint8_t type_;
   RandomRequests requests_;
   std::mt19937_64 random_;
   Keyspace keyspace_;
@@ -212,8 +202,8 @@ TEST(StagedKey, DeltaHoldsOnlyWhatChanged) {
   for (const size_t size : {5, 5000}) {
     const StagedKey base(with_elements(kTypeHash, size));
     StagedKey key = base;
-    key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "a"})), context_at());
-    key.run(element_command(bytes_of(kTypeHash, What::kPut, {"e3", "b"})), context_at());
+    key.run(operation_of({"HSET", "k", "e3", "a"}), context_at());
+    key.run(operation_of({"HSET", "k", "e3", "b"}), context_at());
     EXPECT_EQ(key.is_large(), size >= PagingLimits().elements_min);
     const StagedEffect delta = key.effect_since(base, kLeader);
     EXPECT_EQ(delta.state.siblings.size(), 1U);
@@ -229,7 +219,7 @@ TEST(StagedKey, SingleDotOfTheActorForcesTheFullState) {
   state.context.add_dot({stamp_at_ms(kNowMs - 1), kLeader});
   const StagedKey base(state);
   StagedKey key = base;
-  key.run(element_command(bytes_of(kTypeSet, What::kPut, {"new"})), context_at());
+  key.run(operation_of({"SADD", "k", "new"}), context_at());
   EXPECT_TRUE(key.effect_since(base, kLeader).through.is_zero());
 }
 
@@ -239,7 +229,7 @@ TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
     StagingContext context = context_at();
     key.run(command(Modification::kExpire, kNowMs + 10), context);
     context.stamp_above = stamp_at_ms(kNowMs + 50) - 2;
-    key.run(element_command(bytes_of(kTypeSet, What::kPut, {"a", "b", "c"})), context);
+    key.run(operation_of({"SADD", "k", "a", "b", "c"}), context);
     EXPECT_EQ(data_type(kTypeSet).count(key.full_state(), kNowMs), size + 3);
     EXPECT_FALSE(key.full_state().has_live_sibling(kNowMs + 51));
   }
@@ -285,7 +275,7 @@ TEST(StagedKey, NewKeysGetTheDefaultTtl) {
   keyspace.ttl_ms = 500;
   for (const Operation& write :
        {command(OpKind::kSet, "v"), command(OpKind::kPut, "v"), command(Modification::kAppend),
-        element_command(bytes_of(kTypeList, What::kPush, {"a"}))}) {
+        operation_of({"RPUSH", "k", "a"})}) {
     StagedKey key;
     key.run(write, context_at(kNowMs, &keyspace));
     EXPECT_TRUE(key.full_state().has_live_sibling(kNowMs + 499));
@@ -304,51 +294,41 @@ TEST(StagedKey, WatchOfALargeKeyReturnsOnlyItsFingerprint) {
   EXPECT_EQ(version_fingerprint(read, kNowMs), version_fingerprint(state, kNowMs));
 }
 
-void expect_small_subset(const Collection& all, What what, std::vector<std::string_view> arguments,
-                         int64_t integer = 0) {
-  SCOPED_TRACE(static_cast<int>(what));
-  const std::string request = bytes_of(all.type(), what, std::move(arguments), integer);
-  if (what < What::kPut) {
-    EXPECT_TRUE(read_collection(all, op_flag::kWantAnswer, request, kNowMs).has_value());
-    return;
-  }
-  CollectionSubset subset(all);
-  ASSERT_TRUE(subset.add(write_of(request)));
-  EXPECT_LE(subset.state().siblings.size(), 5U);
+/// A unit of work stands for one element, or for a part of a page that is rewritten.
+void expect_little_work(const Collection& all, const Words& words, size_t units_max = 100) {
+  SCOPED_TRACE(testing::PrintToString(words));
+  StagedKey key(all);
+  Outcome outcome;
+  EXPECT_LE(work_of([&] { outcome = key.run(operation_of(words), context_at()); }), units_max);
+  EXPECT_EQ(outcome.code, OutcomeCode::kOk);
+  EXPECT_FALSE(outcome.value.bytes().starts_with('-')) << outcome.value.bytes();
 }
 
 TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
   const Collection list(with_elements(kTypeList, 1000));
-  expect_small_subset(list, What::kPop, {}, 1);
-  expect_small_subset(list, What::kPush, {"job"});
-  expect_small_subset(list, What::kRemoveEqual, {"e998"}, -1);
-  expect_small_subset(list, What::kRemoveEqual, {"e500"}, 0);
-  expect_small_subset(list, What::kListFind, {"e2", "1", "0"}, 1);
+  expect_little_work(list, {"LPOP", "k"});
+  expect_little_work(list, {"RPUSH", "k", "job"});
+  expect_little_work(list, {"LREM", "k", "-1", "e998"});
+  expect_little_work(list, {"LREM", "k", "0", "e500"}, 1100);  // It compares each element once.
+  expect_little_work(list, {"LPOS", "k", "e2"});
 
   const Collection sorted(with_elements(kTypeSortedSet, 1000));
-  SortedRange range;
-  range.last = -999;
-  expect_small_subset(sorted, What::kTakeRange, {encode_range(range)});
-  range.by = SortedRange::By::kScore;
-  range.count = 1;
-  expect_small_subset(sorted, What::kRange, {encode_range(range)});
-  expect_small_subset(sorted, What::kTakeRange, {encode_range(range)});
-  expect_small_subset(sorted, What::kAddScored, {score_bytes(1), "job"});
-  expect_small_subset(sorted, What::kCount, {});
+  expect_little_work(sorted, {"ZREMRANGEBYRANK", "k", "0", "-999"});
+  expect_little_work(sorted, {"ZRANGEBYSCORE", "k", "0", "0", "LIMIT", "0", "1"});
+  expect_little_work(sorted, {"ZRANGEBYLEX", "k", "-", "+", "LIMIT", "0", "1"});
+  expect_little_work(sorted, {"ZPOPMIN", "k"});
+  expect_little_work(sorted, {"ZADD", "k", "1", "job"});
+  expect_little_work(sorted, {"ZCARD", "k"});
+  expect_little_work(sorted, {"GEOSEARCH", "k", "FROMLONLAT", "0", "0", "BYRADIUS", "1", "km"});
 
   KeyReplica copy(kActor);
   copy.state = with_elements(kTypeStream, 400);
-  copy.write(kTypeStream, What::kCreateGroup, {"k", "g", kindred::types::bytes_of(StreamId{})}, -1);
+  copy.call({"XGROUP", "CREATE", "k", "g", "0"});
   const Collection stream(copy.state);
-  StreamTrim trim;
-  trim.by = StreamTrim::By::kLength;
-  trim.is_approximate = true;
-  trim.length = 310;
-  const std::string id(kindred::types::bytes_of(StreamId{5000, 0}));
-  expect_small_subset(stream, What::kAddEntry, {id, encode(trim), "fields"});
-  expect_small_subset(stream, What::kTrimEntries, {encode(trim)});
-  expect_small_subset(stream, What::kReadGroup, {"k", "g", "c"}, 1);
-  expect_small_subset(stream, What::kAcknowledge, {"k", "g", id});
+  expect_little_work(stream, {"XADD", "k", "MAXLEN", "~", "310", "5000-0", "field", "value"});
+  expect_little_work(stream, {"XTRIM", "k", "MAXLEN", "~", "310"});
+  expect_little_work(stream, read_group_step("g", "c", ">", 1));
+  expect_little_work(stream, {"XACK", "k", "g", "5000-0"});
 }
 
 }  // namespace

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/stream/stream_requests.h"
+#include "replication/types/stream/stream_groups.h"
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
@@ -18,34 +18,15 @@ class StreamReplica : public KeyReplica {
  public:
   using KeyReplica::KeyReplica;
 
-  Outcome ask(What what, const std::vector<std::string_view>& arguments, int64_t integer = 0,
-              uint64_t cursor = 0, uint64_t now_ms = kNowMs) {
-    const std::string bytes = bytes_of(kTypeStream, what, arguments, integer, cursor);
-    Operation operation;
-    operation.modification = Modification::kElements;
-    operation.value = Value::borrowed(bytes);
-    return run(operation, now_ms);
+  /// Adds an entry, and returns its id or the error.
+  std::string add(const std::string& id, uint64_t now_ms = kNowMs) {
+    return call({"XADD", "k", id, "name", "value"}, now_ms);
   }
-
-  /// Adds an entry and returns its id, or the error number on failure.
-  std::string add(const StreamId& id, uint64_t flags = 0, uint64_t now_ms = kNowMs,
-                  const StreamTrim& trim = {}) {
-    ItemWriter fields;
-    fields.add("name");
-    fields.add("value");
-    const Outcome outcome =
-        ask(What::kAddEntry, {kindred::types::bytes_of(id), encode(trim), fields.bytes()}, 0, flags,
-            now_ms);
-    return outcome.has_value ? text_of(*id_from(outcome.value.bytes()))
-                             : std::to_string(outcome.integer);
+  std::string read_group(const std::string& consumer) {
+    return call(read_group_step("group", consumer));
   }
-  Outcome read_group(std::string_view consumer) {
-    return ask(What::kReadGroup, {"key", "group", consumer});
-  }
-  Outcome create_group() {
-    const StreamId first;
-    return ask(What::kCreateGroup, {"key", "group", kindred::types::bytes_of(first)},
-               StreamGroup::kUnknown, stream_flag::kMakesStream);
+  void create_group() {
+    EXPECT_EQ(call({"XGROUP", "CREATE", "k", "group", "0", "MKSTREAM"}), "OK");
   }
 
   Stream stream(uint64_t now_ms = kNowMs) const {
@@ -61,9 +42,8 @@ class StreamReplica : public KeyReplica {
   }
 };
 
-std::string defect(StreamError defect) {
-  return std::to_string(static_cast<int64_t>(defect));
-}
+constexpr char kIdTooLow[] =
+    "-ERR The ID specified in XADD is equal or smaller than the target stream top item";
 
 TEST(Stream, IdsHaveNeighbours) {
   EXPECT_EQ(id_after({1, 2}), (StreamId{1, 3}));
@@ -75,28 +55,32 @@ TEST(Stream, IdsHaveNeighbours) {
 
 TEST(Stream, IdsFollowTheClockMonotonically) {
   StreamReplica a(1);
-  EXPECT_EQ(a.add({}, stream_flag::kAnyId), text_of({kNowMs, 0}));
-  EXPECT_EQ(a.add({}, stream_flag::kAnyId, kNowMs - 5), text_of({kNowMs, 1}));
-  EXPECT_EQ(a.add({kNowMs, 0}, stream_flag::kAnySequence), text_of({kNowMs, 2}));
-  EXPECT_EQ(a.add({kNowMs, 2}), defect(StreamError::kIdTooLow));
-  const StreamId last{kNowMs, 2};
-  EXPECT_EQ(a.ask(What::kRemoveEntries, {kindred::types::bytes_of(last)}).integer, 1);
-  EXPECT_EQ(a.add(last), defect(StreamError::kIdTooLow));
-  EXPECT_EQ(a.add(kHighestStreamId), text_of(kHighestStreamId));
-  EXPECT_EQ(a.add({}, stream_flag::kAnyId), defect(StreamError::kNoIdLeft));
+  EXPECT_EQ(a.add("*"), text_of({kNowMs, 0}));
+  EXPECT_EQ(a.add("*", kNowMs - 5), text_of({kNowMs, 1}));
+  const std::string last = text_of({kNowMs, 2});
+  EXPECT_EQ(a.add(std::to_string(kNowMs) + "-*"), last);
+  EXPECT_EQ(a.add(last), kIdTooLow);
+  EXPECT_EQ(a.call({"XDEL", "k", last}), "1");
+  EXPECT_EQ(a.add(last), kIdTooLow);
+  a.add(text_of({kNowMs, UINT64_MAX}));
+  EXPECT_EQ(a.add(std::to_string(kNowMs) + "-*"), kIdTooLow);
+  EXPECT_EQ(a.add(text_of(kHighestStreamId)), text_of(kHighestStreamId));
+  EXPECT_EQ(a.add("*"),
+            "-ERR The stream has exhausted the last possible ID, unable to add more items");
 }
 
 TEST(Stream, EmptyReadsUpdateTheSeenTimeAtIntervals) {
   StreamReplica a(1);
   a.create_group();
-  const auto writes = [&a](uint64_t after_ms, uint64_t flags) {
-    flags |= stream_flag::kRecordsAttempt;
-    return a.ask(What::kReadGroup, {"key", "group", "c"}, 0, flags, kNowMs + after_ms).applied;
+  using Attempt = ConsumerGroup::Attempt;
+  const auto writes = [&a](uint64_t after_ms, Attempt attempt) {
+    return a.run(operation_of(read_group_step("group", "c", ">", 1, attempt)), kNowMs + after_ms)
+        .applied;
   };
-  EXPECT_TRUE(writes(0, stream_flag::kMayBlock));
-  EXPECT_FALSE(writes(10, 0));
-  EXPECT_FALSE(writes(1000, stream_flag::kMayBlock));
-  EXPECT_TRUE(writes(1000, 0));
+  EXPECT_TRUE(writes(0, Attempt::kBlocking));
+  EXPECT_FALSE(writes(10, Attempt::kRecorded));
+  EXPECT_FALSE(writes(1000, Attempt::kBlocking));
+  EXPECT_TRUE(writes(1000, Attempt::kRecorded));
   const StreamConsumer consumer = a.stream().groups.at("group").consumers.at("c");
   EXPECT_EQ(consumer.seen_ms, kNowMs + 1000);
   EXPECT_EQ(consumer.active_ms, StreamConsumer::kNever);
@@ -104,9 +88,9 @@ TEST(Stream, EmptyReadsUpdateTheSeenTimeAtIntervals) {
 
 TEST(Stream, AnEmptyStreamExists) {
   StreamReplica a(1);
-  a.add({1, 1});
+  a.add("1-1");
   const StreamId first{1, 1};
-  a.ask(What::kRemoveEntries, {kindred::types::bytes_of(first)});
+  a.call({"XDEL", "k", "1-1"});
   EXPECT_TRUE(collection_of(a.state, kNowMs).has_value());
   EXPECT_EQ(a.stream().length, 0U);
   EXPECT_EQ(a.stream().metadata.entries_added, 1U);
@@ -115,31 +99,23 @@ TEST(Stream, AnEmptyStreamExists) {
 
 TEST(Stream, ARecreatedStreamRestartsItsIds) {
   StreamReplica a(1);
-  a.add({kNowMs, 9});
+  a.add(text_of({kNowMs, 9}));
   a.simple(Modification::kExpire, kNowMs + 100);
-  EXPECT_EQ(a.add({1, 1}, 0, kNowMs + 200), "1-1");
+  EXPECT_EQ(a.add("1-1", kNowMs + 200), "1-1");
   EXPECT_EQ(a.ids(kNowMs + 200), "1-1");
 }
 
 TEST(Stream, IsTrimmedByNumberAndById) {
   StreamReplica a(1);
   for (uint64_t ms = 1; ms <= 250; ++ms) {
-    a.add({ms, 0});
+    a.add(text_of({ms, 0}));
   }
-  StreamTrim trim;
-  trim.by = StreamTrim::By::kLength;
-  trim.length = 40;
-  trim.is_approximate = true;  // Approximate trimming removes entries in blocks of 100.
-  EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 200);
-  trim.is_approximate = false;
-  EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 10);
-  trim.by = StreamTrim::By::kId;
-  trim.id = {249, 0};
-  EXPECT_EQ(a.add({251, 0}, 0, kNowMs, trim), "251-0");
+  // Approximate trimming removes entries in blocks of 100.
+  EXPECT_EQ(a.call({"XTRIM", "k", "MAXLEN", "~", "40"}), "200");
+  EXPECT_EQ(a.call({"XTRIM", "k", "MAXLEN", "40"}), "10");
+  EXPECT_EQ(a.call({"XADD", "k", "MINID", "249", "251-0", "name", "value"}), "251-0");
   EXPECT_EQ(a.ids(), "249-0 250-0 251-0");
-  trim.by = StreamTrim::By::kLength;
-  trim.length = 0;
-  EXPECT_EQ(a.add({252, 0}, 0, kNowMs, trim), "252-0");
+  EXPECT_EQ(a.call({"XADD", "k", "MAXLEN", "0", "252-0", "name", "value"}), "252-0");
   EXPECT_EQ(a.ids(), "");
   EXPECT_EQ(a.stream().metadata.last_id, (StreamId{252, 0}));
 }
@@ -147,49 +123,46 @@ TEST(Stream, IsTrimmedByNumberAndById) {
 /// Conflicting entries can result from writes whose outcome is unknown.
 TEST(Stream, MergedEntriesAreOrderedAndUnique) {
   StreamReplica a(1);
-  a.add({1, 1});
+  a.add("1-1");
   StreamReplica b(2);
   exchange(a, b);
-  a.add({3, 1});
-  b.add({2, 1});
-  b.add({3, 1});
+  a.add("3-1");
+  b.add("2-1");
+  b.add("3-1");
   exchange(a, b);
   EXPECT_EQ(a.ids(), "1-1 2-1 3-1");
-  EXPECT_EQ(a.add({3, 1}), defect(StreamError::kIdTooLow));
-  EXPECT_EQ(a.add({4, 1}), "4-1");
+  EXPECT_EQ(a.add("3-1"), kIdTooLow);
+  EXPECT_EQ(a.add("4-1"), "4-1");
 }
 
 TEST(StreamGroup, HandsAnEntryToOneConsumer) {
   StreamReplica a(1);
   a.create_group();
-  EXPECT_FALSE(a.read_group("x").has_value);
-  a.add({1, 1});
-  EXPECT_TRUE(a.read_group("x").has_value);
-  EXPECT_FALSE(a.read_group("y").has_value);
+  EXPECT_EQ(a.read_group("x"), "");
+  a.add("1-1");
+  EXPECT_EQ(a.read_group("x"), "1-1 name value");
+  EXPECT_EQ(a.read_group("y"), "");
   const Stream stream = a.stream();
   const StreamGroup* group = stream.find_group("group");
   ASSERT_NE(group, nullptr);
   ASSERT_EQ(group->pending.size(), 1U);
   EXPECT_EQ(group->pending.front().consumer, "x");
   EXPECT_EQ(group->consumers.size(), 1U);
-  const StreamId first{1, 1};
-  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::types::bytes_of(first)}).integer,
-            1);
-  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::types::bytes_of(first)}).integer,
-            0);
+  EXPECT_EQ(a.call({"XACK", "k", "group", "1-1"}), "1");
+  EXPECT_EQ(a.call({"XACK", "k", "group", "1-1"}), "0");
 }
 
 TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {
   StreamReplica a(1);
   a.create_group();
-  a.add({1, 1});
+  a.add("1-1");
   StreamReplica b(2);
   exchange(a, b);
   b.read_group("x");
-  a.ask(What::kDestroyGroup, {"key", "group"});
+  a.call({"XGROUP", "DESTROY", "k", "group"});
   exchange(a, b);
   // The read recreated the group.
-  EXPECT_EQ(a.ask(What::kDestroyGroup, {"key", "group"}).integer, 1);
+  EXPECT_EQ(a.call({"XGROUP", "DESTROY", "k", "group"}), "1");
   a.create_group();
   const Stream stream = a.stream();
   const StreamGroup* group = stream.find_group("group");

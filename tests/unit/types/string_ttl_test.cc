@@ -3,9 +3,9 @@
 #include <string>
 
 #include "replication/types/collections/elements.h"
-#include "replication/types/element_request.h"
 #include "replication/types/execution/staged_key.h"
 #include "replication/types/zset/sorted_set.h"
+#include "tests/unit/types/redis_commands.h"
 
 namespace kindred::types {
 namespace {
@@ -56,12 +56,9 @@ class ConcurrentTtl : public testing::Test {
   bool is_hint_ = false;
 
   void run(StagedKey& key, const Operation& operation) {
-    const Resolve resolve;
-    StagingContext context;
-    context.time = MutationTime{++now_ms_};
-    context.resolve = &resolve;
-    context.actor = &key == &east_ ? 1 : &key == &west_ ? 2 : 3;
-    context.stamp_above = stamp_at_ms(now_ms_);
+    StagingContext context = redis_commands::staging_context(++now_ms_, &key == &east_   ? 1
+                                                                        : &key == &west_ ? 2
+                                                                                         : 3);
     context.merges = true;
     context.limits.is_hint = is_hint_;
     context.coverage = ReadCoverage::kPart;
@@ -151,16 +148,10 @@ class ConcurrentCollections : public ConcurrentTtl {
     west_ = east_;
   }
 
-  void write(StagedKey& key, const ElementRequest& request) {
-    Operation operation;
-    operation.kind = OpKind::kModify;
-    operation.modification = Modification::kElements;
-    operation.value = Value::copied(encode_request(request));
-    run(key, operation);
+  void write(StagedKey& key, const redis_commands::Words& words) {
+    run(key, redis_commands::operation_of(words));
   }
-  void add(StagedKey& key, std::string_view member) {
-    write(key, {.what = ElementRequest::What::kPut, .type = kTypeSet, .arguments = {member}});
-  }
+  void add(StagedKey& key, const std::string& member) { write(key, {"SADD", "k", member}); }
   std::string members() const {
     const State both = merged();
     std::string names;
@@ -207,10 +198,9 @@ TEST_F(ConcurrentCollections, AnElementThatSurvivesADeletionKeepsItsTtl) {
 }
 
 TEST_F(ConcurrentCollections, AFieldFromANodeWithoutTheKeyTakesItsType) {
-  using What = ElementRequest::What;
   west_ = {};
   is_hint_ = true;
-  write(west_, {.what = What::kPutVersion, .type = kTypeString, .arguments = {"b", "2.5"}});
+  write(west_, {"+put-version", "b", "2.5"});
   is_hint_ = false;
   EXPECT_EQ(members(), "ab");
   for (const uint8_t type : {kTypeHash, kTypeSortedSet}) {
@@ -230,7 +220,7 @@ TEST_F(ConcurrentCollections, TheNewestTypeWinsForGood) {
   EXPECT_EQ(members(), "b");
   EXPECT_EQ(strings_in(merged()), 0U);
   modify(west_, Modification::kDelete);
-  write(west_, {.what = ElementRequest::What::kPush, .type = kTypeList, .arguments = {"job"}});
+  write(west_, {"RPUSH", "k", "job"});
   EXPECT_EQ(key_size(merged()), (KeySize{4, 1, kTypeList}));
 }
 

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/ports/operation.h"
+
+namespace kindred::types {
+
+class Key;
+
+/// A command on one key, as it travels to the node that holds the key. It is the value of a read
+/// with op_flag::kWantAnswer, or of a write with Modification::kCommand. It owns no data.
+struct Command {
+  std::string_view name;  // Selects the handler.
+  boost::container::small_vector<std::string_view, 8> args = {};
+  uint8_t resp_version = 2;
+  uint32_t seed = 0;  // For commands that make random choices.
+  /// A command whose arguments multiply its reply or its writes fails with kRequestTooLarge instead
+  /// of using more memory than this, not counting its largest element.
+  uint64_t memory_bytes_max = uint64_t{64} << 20;
+  /// For a pop from the first non-empty of several keys, the stored keys that precede this one. If
+  /// one in the same log group has the type `popped_type`, the leader does not run the command, and
+  /// sets Outcome::is_answered.
+  std::vector<KeyRef> priority_keys = {};
+  uint8_t popped_type = kTypeString;
+};
+
+/// Runs a command's handler on `key`, and stores the reply in the outcome's `value`. The server
+/// implements it with the Redis commands, and the simulator with its own. Any thread may call it.
+using Interpreter = void (*)(const Command& command, Key& key, Outcome* outcome);
+
+/// Replaces `bytes` with the encoded command.
+void encode_command(const Command& command, std::string* bytes);
+/// Returns false if the input is malformed. The command points into `bytes`.
+[[nodiscard]] bool decode_command(std::string_view bytes, Command* command);
+/// Returns the number of arguments of a write that is a command, and 0 for any other operation.
+[[nodiscard]] size_t argument_count(const Operation& operation);
+
+}  // namespace kindred::types

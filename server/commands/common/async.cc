@@ -1,0 +1,95 @@
+#include "server/commands/common/async.h"
+
+#include <algorithm>
+
+#include "replication/base/assert.h"
+#include "server/session/service/outcome_text.h"
+
+namespace kindred::commands {
+
+void AsyncTask::start(Call& call) {
+  coroutine_.emplace(body_(call_));
+  call_.pass_reply_to(call);
+}
+
+AsyncTask::Wait AsyncTask::submit(std::span<const Operation> operations) {
+  KINDRED_ASSERT(operations.size() <= session::kPartsMax,
+                 "A command can have at most kPartsMax operations in flight at once.");
+  pending_ = operations.size();
+  read_memory_ = {};
+  outcomes_.clear();
+  outcomes_.resize(operations.size());
+  for (size_t i = 0; i < operations.size(); ++i) {
+    call_.ask(operations[i], static_cast<uint32_t>(i));
+  }
+  // If the operations completed at once, a command with very many keys could keep the event loop to
+  // itself.
+  constexpr size_t kBytesPerOperation = Call::kInlineBytesMax / session::kPartsMax;
+  return pending_ == 0 ? compute(operations.size() * kBytesPerOperation, nullptr) : Wait{this};
+}
+
+void AsyncTask::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  if (outcome.dot.is_zero()) {
+    read_memory_.add_value(outcome.value.size() + value_bytes(outcome.state));
+    if (call.stops_for_memory(read_memory_)) {
+      outcome = failure(OutcomeCode::kRequestTooLarge);
+    }
+  }
+  outcomes_[part] = std::move(outcome);
+  outcomes_[part].value.own();
+  outcomes_[part].state.own();
+  complete_one(call);
+}
+
+AsyncTask::Wait AsyncTask::compute(size_t bytes, std::function<void()> job) {
+  pending_ = 1;
+  const auto next = [this](Call& later) { complete_one(later); };
+  job != nullptr ? call_.compute(bytes, std::move(job), next) : call_.pace(bytes, next);
+  return {this};
+}
+
+KeyWait& AsyncTask::begin_wait(const KeyWait::Options& options) {
+  const auto retry = [this](Call& woken, std::span<const uint32_t> keys) {
+    woken_keys_.assign(keys.begin(), keys.end());
+    complete_one(woken);
+  };
+  wait_.emplace(options, retry, [](Call& late) { late.reply().null_array(); });
+  wait_->begin(call_, call_.args());
+  return *wait_;
+}
+
+AsyncTask::KeysWait AsyncTask::await_keys() {
+  pending_ = 1;
+  wait_->found_nothing(call_);
+  return {{this}};
+}
+
+/// A request that completes while the coroutine is still starting it does not resume the coroutine,
+/// which then finds that it need not wait. The stack therefore never grows.
+void AsyncTask::complete_one(Call& call) {
+  if (--pending_ == 0 && waiting_) {
+    std::exchange(waiting_, nullptr).resume();
+    call_.pass_reply_to(call);  // Finishing the reply destroys this task.
+  }
+}
+
+Async<Value> make_value(Call& call, size_t bytes, std::function<Value()> make) {
+  const auto made = std::make_shared<Value>();
+  std::function<void()> job = [made, make = std::move(make)] { *made = make(); };
+  co_await compute(call, bytes, std::move(job));
+  co_return std::move(*made);
+}
+
+bool any_failed(Call& call, std::span<const Outcome> outcomes) {
+  return std::ranges::any_of(outcomes, [&call](const Outcome& one) { return call.failed(one); });
+}
+
+bool failed_midway(Call& call, const Outcome& outcome, bool has_written) {
+  if (outcome.code == OutcomeCode::kOk || !has_written) {
+    return call.failed(outcome);
+  }
+  call.error(session::partial_write_error(outcome, call.hub().request_timeout_ms()));
+  return true;
+}
+
+}  // namespace kindred::commands

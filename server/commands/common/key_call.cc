@@ -1,0 +1,211 @@
+#include "server/commands/common/key_call.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "protocol/command/command_table.h"
+#include "protocol/resp/number.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/common/steps.h"
+#include "server/session/command_traits.h"
+
+namespace kindred::commands {
+namespace {
+
+/// Returns the calling thread's writer, emptied. Reusing it saves an allocation for each command.
+resp::ReplyWriter& thread_writer() {
+  thread_local resp::ReplyWriter writer;
+  writer.buffer().clear();
+  return writer;
+}
+
+/// Sets what an operation says about a command besides its bytes.
+Operation describe(const KeyRef& key, bool is_write, const CommandSpec* spec,
+                   std::span<const std::string_view> args) {
+  Operation operation;
+  operation.key = key;
+  if (!is_write) {
+    operation.flags = op_flag::kWantAnswer;
+    return operation;
+  }
+  operation.kind = OpKind::kModify;
+  operation.modification = Modification::kCommand;
+  if (spec != nullptr && session::is_mergeable_write(*spec, args)) {
+    operation.flags =
+        op_flag::kMergeable | (session::adds_data(*spec, args) ? op_flag::kAddsFirst : 0);
+  }
+  return operation;
+}
+
+types::Command current_command(Call& call) {
+  types::Command command = new_command(call);
+  command.name = call.spec().name;
+  command.args.assign(call.args().begin(), call.args().end());
+  return command;
+}
+
+Operation describe_current(Call& call) {
+  const CommandSpec& spec = call.spec();
+  return describe(call.key(static_cast<size_t>(spec.keys.first)), spec.has(CommandFlag::kWrite),
+                  &spec, call.args());
+}
+
+/// Copies the arguments on a background thread.
+Async<> run_large_on_key(Call& call) {
+  types::Command command = current_command(call);
+  const auto owned = std::make_shared<std::vector<Value>>();
+  owned->reserve(command.args.size());
+  for (std::string_view& argument : command.args) {
+    argument = owned->emplace_back(Value::kept(argument)).bytes();
+  }
+  const auto encode = [command, owned] {
+    std::string bytes;
+    types::encode_command(command, &bytes);
+    return Value::taken(std::move(bytes));
+  };
+  const Value bytes = co_await make_value(call, kBackgroundBytesMin, encode);
+  Operation operation = describe_current(call);
+  operation.value = bytes;
+  Outcome outcome = co_await execute(call, operation);
+  render_reply(call, outcome);
+}
+
+}  // namespace
+
+KeyCall::KeyCall(const types::Command& command, const CommandSpec* spec, types::Key& key,
+                 Outcome* outcome)
+    : Arguments({command.args.data(), command.args.size()}),
+      spec_(spec),
+      key_(key),
+      seed_(command.seed),
+      outcome_(outcome),
+      reply_(thread_writer()) {
+  reply_.set_version(command.resp_version == 3 ? resp::RespVersion::kResp3
+                                               : resp::RespVersion::kResp2);
+  reply_.set_large_sender(this);
+}
+
+size_t KeyCall::leave_gap() {
+  pieces_.push_back({reply_.size(), Value()});
+  return pieces_.size() - 1;
+}
+
+void KeyCall::fill_gap(size_t gap, FunctionRef<void(resp::ReplyWriter&)> write) {
+  const size_t end = reply_.size();
+  write(reply_);
+  pieces_[gap].value = Value::copied(reply_.view().substr(end));
+  reply_.buffer().truncate(end);
+}
+
+void KeyCall::set_result(Value result) {
+  outcome_->has_value = true;
+  outcome_->value = std::move(result);
+  outcome_->value.own();
+}
+
+bool KeyCall::take_bulk(std::string_view bytes) {
+  if (bytes.size() < kLargeValueBytes) {
+    return false;
+  }
+  pieces_.push_back({reply_.size(), Value::kept(bytes)});
+  return true;
+}
+
+void KeyCall::finish() {
+  const std::string_view rest = reply_.view();
+  if (!outcome_->has_value && !pieces_.empty()) {
+    size_t size = rest.size();
+    for (const session::DetachedBulk& piece : pieces_) {
+      size += piece.value.size();
+    }
+    std::string whole;
+    whole.reserve(size);
+    size_t written = 0;
+    for (const session::DetachedBulk& piece : pieces_) {
+      whole.append(rest.substr(written, piece.offset - written)).append(piece.value.bytes());
+      written = piece.offset;
+    }
+    outcome_->value = Value::taken(std::move(whole.append(rest.substr(written))));
+  } else if (!outcome_->has_value) {
+    outcome_->value = Value::copied(rest);
+  }
+  reply_.buffer().reset(size_t{16} << 10);
+}
+
+void interpret(const types::Command& command, types::Key& key, Outcome* outcome) {
+  const CommandSpec* spec = find_command_by_full_name(command.name);
+  const Step* step = spec == nullptr ? find_step(command.name) : nullptr;
+  const KeyHandler handler = spec != nullptr && spec->accepts_arg_count(command.args.size())
+                                 ? spec->on_key
+                             : step != nullptr && command.args.size() == step->arguments ? step->run
+                                                                                         : nullptr;
+  if (handler == nullptr) {
+    return key.fail(OutcomeCode::kStorageFailed);  // Only a faulty peer sends such a command.
+  }
+  KeyCall call(command, spec, key, outcome);
+  handler(call);
+  call.finish();
+}
+
+void run_on_key(Call& call) {
+  const auto is_large = [](std::string_view argument) {
+    return argument.size() >= kBackgroundBytesMin;
+  };
+  if (std::ranges::any_of(call.args(), is_large) && call.spec().has(CommandFlag::kWrite) &&
+      call.may_wait() && call.slot().task == nullptr) {
+    if (!call.stall_until_first()) {
+      run_async<run_large_on_key>(call);
+    }
+    return;
+  }
+  types::encode_command(current_command(call), &call.slot().key);
+  Operation operation = describe_current(call);
+  operation.value = Value::borrowed(call.slot().key);
+  call.submit(operation, render_reply);
+}
+
+types::Command new_command(Call& call) {
+  return {.name = {},
+          .resp_version = static_cast<uint8_t>(call.session().resp_version()),
+          .seed = static_cast<uint32_t>(call.hub().random()),
+          .memory_bytes_max = call.memory_limit()};
+}
+
+Operation operation_for(const KeyRef& key, const types::Command& command) {
+  const CommandSpec* spec = find_command_by_full_name(command.name);
+  Operation operation = describe(
+      key, spec != nullptr ? spec->has(CommandFlag::kWrite) : find_step(command.name)->writes, spec,
+      {command.args.data(), command.args.size()});
+  std::string bytes;
+  types::encode_command(command, &bytes);
+  operation.value = Value::taken(std::move(bytes));
+  return operation;
+}
+
+Operation own_read_operation(Call& call, size_t key_index) {
+  Operation read = describe(call.key(key_index), /*is_write=*/false, nullptr, {});
+  std::string bytes;
+  types::encode_command(current_command(call), &bytes);
+  read.value = Value::taken(std::move(bytes));
+  return read;
+}
+
+std::optional<int64_t> integer_reply(const Outcome& outcome) {
+  const std::string_view reply = outcome.value.bytes();
+  return reply.starts_with(':') ? resp::parse_int64(reply.substr(1, reply.size() - 3))
+                                : std::nullopt;
+}
+
+std::optional<std::string_view> bulk_reply(const Outcome& outcome) {
+  const std::string_view reply = outcome.value.bytes();
+  if (!reply.starts_with('$') || reply.starts_with("$-")) {
+    return std::nullopt;
+  }
+  const size_t first = reply.find('\n') + 1;
+  return reply.substr(first, reply.size() - first - 2);
+}
+
+}  // namespace kindred::commands

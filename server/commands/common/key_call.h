@@ -1,0 +1,92 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <optional>
+#include <string_view>
+
+#include "replication/types/key.h"
+#include "server/session/call.h"
+#include "server/session/pubsub/key_events.h"
+#include "server/session/transactions/procedure_messages.h"
+
+namespace kindred::commands {
+
+/// The context in which a KeyHandler runs: at the leader for a write, at the coordinator for a
+/// quorum read, and possibly on a background thread. The handler parses its arguments, calls typed
+/// functions on key(), and writes the reply. It may be interrupted and run again, so it must have
+/// no other effects. If the key fails, for example with WRONGTYPE, that error replaces the reply.
+class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
+ public:
+  /// `spec` is null for a step (see steps.h).
+  KeyCall(const types::Command& command, const CommandSpec* spec, types::Key& key,
+          Outcome* outcome);
+
+  const CommandSpec& spec() override { return *spec_; }
+  types::Key& key() { return key_; }
+  uint64_t now_ms() const { return key_.now_ms(); }
+  uint32_t seed() const { return seed_; }
+
+  resp::ReplyWriter& reply() { return reply_; }
+  void error(std::string_view text) override { reply_.error(text); }
+  /// Leaves room for a part of the reply that is not known yet, such as an array's length.
+  size_t leave_gap();
+  void fill_gap(size_t gap, FunctionRef<void(resp::ReplyWriter&)> write);
+  void discard_reply() {
+    reply_.buffer().clear();
+    pieces_.clear();
+  }
+  /// Returns bytes that are not a RESP reply. The outcome then has `has_value` set.
+  void set_result(Value result);
+
+  /// Reports a keyspace event if `has_happened` is true.
+  void notify(session::CommandEvent event, bool has_happened = true) {
+    outcome_->events |= has_happened ? event.bit : 0;
+  }
+  /// Reports memory that the write keeps until it commits, besides its arguments.
+  void add_memory(uint64_t bytes) { outcome_->integer += static_cast<int64_t>(bytes); }
+
+  /// Stores the reply in the outcome.
+  void finish();
+
+ private:
+  bool take_bulk(std::string_view bytes) override;
+
+  const CommandSpec* spec_;
+  types::Key& key_;
+  uint32_t seed_;
+  Outcome* outcome_;
+  resp::ReplyWriter& reply_;
+  /// The gaps and the large values, which are not in the buffer of `reply_`.
+  boost::container::small_vector<session::DetachedBulk, 2> pieces_;
+};
+
+/// The types::Interpreter of the Redis commands.
+void interpret(const types::Command& command, types::Key& key, Outcome* outcome);
+
+// The following functions run at the client's node.
+
+/// Returns a command that has the client's protocol version and memory limit, but no name yet.
+[[nodiscard]] types::Command new_command(Call& call);
+
+/// Builds the operation that carries a command or a step. The result owns its value.
+[[nodiscard]] Operation operation_for(const KeyRef& key, const types::Command& command);
+
+/// Builds the operation for a Redis command whose first argument is `key`.
+template <typename... Args>
+[[nodiscard]] Operation command_operation(Call& call, const KeyRef& key, std::string_view name,
+                                          const Args&... args) {
+  types::Command command = new_command(call);
+  command.name = name;
+  command.args = {name, key.key, std::string_view(args)...};
+  return operation_for(key, command);
+}
+
+/// Builds a read that runs the current command's own KeyHandler on the key at argument `key_index`.
+/// It serves commands with several keys or forms, such as ZRANGESTORE and PFCOUNT.
+[[nodiscard]] Operation own_read_operation(Call& call, size_t key_index);
+
+/// These return the reply in a successful outcome of command_operation(), if it has that type.
+[[nodiscard]] std::optional<int64_t> integer_reply(const Outcome& outcome);
+[[nodiscard]] std::optional<std::string_view> bulk_reply(const Outcome& outcome);
+
+}  // namespace kindred::commands
