@@ -17,4 +17,18 @@ Status try_writing(const std::string& dir);
 // MiB. It ignores write errors, whereas RocksDB's own logger would abort the process.
 std::shared_ptr<rocksdb::Logger> open_event_log(const std::string& dir);
 
+// Returns the default environment, extended so that it honours CachedReadsOnly.
+rocksdb::Env* environment();
+
+// While this exists, the calling thread reads table files only from the kernel's page cache.
+// Whatever would wait for the disk fails instead, as does a read that is too large for an event
+// loop.
+class CachedReadsOnly {
+ public:
+  CachedReadsOnly();
+  CachedReadsOnly(const CachedReadsOnly&) = delete;
+  CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
+  ~CachedReadsOnly();
+};
+
 }  // namespace kindred::plugins::rocks

@@ -110,7 +110,6 @@ class RocksdbEngine : public Engine {
   RocksdbEngine(std::unique_ptr<rocksdb::DB> db, const rocksdb::Options& options, std::string dir,
                 bool needs_reopen)
       : options_(options), db_(std::move(db)), needs_reopen_(needs_reopen), dir_(std::move(dir)) {
-    cached_only_.read_tier = rocksdb::kBlockCacheTier;
     remove_incoming();
   }
 
@@ -124,13 +123,13 @@ class RocksdbEngine : public Engine {
 
   TryGet try_get(std::string_view key, PinnedValue* value) override {
     rocksdb::PinnableSlice& slice = value->hold<PinnedSlice>().slice;
+    const CachedReadsOnly no_waiting;
     const std::shared_lock lock(gate_);
     const rocksdb::Status status =
-        db_ == nullptr ? rocksdb::Status::Incomplete()
-                       : db_->Get(cached_only_, db_->DefaultColumnFamily(), to_slice(key), &slice);
-    // If the key's table file is not open, RocksDB 7.8 reports success with an empty value instead
-    // of "incomplete". Only a blocking read can distinguish that from a value that is really empty.
-    if (status.ok() && !slice.empty()) {
+        db_ == nullptr
+            ? rocksdb::Status::Incomplete()
+            : db_->Get(rocksdb::ReadOptions(), db_->DefaultColumnFamily(), to_slice(key), &slice);
+    if (status.ok()) {
       value->set_view(to_view(slice));
       return TryGet::kFound;
     }
@@ -432,7 +431,6 @@ class RocksdbEngine : public Engine {
   std::unique_ptr<rocksdb::DB> db_;
   std::atomic<bool> needs_reopen_;
   const std::string dir_;
-  rocksdb::ReadOptions cached_only_;
 };
 
 }  // namespace
@@ -443,6 +441,7 @@ OpenedEngine open_rocksdb_engine(const OpenOptions& options) {
   if (!status.ok()) {
     return {std::move(status), nullptr};
   }
+  database_options.env = environment();
   database_options.info_log = open_event_log(options.dir);
   if (options.salvages) {
     database_options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;

@@ -54,7 +54,7 @@ void fields(Io& io, Of<Io, VoteReply>& reply) {
   io.choice(reply.status, VoteReply::Status::kUnable);
   io(reply.term, reply.is_recovering, reply.promise, reply.committed);
   io(reply.base, reply.entries, reply.horizon, reply.replies, reply.observed_sets, reply.rounds);
-  io.check([&] { return continue_log(reply.entries, reply.base.position); });
+  io.check([&] { return continue_log(reply.entries, reply.previous()); });
 }
 
 template <typename Io>
@@ -68,7 +68,7 @@ template <typename Io>
 void fields(Io& io, Of<Io, AppendReply>& reply) {
   io.choice(reply.status, AppendReply::Status::kUnable);
   io(reply.term, reply.is_recovering, reply.can_lead, reply.can_sync, reply.probe);
-  io(reply.received, reply.stored, reply.applied, reply.base);
+  io(reply.received, reply.stored, reply.applied, reply.base, reply.awaits_commits);
 }
 
 template <typename Io>

@@ -107,6 +107,13 @@ struct MessageDecoder {
   MessageStorage& storage;
 };
 
+/// Skips the parts of a message that are costly to decode, none of which affects its destination.
+struct DestinationDecoder : MessageDecoder {
+  using MessageDecoder::field;
+  void field(const Outcome*& /*outcome*/) { reader.rest(); }
+  void leader_body(const LeaderMessageBody*& /*body*/) { reader.rest(); }
+};
+
 }  // namespace
 
 void MessageReader::start(const Frame& frame) {
@@ -119,15 +126,56 @@ void MessageReader::start(const Frame& frame) {
   }
 }
 
-const Message* MessageReader::next() {
+Destination destination_of(const Message& message) {
+  return std::visit(
+      []<typename Content>(const Content& content) -> Destination {
+        if constexpr (std::is_same_v<Content, Forward>) {
+          return {true, content.operation->key.partition};
+        } else if constexpr (requires { content.key; }) {
+          return {true, content.key.partition};
+        } else if constexpr (requires { content.partition; } &&
+                             !std::is_same_v<Content, FetchRangeReply>) {
+          return {true, content.partition};
+        } else {
+          return {.id = content.id};
+        }
+      },
+      message);
+}
+
+/// Returns the next message with its header, or nothing at the end of the frame or on an error.
+std::string_view MessageReader::take_message() {
   if (messages_left_ == 0) {
     release();
-    return payload_.complete() ? nullptr : fail();
+    failed_ = failed_ || !payload_.complete();
+    return {};
   }
   --messages_left_;
-  const uint8_t kind = payload_.u8();
+  payload_.u8();
   const std::string_view body = payload_.raw(payload_.u32());
-  return payload_.ok() && read_body(kind, body) ? &message_ : fail();
+  if (!payload_.ok()) {
+    fail();
+    return {};
+  }
+  return {body.data() - kMessageHeaderBytes, kMessageHeaderBytes + body.size()};
+}
+
+const Message* MessageReader::next() {
+  const std::string_view bytes = take_message();
+  return bytes.empty() ? nullptr : read_body<MessageDecoder>(bytes) ? &message_ : fail();
+}
+
+std::string_view MessageReader::skim(Destination* destination) {
+  const std::string_view bytes = take_message();
+  if (bytes.empty()) {
+    return {};
+  }
+  if (!read_body<DestinationDecoder>(bytes)) {
+    fail();
+    return {};
+  }
+  *destination = destination_of(message_);
+  return bytes;
 }
 
 void MessageReader::release() {
@@ -141,12 +189,15 @@ const Message* MessageReader::fail() {
   return nullptr;
 }
 
-bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
-  const auto* const found = std::ranges::find(kMessageKinds, static_cast<MessageKind>(kind));
+template <typename Decoder>
+bool MessageReader::read_body(std::string_view bytes) {
+  const auto* const found =
+      std::ranges::find(kMessageKinds, static_cast<MessageKind>(bytes.front()));
   if (found == std::end(kMessageKinds)) {
     return false;
   }
-  MessageDecoder decoder{record::ByteReader(bytes), partitions_, storage_};
+  Decoder decoder{
+      MessageDecoder{record::ByteReader(bytes.substr(kMessageHeaderBytes)), partitions_, storage_}};
   boost::mp11::mp_with_index<std::variant_size_v<Message>>(
       static_cast<size_t>(found - kMessageKinds),
       [&](auto index) { data_fields(decoder, message_.emplace<decltype(index)::value>()); });

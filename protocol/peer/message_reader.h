@@ -24,6 +24,15 @@ struct MessageStorage {
       lists;
 };
 
+/// Tells which shard must handle a message.
+struct Destination {
+  /// A request goes to the shard of its partition, and a reply to the shard that its id names.
+  bool is_request = false;
+  uint16_t partition = 0;
+  MessageId id = 0;
+};
+Destination destination_of(const Message& message);
+
 /// Decodes the messages of a data frame without copying: keys, values and records are views of the
 /// payload. The reader owns the operation, outcome and entries that a Message points to, and reuses
 /// them for the next message. Not thread-safe.
@@ -43,6 +52,9 @@ class MessageReader {
   /// Returns the next message, which is valid until the next call, or null at the end of the frame.
   /// Malformed input also returns null; failed() is then true and the link must be closed.
   [[nodiscard]] const Message* next();
+  /// Like next(), but reads only the message's destination, and returns its encoding. The result is
+  /// empty where next() would return null, except that the rest of the message is not checked.
+  [[nodiscard]] std::string_view skim(Destination* destination);
   bool failed() const { return failed_; }
 
   /// Releases the last message, which may be keeping a large frame in memory. next() does this at
@@ -51,7 +63,9 @@ class MessageReader {
 
  private:
   const Message* fail();
-  bool read_body(uint8_t kind, std::string_view bytes);
+  std::string_view take_message();
+  template <typename Decoder>
+  bool read_body(std::string_view bytes);
 
   KeyPartitions partitions_;
   record::ByteReader payload_{{}};

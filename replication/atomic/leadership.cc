@@ -350,6 +350,14 @@ bool Leadership::restore(const KeyRef& key, const State& state) {
   return true;
 }
 
+void Leadership::finish_restoring() {
+  for (const std::unique_ptr<LogReplica>& replica : replicas_) {
+    if (replica != nullptr) {
+      replica->log().finish_restoring();
+    }
+  }
+}
+
 void Leadership::deliver(StepMail mail) {
   if (const auto* reply = std::get_if<VersionReply>(&mail.content)) {
     version_queries_.on_reply(core_.self, *reply);
@@ -529,8 +537,21 @@ bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
 
 bool Leadership::settle_logs() {
   // While the disk rejects writes, a wait for log entries ends although they are not applied.
-  return is_paused() && core_.storage.accepts_writes() &&
-         context_.pause->settle(core_.topology.cluster().ring);
+  if (!is_paused() || !core_.storage.accepts_writes() ||
+      !context_.pause->settle(core_.topology.cluster().ring)) {
+    return false;
+  }
+  // The backup copies the engine, so the engine must have what has been applied by now.
+  bool are_stored = true;
+  for (const std::unique_ptr<LogReplica>& replica : replicas_) {
+    if (replica != nullptr) {
+      GroupLog& log = replica->log();
+      const LogIndex settled = context_.pause->settled_index(log.group(), log.applied());
+      log.checkpoint_through(settled);
+      are_stored &= log.durably_applied() >= std::min(settled, log.applied());
+    }
+  }
+  return are_stored;
 }
 
 // The delayed procedures start at the next tick.

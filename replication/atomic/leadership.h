@@ -57,6 +57,8 @@ class Leadership final : public core::GroupLogs {
   /// Restores a log record that was found in storage at startup. Returns false if the record is
   /// invalid.
   bool restore(const KeyRef& key, const State& state);
+  /// Rebuilds the logs from the records that restore() has taken.
+  void finish_restoring();
   /// The next three methods implement Shard::deliver(), Shard::wake_procedure() and
   /// Shard::run_leaders().
   void deliver(StepMail mail);

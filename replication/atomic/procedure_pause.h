@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -27,6 +28,10 @@ class ProcedurePause {
   /// have been applied or discarded. It skips the partitions of which the paused nodes are not a
   /// majority. Their logs cannot advance, and a restore replays them.
   bool settle(const Ring& ring);
+  /// Returns the index that the first call for this group has passed.
+  uint64_t settled_index(uint16_t group, uint64_t index) {
+    return settled_.try_emplace(group, index).first->second;
+  }
 
  private:
   enum class Wait : uint8_t { kNotStarted, kRunning, kDone };
@@ -34,6 +39,7 @@ class ProcedurePause {
   core::GroupLogs& logs_;
   const std::vector<NodeId> nodes_;
   bool is_intact_ = true;
+  std::map<uint16_t, uint64_t> settled_;
   /// The progress of settle() for each partition. Its callbacks can outlive this object.
   const std::shared_ptr<std::vector<Wait>> waits_ = std::make_shared<std::vector<Wait>>();
 };

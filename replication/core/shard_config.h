@@ -54,6 +54,8 @@ struct ShardConfig {
   types::Interpreter interpreter = nullptr;  // Runs the commands that operations carry.
   /// The work on collections that may run on the event loop in one piece (see pages::WorkScope).
   size_t loop_work_max = pages::kEventLoopWorkMax;
+  /// For how long a leader waits for another entry to carry a new commit index to its followers.
+  uint64_t commit_notice_delay_us = 0;
   /// A write of more than twice this size is logged in pieces of at least this size.
   size_t fragment_bytes = size_t{512} << 10;
   types::DifferenceLimits difference_limits;

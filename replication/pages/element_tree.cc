@@ -89,7 +89,6 @@ void save_subtree(Subtree& subtree, PageSave* save) {
   for (Subtree& child : page->children) {
     save_subtree(child, save);
   }
-  save->writes.push_back({page->number, page->encode()});
   save->written.push_back(std::move(page));
 }
 

@@ -26,7 +26,6 @@ struct PageSave {
   PageNumber last_number = 0;                    // The highest page number in the file so far.
   std::vector<SharedPage> written;
   std::vector<SharedPage> replaced;
-  std::vector<PageWrites::Write> writes;
 };
 
 /// The sort keys from `first` (inclusive) to `end` (exclusive). An empty `end` means no limit.

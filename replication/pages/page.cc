@@ -172,7 +172,7 @@ void Page::summarize(Subtree* subtree) const {
   }
 }
 
-Value Page::encode() {
+Value Page::encode() const {
   std::string start;
   start.reserve(children.size() * sizeof(Subtree) / 2);
   put_varint(&start, height);
@@ -182,11 +182,7 @@ Value Page::encode() {
   for (const Subtree& child : children) {
     child.encode(&previous, &start);
   }
-  Value bytes = concatenate({start, entries.bytes()});
-  if (is_leaf()) {
-    entries = bytes.slice(bytes.bytes().substr(start.size()));
-  }
-  return bytes;
+  return concatenate({start, entries.bytes()});
 }
 
 SharedPage Page::decode(const Value& bytes, const Subtree& subtree) {

@@ -96,8 +96,10 @@ struct Page {
   /// Computes the count, the sum and the dots of `subtree` from this page.
   void summarize(Subtree* subtree) const;
 
-  /// Encodes a page whose subtrees are all saved. A leaf then shares the returned bytes.
-  [[nodiscard]] Value encode();
+  /// Encodes a page whose subtrees are all saved.
+  [[nodiscard]] Value encode() const;
+  /// Estimates the size of that encoding without reading the subtrees.
+  size_t encoded_bytes() const { return entries.size() + children.size() * sizeof(Subtree) / 2; }
   /// Returns null unless the owned `bytes` are the valid page that `subtree` refers to.
   [[nodiscard]] static std::shared_ptr<const Page> decode(const Value& bytes,
                                                           const Subtree& subtree);

@@ -30,6 +30,8 @@ struct PageFault {
 /// stands for handling one element or copying kBytesPerWorkUnit bytes.
 inline constexpr size_t kEventLoopWorkMax = 16'384;
 inline constexpr size_t kBytesPerWorkUnit = 256;
+/// Changing more elements of a paged collection than this would exceed that limit.
+inline constexpr size_t kEventLoopChangesMax = kEventLoopWorkMax / 32;
 
 /// Limits the calling thread's work while it exists. A nested scope replaces the outer one. Without
 /// a scope, work is unlimited and may block.

@@ -59,7 +59,7 @@ bool PageCache::is_in_use(FileId file) const {
 
 void PageCache::forget(FileId file, PageNumber number) {
   const std::lock_guard lock(mutex_);
-  erase({file, number});
+  erase(index_.find({file, number}));
 }
 
 SaveNumber PageCache::next_save(SaveNumber previous) {
@@ -74,18 +74,21 @@ void PageCache::publish(const FileSnapshot& saved, std::span<const SharedPage> w
   const FileId file = saved.file();
   const auto first = snapshots_.upper_bound({file, 0});
   const auto end = snapshots_.lower_bound({file, saved.save()});
+  for (const SharedPage& page : written) {
+    metrics_.written_elements += page->offsets.size();
+    metrics_.written_bytes += page->entries.size();
+    insert(file, page);
+  }
   for (const SharedPage& page : replaced) {
     for (auto older = first; older != end; ++older) {
       if (older->second->save() >= page->saved_in) {
         older->second->overwritten_.emplace(page->number, page);
       }
     }
-    erase({file, page->number});
-  }
-  for (const SharedPage& page : written) {
-    metrics_.written_elements += page->offsets.size();
-    metrics_.written_bytes += page->entries.size();
-    insert(file, page);
+    const auto cached = index_.find({file, page->number});
+    if (cached != index_.end() && cached->second.saved_in != saved.save()) {
+      erase(cached);
+    }
   }
   metrics_.written += written.size();
   evict();
@@ -121,7 +124,7 @@ SharedPage PageCache::load(const FileSnapshot& snapshot, const Subtree& subtree)
   // After a failed write, the cache can hold another version of the page. If that is in use, it may
   // not be stored yet and must stay.
   const auto other = index_.find({snapshot.file(), page->number});
-  if (other == index_.end() || other->second->second.use_count() == 1) {
+  if (other == index_.end() || other->second.page.use_count() == 1) {
     insert(snapshot.file(), page);
     evict();
   }
@@ -130,9 +133,9 @@ SharedPage PageCache::load(const FileSnapshot& snapshot, const Subtree& subtree)
 
 SharedPage PageCache::find(const FileSnapshot& snapshot, const Subtree& subtree) {
   const auto cached = index_.find({snapshot.file(), subtree.number});
-  if (cached != index_.end() && cached->second->second->saved_in == subtree.saved_in) {
-    pages_.splice(pages_.begin(), pages_, cached->second);
-    return cached->second->second;
+  if (cached != index_.end() && cached->second.saved_in == subtree.saved_in) {
+    pages_.splice(pages_.begin(), pages_, pages_.iterator_to(cached->second));
+    return cached->second.page;
   }
   const auto kept = snapshot.overwritten_.find(subtree.number);
   const bool is_kept =
@@ -141,17 +144,23 @@ SharedPage PageCache::find(const FileSnapshot& snapshot, const Subtree& subtree)
 }
 
 void PageCache::insert(FileId file, const SharedPage& page) {
-  erase({file, page->number});
-  pages_.emplace_front(file, page);
-  index_.emplace(Address(file, page->number), pages_.begin());
-  metrics_.cached_bytes += page->memory_bytes();
+  Cached& cached = index_[{file, page->number}];
+  if (cached.is_linked()) {
+    pages_.erase(pages_.iterator_to(cached));
+  }
+  pages_.push_front(cached);
+  cached.address = {file, page->number};
+  cached.page = page;
+  cached.saved_in = page->saved_in;
+  metrics_.cached_bytes -= std::exchange(cached.bytes, page->memory_bytes());
+  metrics_.cached_bytes += cached.bytes;
 }
 
-void PageCache::erase(const Address& address) {
-  if (const auto found = index_.find(address); found != index_.end()) {
-    metrics_.cached_bytes -= found->second->second->memory_bytes();
-    pages_.erase(found->second);
-    index_.erase(found);
+void PageCache::erase(Index::iterator cached) {
+  if (cached != index_.end()) {
+    metrics_.cached_bytes -= cached->second.bytes;
+    pages_.erase(pages_.iterator_to(cached->second));
+    index_.erase(cached);
   }
 }
 
@@ -159,9 +168,8 @@ void PageCache::evict() {
   // A large pending write can pin most pages. Later calls continue where this one gives up.
   constexpr size_t kSkippedMax = 16;
   for (size_t skipped = 0; metrics_.cached_bytes > bytes_max_ && skipped < kSkippedMax;) {
-    const auto& [file, page] = pages_.back();
-    if (page.use_count() == 1) {
-      erase({file, page->number});
+    if (pages_.back().page.use_count() == 1) {
+      erase(index_.find(pages_.back().address));
     } else {
       pages_.splice(pages_.begin(), pages_, std::prev(pages_.end()));
       ++skipped;

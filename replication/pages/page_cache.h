@@ -1,8 +1,8 @@
 #pragma once
 
+#include <boost/intrusive/list.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -65,6 +65,8 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   PageCache(PageReader& reader, size_t bytes_max) : reader_(reader), bytes_max_(bytes_max) {}
 
   void set_capacity(size_t bytes_max);
+  /// Only the thread that sets the capacity may call this.
+  size_t capacity() const { return bytes_max_; }
   [[nodiscard]] PageMetrics metrics() const;
   /// Returns whether a collection in memory refers to the file. If so, its pages must not be
   /// erased, even if its key has been deleted.
@@ -85,20 +87,27 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   struct AddressHash {
     size_t operator()(const Address& address) const { return address.first + address.second; }
   };
-  using Pages = std::list<std::pair<FileId, SharedPage>>;
+  /// It repeats two properties of the page, so that most operations need not touch that.
+  struct Cached : boost::intrusive::list_base_hook<> {
+    Address address;
+    SharedPage page;
+    SaveNumber saved_in = 0;
+    size_t bytes = 0;
+  };
+  using Index = std::unordered_map<Address, Cached, AddressHash>;
 
   SharedPage load(const FileSnapshot& snapshot, const Subtree& subtree);
   // These require `mutex_`.
   SharedPage find(const FileSnapshot& snapshot, const Subtree& subtree);
   void insert(FileId file, const SharedPage& page);
-  void erase(const Address& address);
+  void erase(Index::iterator cached);
   void evict();
 
   PageReader& reader_;
   mutable std::mutex mutex_;
   size_t bytes_max_;
-  Pages pages_;  // The most recently used page comes first.
-  std::unordered_map<Address, Pages::iterator, AddressHash> index_;
+  Index index_;
+  boost::intrusive::list<Cached> pages_;  // The most recently used page comes first.
   std::multimap<std::pair<FileId, SaveNumber>, FileSnapshot*> snapshots_;
   SaveNumber last_save_ = 0;
   PageMetrics metrics_;

@@ -15,6 +15,8 @@ using FileId = uint64_t;
 /// Identifies a page within its collection. It is never 0.
 using PageNumber = uint64_t;
 
+struct Page;
+
 /// Reads stored pages. The server and the simulator implement it. Thread-safe.
 class PageReader {
  public:
@@ -33,7 +35,8 @@ class PageReader {
 struct PageWrites {
   struct Write {
     PageNumber number = 0;
-    Value bytes;  // The page's new contents, or empty to erase the page.
+    /// The new contents, or null to erase the page. They stay cached for as long as this is held.
+    std::shared_ptr<const Page> page;
   };
 
   FileId file = 0;
@@ -41,7 +44,7 @@ struct PageWrites {
   /// before the head. Otherwise they build on the key's previous write and must fail if that fails.
   bool is_new_file = false;
   std::vector<Write> pages;
-  /// Keeps the new pages readable from memory. Hold it until the engine has them.
+  /// Marks the file as in use. Hold it until the engine has the pages.
   std::shared_ptr<const void> pin;
 };
 

@@ -72,12 +72,19 @@ struct VoteReply {
   LogPosition committed;
   // The remaining fields are set only in a granted vote.
   LogBase base;
-  /// All entries after `base`, if the voter's log is newer than the candidate's.
+  /// The entries that the candidate may lack, if the voter's log is newer than the candidate's.
   std::vector<SharedEntry> entries;
   HistoryHorizon horizon;
   std::vector<LoggedReply> replies;
   std::vector<Dot> observed_sets;
   std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
+
+  /// Returns the position that `entries` follow: `base`, or the end of the candidate's log.
+  LogPosition previous() const {
+    return entries.empty() || entries.front()->position.index <= base.position.index + 1
+               ? base.position
+               : LogPosition{entries.front()->previous_term, entries.front()->position.index - 1};
+  }
 };
 
 /// Sent by a leader to replicate entries, announce a commit or confirm that it still leads.
@@ -115,6 +122,8 @@ struct AppendReply {
   LogIndex stored = 0;    // The follower's log is durable up to this index.
   LogIndex applied = 0;   // The follower has durably applied the entries up to this index.
   LogIndex base = 0;
+  /// True if the follower needs each commit index at once, and not only with the next entry.
+  bool awaits_commits = false;
 };
 
 /// An operation together with the bytes of its key and value.

@@ -118,7 +118,13 @@ class ShardPorts {
   /// Runs `work` on a background thread, and `then` on the shard's thread afterwards. Most work
   /// reads a few pages, and must not have to wait for other work that takes seconds.
   virtual void run_page_work(std::function<void()> work, std::function<void(Now now)> then) = 0;
-  /// Returns true if the key's latest write is still pending and could yet fail.
+  /// Writes that apply log entries (IdKind::kLogApply) may stay pending for seconds, because the
+  /// log can redo them. This asks for all such writes so far to be completed soon.
+  virtual void checkpoint() {}
+  /// Returns true if writes pile up, because the disk is slower than they arrive.
+  [[nodiscard]] virtual bool is_disk_behind() { return false; }
+  /// Returns true if the key's latest write is still pending and could yet fail. That write then no
+  /// longer waits for a checkpoint.
   [[nodiscard]] virtual bool is_storing(const KeyRef& /*key*/) { return false; }
   /// Reads a page of a partition's latest records in (slot, hash, key) order. The result is passed
   /// to Shard::range_read(), never during this call.

@@ -260,6 +260,8 @@ class Shard {
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
   /// handoff.
   bool count_existing(const KeyRef& key, const State& state, Now now);
+  /// Call this once, after the last count_existing().
+  void finish_inventory() { leadership_.finish_restoring(); }
   /// Reports at startup that a partition may have records that were not passed to count_existing().
   /// The shard serves the partition at once and counts its keys in the background. If this node no
   /// longer owns the partition, a handoff starts.

@@ -162,7 +162,9 @@ void DirectStore::encode_pages_in_background(PendingWrite* pending) {
 StoreStatus DirectStore::store_paged(const KeyRef& key, std::string_view head,
                                      pages::PageWrites writes, Durability, StoreToken token) {
   record::encode_stored_key(key, &stored_key_);
-  const auto is_large = [](const auto& page) { return page.bytes.size() >= kPageBatchBytes; };
+  const auto is_large = [](const auto& one) {
+    return one.page != nullptr && one.page->encoded_bytes() >= kPageBatchBytes;
+  };
   const bool encodes_later = run_in_background_ && std::ranges::any_of(writes.pages, is_large);
   if (encodes_later || (writes.is_new_file ? page_bytes(writes) > kPageBatchBytes
                                            : has_pending_write(stored_key_))) {

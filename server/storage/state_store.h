@@ -91,13 +91,12 @@ class StateStore {
   /// iteration.
   virtual void flush() = 0;
   /// Returns true if flush() has postponed writes that no client is waiting for, namely those that
-  /// apply or erase committed log entries. They are submitted with the next batch, so that they
-  /// need no disk sync of their own.
+  /// apply or erase committed log entries.
   virtual bool has_deferred_writes() const { return false; }
-  /// Lets flush() submit the deferred writes. The worker calls this if no other batch has been
-  /// submitted for kDeferMs.
-  virtual void release_deferred_writes() {}
+  /// The worker calls this every kDeferMs while there are such writes, so that none waits forever.
+  virtual void age_deferred_writes() {}
   static constexpr uint64_t kDeferMs = 10;
+  virtual void checkpoint() {}
   /// Runs the callbacks of completed operations, and returns true if there were any. The callbacks
   /// call into the shard, so this must not be called from inside the shard.
   virtual bool deliver(StoreClient& client) = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <bitset>
 #include <cstdint>
 
 namespace kindred::worker {
@@ -28,16 +29,22 @@ class BatchDelay {
 
   /// Records input from a client. The client counts as busy until it is answered.
   void note_read(Client& client, uint64_t now_us) {
-    if (const uint64_t period = now_us / kPeriodUs + 1; period != period_) {
-      most_busy_before_ = period == period_ + 1 ? most_busy_ : 0;
-      most_busy_ = busy_ = 0;
-      period_ = period;
-    }
+    note_input(now_us);
     if (client.busy_in != period_) {
       client.busy_in = period_;
       most_busy_ = std::max(most_busy_, ++busy_);
     }
-    first_read_us_ = reads_++ == 0 ? now_us : first_read_us_;
+  }
+  /// Records a frame that another worker, with that many busy clients, wants this one to send.
+  void note_frame(uint8_t worker, uint32_t busy_clients, uint64_t now_us) {
+    note_input(now_us);
+    if (!reported_.test(worker)) {
+      reported_.set(worker);
+      busy_elsewhere_ += busy_clients;
+    }
+  }
+  uint32_t busy_clients(uint64_t now_us) const {
+    return now_us / kPeriodUs <= period_ ? most_busy_before_ : 0;
   }
   void note_answered(Client& client) {
     busy_ -= client.busy_in != 0 && client.busy_in == period_ ? 1 : 0;
@@ -63,12 +70,24 @@ class BatchDelay {
   }
 
  private:
+  void note_input(uint64_t now_us) {
+    if (const uint64_t period = now_us / kPeriodUs + 1; period != period_) {
+      most_busy_before_ = period == period_ + 1 ? most_busy_ + busy_elsewhere_ : 0;
+      most_busy_ = busy_ = busy_elsewhere_ = 0;
+      reported_.reset();
+      period_ = period;
+    }
+    first_read_us_ = reads_++ == 0 ? now_us : first_read_us_;
+  }
+
   uint64_t period_ = 0;
   uint32_t busy_ = 0;
   uint32_t most_busy_ = 0;         // The peak of `busy_` in the current period.
-  uint32_t most_busy_before_ = 0;  // The peak of `busy_` in the previous period.
-  uint32_t reads_ = 0;             // The number of socket reads in the current batch.
-  uint32_t reads_before_ = 0;      // The value of `reads_` at the end of the previous iteration.
+  uint32_t most_busy_before_ = 0;  // The previous period's peak, with `busy_elsewhere_`.
+  uint32_t busy_elsewhere_ = 0;    // The busy clients of the workers in `reported_`.
+  std::bitset<256> reported_;
+  uint32_t reads_ = 0;         // The number of socket reads in the current batch.
+  uint32_t reads_before_ = 0;  // The value of `reads_` at the end of the previous iteration.
   uint64_t first_read_us_ = 0;
 };
 

@@ -104,6 +104,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.tree_bytes_max = memory.merkle_trees;
   shard.expiry_bytes_max = memory.expiry_index / shard_count;
   shard.eviction_bytes_max = std::min<uint64_t>(shard.eviction_bytes_max, memory.budget / 16);
+  shard.commit_notice_delay_us = 2000;
   shard.loading_bytes_max = memory.storage_queue;
   shard.settling_bytes_max = memory.storage_queue / 2 / shard_count;
   return shard;

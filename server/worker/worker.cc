@@ -150,6 +150,7 @@ void Worker::end_iteration() {
                           std::memory_order_relaxed);
   shard_host_.busy_reporter().note_stalls();
   clients_.process_gathered();
+  state_.busy_clients = clients_.batch_delay().busy_clients(state_.now.mono_us);
   const bool waits =
       clients_.batch_delay().waits_for_more(state_.now.mono_us, state_.config->batch_delay_us);
   if (waits) {

@@ -86,6 +86,10 @@ class Worker {
  private:
   void take_mail();
   void handle(Job& job) { job.run(); }
+  void handle(OutboundFrame& frame) {
+    clients_.batch_delay().note_frame(frame.worker, frame.busy_clients, state_.now.mono_us);
+    shard_host_.handle(frame);
+  }
   /// Passes any other message to the part that has a handler for it.
   template <typename Content>
   void handle(Content& content) {

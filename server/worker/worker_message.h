@@ -90,6 +90,8 @@ struct InboundLargeFrame {
 struct OutboundFrame {
   NodeId to = 0;
   std::string bytes;
+  uint8_t worker = 0;  // The sender, and its number of busy clients.
+  uint32_t busy_clients = 0;
 };
 struct OutboundLargeFrame {
   NodeId to = 0;

@@ -46,6 +46,7 @@ struct WorkerState {
   std::shared_ptr<const ClusterView> view = std::make_shared<ClusterView>();
   Now now{};
   uint32_t lanes = 1;                   // The LogGroups::lanes of the first cluster configuration.
+  uint32_t busy_clients = 0;            // See BatchDelay.
   ShardDriver* driver = nullptr;        // Null until the node has joined a cluster.
   bool is_startup_scan_done = false;    // True once the worker has read its stored records.
   std::atomic<uint64_t> iterations{0};  // Any thread may read this count of loop iterations.

@@ -560,6 +560,7 @@ TEST_F(DamagedPages, CommittedWriteToALostPageKeepsTheErrorAndTheReadableElement
   for (NodeId node = 1; node <= 3; ++node) {
     damage(node, 2500);
   }
+  world_.restart(1);  // The leader would otherwise store its own result, which needs no page.
   world_.drops = nullptr;
   world_.pass_ms(20'000);
   for (NodeId node = 1; node <= 3; ++node) {

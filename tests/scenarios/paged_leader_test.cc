@@ -76,6 +76,18 @@ TEST_F(ColdKeys, AWaitForTheDiskDelaysOnlyItsKeyAndItsConnection) {
   expect_replicas_with(kFields + 2);
 }
 
+TEST_F(ColdKeys, TheLeaderStoresItsOwnResult) {
+  // Once the entry is sent, the leader cannot read any page, so it could not repeat the change.
+  world_.observe = [this](NodeId, const Message& message) {
+    const auto* sent = std::get_if<LeaderMessage>(&message);
+    const auto* append = sent != nullptr ? std::get_if<AppendRequest>(sent->body) : nullptr;
+    world_.peer(1).fails_page_reads |= append != nullptr && !append->entries.empty();
+  };
+  EXPECT_EQ(run(1, set_field("7", "new")).integer, 0);
+  EXPECT_TRUE(world_.peer(1).fails_page_reads);
+  expect_replicas_with(kFields);
+}
+
 TEST_F(ColdKeys, ASetDuringABackgroundWriteIsOrderedAfterIt) {
   world_.peer(1).stalls_page_work = true;
   const ClientToken field = submit(1, set_field("a", "1"));

@@ -65,6 +65,7 @@ Peer& start(World& world, const Saves& saves) {
       EXPECT_TRUE(peer.shard().count_existing(key, state, world.now));
     }
   }
+  peer.shard().finish_inventory();
   return peer;
 }
 

@@ -27,27 +27,40 @@ FrameBuilder& FrameBuilder::operator=(FrameBuilder&& other) noexcept {
   return *this;
 }
 
-bool FrameBuilder::append(const Message& message) {
+/// Returns where to write that many bytes, or null if the frame cannot take them.
+char* FrameBuilder::make_room(size_t bytes) {
   if (is_finished_) {
     clear();
   }
-  if (!can_be_sent(message)) {
-    return false;
-  }
   const size_t begin = std::max(size_, kFrameHeaderBytes);
-  const size_t needed = begin + message_bytes_max(message);
+  const size_t needed = begin + bytes;
   const size_t bytes_max =
       message_count_ > 0 ? kPartBytes : kFrameHeaderBytes + size_t{kFramePayloadBytesMax};
   if (needed > bytes_max) {
-    return false;
+    return nullptr;
   }
   if (needed > capacity_) [[unlikely]] {
     grow(needed);
   }
-  char* const end = store_message(buffer_.get() + begin, message);
-  size_ = static_cast<size_t>(end - buffer_.get());
-  ++message_count_;
-  return true;
+  return buffer_.get() + begin;
+}
+
+bool FrameBuilder::append(const Message& message) {
+  char* const to = can_be_sent(message) ? make_room(message_bytes_max(message)) : nullptr;
+  if (to != nullptr) {
+    size_ = static_cast<size_t>(store_message(to, message) - buffer_.get());
+    ++message_count_;
+  }
+  return to != nullptr;
+}
+
+bool FrameBuilder::append_encoded(std::string_view messages, uint32_t count) {
+  char* const to = make_room(messages.size());
+  if (to != nullptr) {
+    size_ = static_cast<size_t>(std::ranges::copy(messages, to).out - buffer_.get());
+    message_count_ += count;
+  }
+  return to != nullptr;
 }
 
 std::string_view FrameBuilder::finish(const FrameOrigin& origin) {

@@ -25,6 +25,8 @@ class FrameBuilder {
   /// limits.
   [[nodiscard]] bool append(const Message& message);
 
+  /// Like append(), for `count` messages that are already encoded.
+  [[nodiscard]] bool append_encoded(std::string_view messages, uint32_t count);
   /// Returns the number of messages in the frame being built.
   uint32_t message_count() const { return is_finished_ ? 0 : message_count_; }
   /// Returns the size of the frame that finish() would produce, or 0 if it has no messages.
@@ -39,6 +41,7 @@ class FrameBuilder {
   static constexpr size_t kRetainedBytes = size_t{1} << 20;
 
  private:
+  char* make_room(size_t bytes);
   void grow(size_t bytes);
 
   std::unique_ptr<char[]> buffer_;

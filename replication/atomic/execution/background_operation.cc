@@ -47,7 +47,9 @@ uint64_t work_bytes(const Operation& operation, const types::StagedKey& key) {
 /// Returns true if the sizes of the arguments and the key already show that the operation is slow.
 bool is_large_operation(const core::ShardCore& core, const Operation& operation,
                         const types::StagedKey& key) {
-  return work_bytes(operation, key) >= kBackgroundBytesMin && core.large.has_background_threads();
+  return (work_bytes(operation, key) >= kBackgroundBytesMin ||
+          (key.is_large() && types::argument_count(operation) > pages::kEventLoopChangesMax)) &&
+         core.large.has_background_threads();
 }
 
 }  // namespace

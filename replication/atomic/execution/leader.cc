@@ -115,8 +115,8 @@ void Leader::run(Now now) {
       seal(now);
     }
   }
-  // Send the commit index to the followers before replying. A client's next read at a follower
-  // would otherwise have to wait for it.
+  // Followers that await the commit index get it before the replies are sent. A client's next read
+  // there would otherwise have to wait for it.
   followers_.send(now);
   answer(now);
   hand_over(now);
@@ -204,6 +204,9 @@ void Leader::truncate() {
   while (settled_ < applied && followers_.is_durably_applied(settled_ + 1)) {
     ++settled_;
   }
+  if (settled_ <= log_.entries().base().position.index) {
+    return;
+  }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
   // reports it as stored, and would wrongly count towards a W above the majority. A batch with a
   // probe has no entry.
@@ -211,11 +214,11 @@ void Leader::truncate() {
   const LogIndex limit = log_.entries().truncation_point(
       std::min({settled_, first_needed_record() - 1,
                 unanswered == batches_.end() ? UINT64_MAX : unanswered->index - 1}));
-  for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
-    log_.truncate_through(next);
-    if (!followers_.is_stored(next, /*at_least=*/UINT8_MAX)) {
+  if (limit > log_.entries().base().position.index) {
+    log_.truncate_through(limit);
+    if (!followers_.is_stored(limit, /*at_least=*/UINT8_MAX)) {
       skippable_ = log_.entries().base().horizon.requests;
-      while (!resolved_.empty() && resolved_.front().first <= next) {
+      while (!resolved_.empty() && resolved_.front().first <= limit) {
         resolved_.pop_front();
       }
     }

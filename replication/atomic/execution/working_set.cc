@@ -66,6 +66,22 @@ WorkingSet::WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible
       unmerged_.push_back(partition);
     }
   }
+  log_.use_results(std::bind_front(&WorkingSet::result_of, this));
+}
+
+WorkingSet::~WorkingSet() {
+  log_.use_results(nullptr);
+  context_.key_checks.cancel(this);
+}
+
+/// Returns the key as the entry at `index` has left it, if it is paged and that state is still
+/// held.
+core::SharedCollection WorkingSet::result_of(const KeyRef& name, LogIndex index) const {
+  const WorkingKey* key = find(name);
+  if (key == nullptr || key->logged_in != index) {
+    return nullptr;
+  }
+  return (key->is_in_batch ? key->base : key->current).shared_collection();
 }
 
 WorkingSet::PartitionSync& WorkingSet::sync_of(uint16_t partition) {

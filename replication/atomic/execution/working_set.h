@@ -72,7 +72,7 @@ class WorkingSet {
   WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised);
   WorkingSet(const WorkingSet&) = delete;
   WorkingSet& operator=(const WorkingSet&) = delete;
-  ~WorkingSet() { context_.key_checks.cancel(this); }
+  ~WorkingSet();
 
   /// Returns the writer id for a key of this group.
   ActorId actor(const KeyRef& key) const {
@@ -162,6 +162,7 @@ class WorkingSet {
 
   PartitionSync& sync_of(uint16_t partition);
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
+  core::SharedCollection result_of(const KeyRef& name, LogIndex index) const;
   bool has_unapplied_effects(const WorkingKey& key) const;
   std::vector<NodeId> next_merge_peers(PartitionSync& sync, Now now);
   bool gather(WorkingKey& key, Now now);

@@ -57,8 +57,11 @@ void Election::send_requests(Now now) {
 
 void Election::on_reply(NodeId from, const VoteReply& reply, Now now) {
   if (reply.term != term_ ||
-      (!is_pre_vote() && !is_chain(reply.base.position, reply.entries, term_ - 1))) {
+      (!is_pre_vote() && !is_chain(reply.previous(), reply.entries, term_ - 1))) {
     return;
+  }
+  if (reply.previous() != reply.base.position && !log_.entries().contains(reply.previous())) {
+    return;  // The entries continue a log that this replica does not have.
   }
   replies_.insert_or_assign(from, reply);
   if (is_pre_vote()) {
@@ -178,6 +181,8 @@ Election::Result Election::count_votes(Now now) {
 }
 
 void Election::adopt_votes(Now now) {
+  const VoteReply* latest = nullptr;
+  LogPosition latest_last = log_.entries().last();
   for (const auto& [node, vote] : replies_) {
     if (vote.status != VoteReply::Status::kGranted) {
       continue;
@@ -186,10 +191,15 @@ void Election::adopt_votes(Now now) {
     log_.history().forget(vote.horizon);
     const LogPosition last =
         vote.entries.empty() ? vote.base.position : vote.entries.back()->position;
-    if (last > log_.entries().last()) {
-      log_.follow(
-          {term_, 0, vote.base, last, vote.base.position, vote.committed.index, vote.entries}, now);
+    if (last > latest_last) {
+      latest = &vote;
+      latest_last = last;
     }
+  }
+  if (latest != nullptr) {
+    log_.follow({term_, 0, latest->base, latest_last, latest->previous(), latest->committed.index,
+                 latest->entries},
+                now);
   }
   const bool remembers = Majority(context_.core, log_.group()).is_met([this](NodeId node) {
     return support_of(is_granted_by(node) && !replies_.at(node).is_recovering);

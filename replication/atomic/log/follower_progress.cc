@@ -98,8 +98,18 @@ bool FollowerProgress::is_settled(const Follower& follower) const {
          follower.known.base == log_.entries().last().index;
 }
 
+/// A distant follower could not ask for the commit index in time.
+bool FollowerProgress::may_defer_notice(const Follower& follower, Now now) const {
+  return !follower.known.awaits_commits && log_.distance_us() == 0 &&
+         context_.core.topology.distance_us(follower.node) == 0 &&
+         now.mono_us < committed_us_ + context_.core.config.commit_notice_delay_us;
+}
+
 void FollowerProgress::send(Now now) {
   const ReplicatedLog& entries = log_.entries();
+  if (std::exchange(committed_, entries.committed().index) != entries.committed().index) {
+    committed_us_ = now.mono_us;
+  }
   for (Follower& follower : followers_) {
     const bool lags = is_lagging(follower);
     const bool is_reachable =
@@ -109,8 +119,8 @@ void FollowerProgress::send(Now now) {
       continue;
     }
     const bool is_urgent = lags && follower.known.status != AppendReply::Status::kUnable;
-    const bool has_new_data =
-        follower.sent < entries.last().index || follower.announced < entries.committed().index;
+    const bool has_new_data = follower.sent < entries.last().index ||
+                              (follower.announced < committed_ && !may_defer_notice(follower, now));
     const bool is_probe =
         follower.probed < std::max(confirmation_, follower.required_probe) ||
         (has_new_data ? follower.known.status == AppendReply::Status::kMismatch
@@ -240,7 +250,8 @@ NodeId FollowerProgress::take_successor(Now now) {
 
 bool FollowerProgress::awaits_any() const {
   return std::ranges::any_of(followers_, [this](const Follower& one) {
-    return is_lagging(one) && context_.monitor.is_reachable(one.node);
+    return (is_lagging(one) || one.announced < committed_) &&
+           context_.monitor.is_reachable(one.node);
   });
 }
 

@@ -43,7 +43,7 @@ class FollowerProgress {
   /// Returns a follower to which this node should hand over leadership, or 0 if there is none.
   /// After returning a follower, it returns 0 for a while, to give the handover time to finish.
   NodeId take_successor(Now now);
-  /// Returns true if the leader is waiting for an acknowledgement from a reachable follower.
+  /// Returns true if a reachable follower owes an acknowledgement, or is owed the commit index.
   bool awaits_any() const;
   bool is_idle() const;
 
@@ -72,6 +72,7 @@ class FollowerProgress {
   bool is_lagging(const Follower& follower) const;
   bool is_settled(const Follower& follower) const;
   bool may_succeed(const Follower& follower) const;
+  bool may_defer_notice(const Follower& follower, Now now) const;
   void send_to(Follower& follower, bool is_probe, Now now);
 
   LogContext& context_;
@@ -81,6 +82,8 @@ class FollowerProgress {
   std::vector<Follower> followers_;  // The other replicas, most preferred leader first.
   uint64_t last_probe_ = 0;
   uint64_t confirmation_ = 0;
+  LogIndex committed_ = 0;  // The commit index as of the last send(), and when it was reached.
+  uint64_t committed_us_ = 0;
 };
 
 }  // namespace kindred::atomic

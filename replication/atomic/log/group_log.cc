@@ -162,7 +162,11 @@ void GroupLog::restore(uint32_t slot, LogRecord record) {
   if (record.entry != nullptr) {
     history_.forget(horizon_of(*record.entry));
   }
-  entries_ = store_.restore(slot, std::move(record));
+  store_.restore(slot, std::move(record));
+}
+
+void GroupLog::finish_restoring() {
+  entries_ = store_.finish_restoring();
   promise_ = store_.durable_promise();
   gap_.restore(store_.durable_gap());
 }
@@ -236,7 +240,11 @@ void GroupLog::open_gap(const GapMark& mark) {
 }
 
 void GroupLog::close_gap(Now now) {
-  if (gap_.is_open() && !awaits_gap_end() && can_execute()) {
+  if (const LogIndex base = entries_.base().position.index;
+      gap_.is_open() && durably_applied() < base) {
+    // Anti-entropy would find these writes present, but nothing could redo them after a crash.
+    checkpoint_through(base);
+  } else if (gap_.is_open() && !awaits_gap_end() && can_execute()) {
     gap_.synchronise(promise_.leader, now);
   }
 }
@@ -363,6 +371,23 @@ void GroupLog::apply(Now now) {
     open_gap({base});
   }
   applier_.run(promise_.leader, now);
+  // A new leader inherits the decisions in the log, and has to confirm each of them again.
+  constexpr size_t kDecisionsMax = 512;
+  if (applier_.size() >= kTailEntriesMax / 2 ||
+      (applier_.size() > 0 && applier_.oldest().term < promise_.term) ||
+      transactions_.decisions().size() > kDecisionsMax) {
+    checkpoint_through(applied());
+  }
+}
+
+void GroupLog::checkpoint_through(LogIndex index) {
+  // One request at a time is enough, and lets a busy page collect more changes.
+  const LogIndex durable = durably_applied();
+  if (durable < std::min(index, applied()) &&
+      (checkpointed_through_ <= durable || checkpointed_through_ > applied())) {
+    checkpointed_through_ = applied();
+    context_.core.ports.checkpoint();
+  }
 }
 
 void GroupLog::save() {
@@ -373,7 +398,11 @@ void GroupLog::save() {
 
 void GroupLog::watch_disk(Now now) {
   const core::ShardCore& core = context_.core;
-  const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
+  if (applier_.size() > 0 && core.topology.log_groups().is_source(group_)) {
+    checkpoint_through(applied());  // The partitions that leave the group wait for a truncation.
+  }
+  // Applied entries do not count, because they may wait for a checkpoint.
+  const std::pair oldest(store_.oldest_write(), applier_.first_unapplied().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
       (oldest.first == 0 && oldest.second == 0) ||
       now.mono_us < core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
@@ -389,13 +418,15 @@ void GroupLog::on_stored(StoreToken token, bool ok) {
     store_.on_stored(token, ok);
   } else {
     applier_.on_stored(token, ok);
+    checkpointed_through_ = ok ? checkpointed_through_ : 0;
   }
 }
 
 bool GroupLog::may_apply(const KeyRef& key) const {
   bool is_found = store_.holds(key);
   const auto search = [&](const LogEntry& entry) { is_found = is_found || mentions(entry, key); };
-  applier_.for_each(search);
+  const auto [first, last] = store_.held_indexes();
+  applier_.for_each_outside(first, last, search);
   for_each_unapplied(search);
   for (const auto& [id, logged] : transactions_.prepared()) {
     search(*logged.entry);
@@ -532,7 +563,7 @@ void GroupLog::abandon_waiters(Now now) {
 
 bool GroupLog::merge_stranded(const KeyRef& key, State* state) const {
   bool is_found = false;
-  applier_.for_each([&](const LogEntry& entry) {
+  applier_.for_each_unapplied([&](const LogEntry& entry) {
     const KeyEffect* effect = find_effect(entry.effects, key);
     is_found = is_found || effect != nullptr;
     if (State written; effect != nullptr && state != nullptr &&

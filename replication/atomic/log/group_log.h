@@ -97,7 +97,9 @@ class GroupLog {
   }
   bool is_applying() const { return applier_.is_waiting(); }
 
+  /// At startup, restore() takes each stored record, and finish_restoring() must follow.
   void restore(uint32_t slot, LogRecord record);
+  void finish_restoring();
   /// Accepts `leader` for `term`, and thereby promises to reject earlier terms. `term` must not be
   /// lower than the last one accepted.
   void make_promise(Term term, NodeId leader);
@@ -132,6 +134,9 @@ class GroupLog {
   /// partitions keep their data, and only fetch the keys of the dropped entries.
   [[nodiscard]] bool drop_unclean_entries();
   void apply(Now now);
+  void use_results(LogApplier::FindResult find) { applier_.use_results(std::move(find)); }
+  /// Asks storage to make the writes of the entries up to `index` durable, once they are applied.
+  void checkpoint_through(LogIndex index);
   void save();
   /// Notices a disk that has stopped completing writes. Call it each tick.
   void watch_disk(Now now);
@@ -166,7 +171,7 @@ class GroupLog {
   void release_waiters(bool gives_up, Now now);
   /// Resumes all waiting requests, because the log is being discarded.
   void abandon_waiters(Now now);
-  /// Merges into `state` the key's committed writes that are not yet durable in storage, for
+  /// Merges into `state` the key's committed writes that storage does not show yet, for
   /// example because the disk is full. Returns true if there are any. `state` may be null.
   bool merge_stranded(const KeyRef& key, State* state) const;
 
@@ -242,6 +247,7 @@ class GroupLog {
   std::optional<uint64_t> grouping_;
   /// Log entries that this replica never received may have read SETs up to this timestamp.
   Stamp skipped_sets_ = 0;
+  LogIndex checkpointed_through_ = 0;  // The applied() at the last request for a checkpoint.
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;
   bool is_disk_stalled_ = false;

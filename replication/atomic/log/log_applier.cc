@@ -36,6 +36,7 @@ void LogApplier::push(SharedEntry entry) {
   }
   if (!entry->effects.empty()) {
     const size_t bytes = entry->bytes();
+    bytes_ += bytes;
     items_.push_back({std::move(entry), bytes});
   }
 }
@@ -89,15 +90,13 @@ bool LogApplier::is_backlogged() const {
   if (items_.size() <= kLogBacklogMax) {
     return false;
   }
-  // The entries that have overtaken a slow one are kept too, but they do not wait for the disk.
-  size_t waiting = 1;
-  size_t bytes = 0;
-  for (size_t offset = 1; offset < items_.size(); ++offset) {
-    waiting += items_[offset].is_applied && items_[offset].pending_stores == 0 ? 0 : 1;
-    bytes += items_[offset].bytes;
+  // The entries that have overtaken a slow one are kept too, but they wait only for a checkpoint.
+  size_t waiting = 0;
+  if (items_.size() - applied_ > kLogBacklogMax) {
+    for_each_unapplied([&waiting](const LogEntry&) { ++waiting; });
   }
-  return waiting > kLogBacklogMax || items_.size() > 2 * kTailEntriesMax ||
-         bytes > 4 * kTailBytesMax;
+  return waiting > kLogBacklogMax || context_.core.ports.is_disk_behind() ||
+         items_.size() > 2 * kTailEntriesMax || bytes_ - items_.front().bytes > 4 * kTailBytesMax;
 }
 
 std::optional<LogIndex> LogApplier::index_at(size_t offset) const {
@@ -113,6 +112,7 @@ void LogApplier::run(NodeId leader, Now now) {
     load_next(now);
   }
   for (; applied_ > 0 && items_.front().pending_stores == 0; --applied_, --started_) {
+    bytes_ -= items_.front().bytes;
     items_.pop_front();
   }
   if (applied_ < started_) {
@@ -205,8 +205,12 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
       continue;  // Applying the effect again, as after a restart, could need a damaged page.
     }
     const StoreToken token = context_.make_token(core::IdKind::kLogApply, group_);
+    core::UpdateOptions options = options_for(item, keys[i].hash, token);
+    core::KeyUpdates::Change result = own_result(item, keys[i], held[i]);
     const std::optional<core::Updated> updated =
-        store_effect(effect, keys[i], held[i], options_for(item, keys[i].hash, token), now);
+        result ? context_.core.updates.update(keys[i], held[i], std::move(result),
+                                              std::move(options), now)
+               : store_effect(effect, keys[i], held[i], std::move(options), now);
     if (!updated) {
       ++item.deferred_updates;
     } else if (!track_store(item, token, updated->status)) {
@@ -214,6 +218,25 @@ bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::Lo
     }
   }
   return true;
+}
+
+/// Returns an update to the leader's own result, if that was computed from the pages now stored.
+core::KeyUpdates::Change LogApplier::own_result(const Item& item, const KeyRef& key,
+                                                const core::LocalKeyState& held) const {
+  const core::SharedCollection result = held.large != nullptr && find_result_
+                                            ? find_result_(key, item.entry->position.index)
+                                            : nullptr;
+  const auto is_origin = [result](const core::LocalKeyState& stored) {
+    return stored.large != nullptr && stored.large->unsaved_bytes() == 0 &&
+           stored.large->has_same_origin(*result);
+  };
+  if (result == nullptr || !is_origin(held)) {
+    return nullptr;
+  }
+  return [result, is_origin](const core::LocalKeyState& stored) {
+    return is_origin(stored) ? core::LocalKeyState{result->head(), result, result->file()}
+                             : stored.merged_with(*result);
+  };
 }
 
 core::UpdateOptions LogApplier::options_for(Item& item, uint64_t key_hash, StoreToken token) {
@@ -255,8 +278,9 @@ std::optional<core::Updated> LogApplier::store_effect(const KeyEffect& effect, c
   std::optional<core::Updated> updated;
   replica::Replica::Incoming incoming;
   const bool has_record = effect.record.size() != 0;
-  if (has_record && effect.versions > core.config.loop_work_max &&
-      effect.highest.stamp > core.topology.dead().up_to(key)) {
+  const bool is_large = effect.versions > core.config.loop_work_max ||
+                        (held.large != nullptr && effect.versions > pages::kEventLoopChangesMax);
+  if (has_record && is_large && effect.highest.stamp > core.topology.dead().up_to(key)) {
     KeyEffect large = effect;
     large.through = through;
     updated = store_large_effect(std::move(large), key, held, std::move(options), now);
@@ -289,7 +313,7 @@ std::optional<core::Updated> LogApplier::store_large_effect(KeyEffect effect, co
   const auto is_corrupt = std::make_shared<bool>(false);
   auto change = [&ports = core.ports, effect = std::move(effect), is_corrupt,
                  dead_up_to = core.topology.dead().up_to(key)](const core::LocalKeyState& stored) {
-    pages::charge_work(effect.versions);
+    pages::charge_work(effect.versions > pages::kEventLoopChangesMax ? SIZE_MAX : effect.versions);
     State state;
     if (!ports.decode_concurrently(effect.key.ref(), effect.record.bytes(), &state)) {
       *is_corrupt = true;
@@ -342,9 +366,11 @@ void LogApplier::start_over() {
 }
 
 void LogApplier::skip_through(LogIndex index) {
-  const size_t skipped = std::erase_if(
-      items_, [index](const Item& item) { return item.entry->position.index <= index; });
-  if (skipped > 0) {
+  const size_t before = items_.size();
+  for (; !items_.empty() && oldest().index <= index; items_.pop_front()) {
+    bytes_ -= items_.front().bytes;
+  }
+  if (items_.size() < before) {
     start_over();
   }
 }

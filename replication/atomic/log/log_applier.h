@@ -13,8 +13,8 @@ namespace kindred::atomic {
 /// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
 /// up later by anti-entropy.
 inline constexpr size_t kLogBacklogMax = 512;
-/// The leader stops appending when this many entries or bytes have not yet been applied by a
-/// majority. They must last for as long as one huge collection takes to apply.
+/// The leader stops appending when this many entries or bytes have not yet been durably applied
+/// by a majority. They must last for as long as a checkpoint or one huge collection takes.
 inline constexpr size_t kTailEntriesMax = 8192;
 inline constexpr size_t kTailBytesMax = size_t{64} << 20;
 
@@ -22,10 +22,16 @@ inline constexpr size_t kFragmentedRecordBytesMax = UINT32_MAX / 2;
 
 /// Applies a group's committed log entries to local storage, in order for each key. Updates
 /// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
-/// its writes are durable, and is applied again if one fails.
+/// its writes are durable, which may take until the next checkpoint, and is applied again if one
+/// fails.
 class LogApplier {
  public:
   LogApplier(LogContext& context, uint16_t group) : context_(context), group_(group) {}
+
+  /// Returns the paged collection that the leader computed for a key's entry, or null.
+  using FindResult = std::function<core::SharedCollection(const KeyRef&, LogIndex)>;
+  /// Lets a leader store its own results instead of repeating their changes. It may be null.
+  void use_results(FindResult find) { find_result_ = std::move(find); }
 
   /// Adds the next committed entry.
   void push(SharedEntry entry);
@@ -40,11 +46,24 @@ class LogApplier {
   /// yet durable, respectively. They return nullopt if there is no such entry.
   std::optional<LogIndex> first_unapplied() const { return index_at(applied_); }
   std::optional<LogIndex> first_undurable() const { return index_at(0); }
+  /// Returns the position of the first entry whose writes are not yet durable. There must be one.
+  const LogPosition& oldest() const { return items_.front().entry->position; }
   /// Calls `visit` with each committed entry whose writes are not yet durable.
   template <typename Visit>
   void for_each(Visit visit) const {
     for (const Item& item : items_) {
       visit(*item.entry);
+    }
+  }
+  /// Like for_each(), but omits the entries from index `first` to `last`.
+  template <typename Visit>
+  void for_each_outside(LogIndex first, LogIndex last, Visit visit) const {
+    auto low = items_.begin();
+    for (; low != items_.end() && low->entry->position.index < first; ++low) {
+      visit(*low->entry);
+    }
+    for (auto high = items_.end(); high != low && (--high)->entry->position.index > last;) {
+      visit(*high->entry);
     }
   }
   /// Like for_each(), but only for the entries whose writes are not yet visible in storage. A slow
@@ -95,6 +114,8 @@ class LogApplier {
   std::optional<core::Updated> store_effect(const KeyEffect& effect, const KeyRef& key,
                                             const core::LocalKeyState& held,
                                             core::UpdateOptions options, Now now);
+  core::KeyUpdates::Change own_result(const Item& item, const KeyRef& key,
+                                      const core::LocalKeyState& held) const;
   std::optional<core::Updated> store_large_effect(KeyEffect effect, const KeyRef& key,
                                                   const core::LocalKeyState& held,
                                                   core::UpdateOptions options, Now now);
@@ -104,7 +125,9 @@ class LogApplier {
 
   LogContext& context_;
   const uint16_t group_;
+  FindResult find_result_;
   std::deque<Item> items_;
+  size_t bytes_ = 0;  // The size of the entries in `items_`.
   /// The number of entries at the front of `items_` whose writes have been submitted to storage.
   size_t applied_ = 0;
   size_t started_ = 0;  // Like `applied_`, but it includes entries with deferred updates.

@@ -18,6 +18,9 @@ constexpr uint64_t kLeaderProbeValidUs = 500'000;
 // shorter timeout applies while requests are waiting for the entries.
 constexpr uint64_t kAwaitedEntryQuietUs = 60'000;
 constexpr uint64_t kLeftoverEntryQuietUs = 600'000;
+/// After a request has waited for an entry, a follower asks for prompt commit notices for this
+/// long.
+constexpr uint64_t kAwaitsCommitsUs = 1'000'000;
 
 }  // namespace
 
@@ -179,7 +182,10 @@ void LogReplica::send_vote() {
   vote.committed = entries.committed();
   vote.base = entries.base();
   if (entries.last() > owed.candidate_last) {
-    vote.entries = entries.entries_after(vote.base.position.index);
+    // The log may reach back to the last checkpoint, but the candidate usually lacks only its end.
+    vote.entries =
+        entries.entries_after(entries.contains(owed.candidate_last) ? owed.candidate_last.index
+                                                                    : vote.base.position.index);
     vote.rounds = log_.rounds_for(vote.entries);
   }
   vote.horizon = log_.history().horizon();
@@ -212,6 +218,11 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   if (log_.is_writable()) {
     received = log_.follow(request, now);
     following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
+    if (const LogIndex committed = log_.entries().committed().index;
+        !received && committed < request.previous.index) {
+      // The leader need not resend its log from the last checkpoint.
+      following_.received = std::max(following_.received, committed);
+    }
   } else {
     if (!log_.is_being_emptied()) {
       // The replica cannot store new entries, but it still takes the commit index, because reads
@@ -234,11 +245,16 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   }
 }
 
-void LogReplica::send_progress() {
+void LogReplica::send_progress(Now now) {
   const core::ShardCore& core = context_.core;
   const ReplicatedLog& entries = log_.entries();
   following_.received = std::min(following_.received, entries.last().index);
   const LogIndex stored = std::min(log_.stored(), following_.received);
+  if (core.config.commit_notice_delay_us != 0 && entries.has_uncommitted() &&
+      (log_.has_waiters() || !core.awaited.empty())) {
+    following_.owes_reply |= now.mono_us >= following_.awaits_commits_until_us;
+    following_.awaits_commits_until_us = now.mono_us + kAwaitsCommitsUs;
+  }
   if (!std::exchange(following_.owes_reply, false) && stored <= following_.reported) {
     return;
   }
@@ -248,7 +264,7 @@ void LogReplica::send_progress() {
       AppendReply{log_.promise().term, following_.status, log_.is_recovering(),
                   log_.is_suitable_leader(), core.config.engine_can_sync, following_.probe,
                   following_.received, stored, std::min(log_.durably_applied(), stored),
-                  entries.base().position.index});
+                  entries.base().position.index, now.mono_us < following_.awaits_commits_until_us});
 }
 
 void LogReplica::on_append_reply(NodeId from, const AppendReply& reply, Now now) {
@@ -290,7 +306,7 @@ void LogReplica::run(Now now) {
     if (owed_vote_ && log_.is_promise_durable()) {
       send_vote();
     }
-    send_progress();
+    send_progress(now);
   }
   if (log_.has_waiters()) {
     log_.release_waiters(context_.locator.is_leaderless(log_.group(), now), now);

@@ -71,6 +71,7 @@ class LogReplica {
     LogIndex received = 0;
     LogIndex reported = 0;  // The last index that was reported to the leader as stored.
     bool owes_reply = false;
+    uint64_t awaits_commits_until_us = 0;
   };
 
   void follow_term(Term term, NodeId leader);
@@ -80,7 +81,7 @@ class LogReplica {
   FindLeaderReply own_leadership() const;
   bool probe_leader(NodeId candidate, Now now);
   void send_vote();
-  void send_progress();
+  void send_progress(Now now);
   void watch_leader(Now now);
   bool awaits_transfer() const;
   void watch_transfer(Now now);

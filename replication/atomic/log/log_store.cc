@@ -11,7 +11,7 @@ KeyRef LogStore::key_of(uint32_t slot) const {
   return KeyRef::log_record(group_, partitions, layer << 32 | slot);
 }
 
-ReplicatedLog LogStore::restore(uint32_t slot, LogRecord record) {
+void LogStore::restore(uint32_t slot, LogRecord record) {
   last_slot_ = std::max(last_slot_, slot);
   if (SharedEntry entry = std::exchange(record.entry, nullptr); entry != nullptr) {
     if (StoredEntry& newest = found_[entry->position.index]; newest.serial < record.serial) {
@@ -25,21 +25,40 @@ ReplicatedLog LogStore::restore(uint32_t slot, LogRecord record) {
   if (slot != kHeaderSlot) {
     free_slots_.push_back(slot);
   }
-  for (const StoredEntry& stored : std::exchange(entries_, {})) {
-    free_slots_.push_back(stored.slot);
-  }
+}
+
+ReplicatedLog LogStore::finish_restoring() {
   ReplicatedLog log(durable_.base);
   std::vector<uint32_t> used;
-  for (const auto& [index, stored] : found_) {
+  for (const auto& [index, stored] : std::exchange(found_, {})) {
     if (follows(*stored.entry, log.last())) {
       log.append(stored.entry);
-      entries_.push_back(stored);
+      push(stored);
       used.push_back(stored.slot);
     }
   }
+  durable_count_ = entries_.size();
   std::ranges::sort(used);
   std::erase_if(free_slots_, [&](uint32_t one) { return std::ranges::binary_search(used, one); });
   return log;
+}
+
+void LogStore::push(StoredEntry stored) {
+  for_each_key(*stored.entry, [this](const KeyRef& key) { ++mentions_[key.hash]; });
+  stored.is_break = !entries_.empty() && !follows(*stored.entry, entries_.back().entry->position);
+  breaks_ += stored.is_break ? 1 : 0;
+  entries_.push_back(std::move(stored));
+}
+
+/// Call this before removing an element of `entries_`.
+void LogStore::release(const StoredEntry& stored) {
+  free_slots_.push_back(stored.slot);
+  breaks_ -= stored.is_break ? 1 : 0;
+  for_each_key(*stored.entry, [this](const KeyRef& key) {
+    if (const auto count = mentions_.find(key.hash); --count->second == 0) {
+      mentions_.erase(count);
+    }
+  });
 }
 
 uint32_t LogStore::take_slot() {
@@ -57,22 +76,22 @@ void LogStore::mirror(const ReplicatedLog& log) {
   const LogIndex base = log.base().position.index;
   const auto last = [this] { return entries_.back().entry->position; };
   while (!entries_.empty() && last().index > base && !log.contains(last())) {
-    free_slots_.push_back(entries_.back().slot);
+    release(entries_.back());
     entries_.pop_back();
   }
+  durable_count_ = std::min(durable_count_, entries_.size());
   for (LogIndex index = entries_.empty() ? base : std::max(base, last().index);
        index < log.last().index; ++index) {
-    entries_.push_back({log.at(index + 1), take_slot()});
+    push({log.at(index + 1), take_slot()});
   }
 }
 
 void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const GapMark& gap) {
-  found_.clear();
   mirror(log);
   // A write that completes synchronously may remove elements of `entries_` and invalidate
-  // iterators, so each search starts from the front.
+  // iterators, so each search starts anew.
   const auto next_unwritten = [this] {
-    return std::ranges::find(entries_, 0U, &StoredEntry::serial);
+    return std::ranges::find(first_undurable(), entries_.end(), 0U, &StoredEntry::serial);
   };
   for (auto next = next_unwritten(); next != entries_.end(); next = next_unwritten()) {
     next->serial = ++last_serial_;
@@ -111,7 +130,8 @@ void LogStore::on_stored(StoreToken token, bool ok) {
 }
 
 void LogStore::complete(LogRecord record, bool ok) {
-  if (const auto stored = std::ranges::find(entries_, record.serial, &StoredEntry::serial);
+  if (const auto stored =
+          std::ranges::find(first_undurable(), entries_.end(), record.serial, &StoredEntry::serial);
       stored != entries_.end()) {
     stored->is_durable = ok;
     stored->serial = ok ? record.serial : 0;
@@ -131,8 +151,12 @@ void LogStore::complete(LogRecord record, bool ok) {
   }
   const LogIndex base = std::min(durable_.base.position.index, written_.base.position.index);
   while (!entries_.empty() && entries_.front().entry->position.index <= base) {
-    free_slots_.push_back(entries_.front().slot);
+    release(entries_.front());
     entries_.pop_front();
+    durable_count_ -= std::min<size_t>(durable_count_, 1);
+  }
+  while (durable_count_ < entries_.size() && entries_[durable_count_].is_durable) {
+    ++durable_count_;
   }
   if (is_header_newest_ && is_idle() && context_.core.storage.accepts_writes()) {
     for (const uint32_t slot : std::exchange(free_slots_, {})) {
@@ -154,6 +178,8 @@ void LogStore::erase_all() {
   for (const StoredEntry& stored : std::exchange(entries_, {})) {
     erase(stored.slot);
   }
+  durable_count_ = breaks_ = 0;
+  mentions_.clear();
   for (const uint32_t slot : std::exchange(free_slots_, {})) {
     erase(slot);
   }
@@ -162,6 +188,9 @@ void LogStore::erase_all() {
 
 LogPosition LogStore::durable_last() const {
   LogPosition last = durable_.base.position;
+  if (breaks_ == 0 && durable_count_ > 0 && follows(*entries_.front().entry, last)) {
+    return entries_[durable_count_ - 1].entry->position;
+  }
   for (const StoredEntry& stored : entries_) {
     if (!stored.is_durable || !follows(*stored.entry, last)) {
       break;
@@ -171,9 +200,10 @@ LogPosition LogStore::durable_last() const {
   return last;
 }
 
-bool LogStore::holds(const KeyRef& key) const {
-  return std::ranges::any_of(
-      entries_, [&key](const StoredEntry& stored) { return mentions(*stored.entry, key); });
+std::pair<LogIndex, LogIndex> LogStore::held_indexes() const {
+  return entries_.empty() || breaks_ != 0 ? std::pair<LogIndex, LogIndex>(0, 0)
+                                          : std::pair(entries_.front().entry->position.index,
+                                                      entries_.back().entry->position.index);
 }
 
 }  // namespace kindred::atomic

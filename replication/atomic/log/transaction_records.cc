@@ -1,4 +1,5 @@
 #include "replication/atomic/log/transaction_records.h"
+#include <utility>
 
 namespace kindred::atomic {
 
@@ -15,6 +16,9 @@ void TransactionRecords::add(const SharedEntry& committed) {
 }
 
 void TransactionRecords::drop_through(LogIndex index) {
+  if (std::exchange(dropped_through_, index) == index) {
+    return;
+  }
   const auto is_dropped = [index](const auto& one) { return one.second.index() <= index; };
   std::erase_if(decisions_, is_dropped);
   std::erase_if(prepared_, is_dropped);

@@ -30,6 +30,7 @@ class TransactionRecords {
  private:
   std::map<TransactionId, Logged<PrepareRecord>> prepared_;
   std::map<TransactionId, Logged<DecisionRecord>> decisions_;
+  LogIndex dropped_through_ = 0;
 };
 
 }  // namespace kindred::atomic

@@ -45,7 +45,7 @@ void merge_scanned_field_ttls(const State& a, const State& b, State* merged) {
 }  // namespace
 
 LocalKeyState LocalKeyState::of(types::Collection collection) {
-  auto shared = std::make_shared<const types::Collection>(std::move(collection));
+  auto shared = std::make_shared<types::Collection>(std::move(collection));
   return {shared->head(), shared, shared->file()};
 }
 

@@ -14,8 +14,11 @@ PreparedWrite::PreparedWrite(LocalKeyState after, const Context& context) {
     stats = key_stats(packed);
     return;
   }
+  // Saving a copy would copy every changed page again, so take the collection if nothing shares it.
   types::Collection collection =
-      after.large != nullptr ? *after.large : types::Collection(after.state, context.limits.pages);
+      after.large == nullptr         ? types::Collection(after.state, context.limits.pages)
+      : after.large.use_count() == 1 ? std::move(const_cast<types::Collection&>(*after.large))
+                                     : types::Collection(*after.large);
   bytes = collection.unsaved_bytes();
   paged.emplace(std::move(collection), *context.cache, context.new_file);
   stats = key_stats(paged->collection());

@@ -12,6 +12,7 @@ namespace kindred::core {
 /// are identified by hash, so a collision only causes an extra check.
 class AwaitedKeys {
  public:
+  bool empty() const { return keys_.empty(); }
   /// Registers a wait queue for the key.
   void add(uint64_t key_hash) { ++keys_[key_hash].queues; }
   void remove(uint64_t key_hash) {

@@ -37,18 +37,22 @@ Sibling take_marker(pages::VarintReader& reader) {
   return marker;
 }
 
-/// Sorts the writes by page number, and adds an erasure for each replaced page that is not written.
-void complete_writes(pages::PageSave* save) {
+/// Lists the pages that a save writes, and those that it erases because nothing replaces them.
+std::vector<pages::PageWrites::Write> writes_of(const pages::PageSave& save) {
   using Write = pages::PageWrites::Write;
-  std::vector<Write>& writes = save->writes;
+  std::vector<Write> writes;
+  writes.reserve(save.written.size());
+  for (const pages::SharedPage& page : save.written) {
+    writes.push_back({page->number, page});
+  }
   std::ranges::sort(writes, {}, &Write::number);
-  const size_t written = writes.size();
-  for (const pages::SharedPage& page : save->replaced) {
-    if (!std::ranges::binary_search(std::span(writes).first(written), page->number, {},
+  for (const pages::SharedPage& page : save.replaced) {
+    if (!std::ranges::binary_search(std::span(writes).first(save.written.size()), page->number, {},
                                     &Write::number)) {
-      writes.push_back({page->number, Value()});
+      writes.push_back({page->number, nullptr});
     }
   }
+  return writes;
 }
 
 }  // namespace
@@ -143,7 +147,7 @@ StoredCollection::StoredCollection(Collection changed, pages::PageCache& cache,
   all.primary_.save(&save_);
   all.secondary_.save(&save_);
   all.last_page_ = save_.last_number;
-  complete_writes(&save_);
+  writes_ = writes_of(save_);
   head_.siblings.push_back({.dot = all.highest_dot(),
                             .value = Value::copied(describe(all)),
                             .type = kTypeHead,
@@ -153,12 +157,10 @@ StoredCollection::StoredCollection(Collection changed, pages::PageCache& cache,
 pages::PageWrites StoredCollection::publish() {
   pages::PageCache& cache = save_.snapshot->cache();
   cache.publish(*save_.snapshot, save_.written, save_.replaced);
-  auto pin = std::make_shared<pages::PageSave>();
-  pin->written = std::move(save_.written);
+  save_ = {};
   // This marks the file as in use. A snapshot from before the first save retains no old pages.
-  pin->snapshot =
-      std::make_shared<pages::FileSnapshot>(cache.shared_from_this(), collection_.file(), 0);
-  return {collection_.file(), is_new_file_, std::exchange(save_, {}).writes, std::move(pin)};
+  auto pin = std::make_shared<pages::FileSnapshot>(cache.shared_from_this(), collection_.file(), 0);
+  return {collection_.file(), is_new_file_, std::move(writes_), std::move(pin)};
 }
 
 }  // namespace kindred::types

@@ -45,6 +45,7 @@ class StoredCollection {
   Collection collection_;
   bool is_new_file_;
   pages::PageSave save_;
+  std::vector<pages::PageWrites::Write> writes_;
   State head_;
 };
 

@@ -6,30 +6,8 @@
 namespace kindred::node {
 namespace {
 
-/// Returns the worker that must handle a message. Requests go to the worker of their partition.
-/// Replies carry the index of the requesting shard in their ID.
-uint8_t receiver_of(const Message& message, const worker::WorkerState& state) {
-  return std::visit(
-      [&state](const auto& content) -> uint8_t {
-        using Content = std::decay_t<decltype(content)>;
-        if constexpr (std::is_same_v<Content, Replicate> || std::is_same_v<Content, Fetch> ||
-                      std::is_same_v<Content, Await> || std::is_same_v<Content, DifferenceFetch>) {
-          return state.worker_of(content.key.partition);
-        } else if constexpr (std::is_same_v<Content, Forward>) {
-          return state.worker_of(content.operation->key.partition);
-        } else if constexpr (std::is_same_v<Content, FetchRange> ||
-                             std::is_same_v<Content, TreeFetch> ||
-                             std::is_same_v<Content, KeyDigestsFetch> ||
-                             std::is_same_v<Content, RoundCall> ||
-                             std::is_same_v<Content, AccessReport> ||
-                             std::is_same_v<Content, ScrubRequest> ||
-                             std::is_same_v<Content, LeaderMessage>) {
-          return state.worker_of(content.partition);
-        } else {
-          return core::TableId::shard_of(content.id);
-        }
-      },
-      message);
+uint8_t receiver_of(const peer::Destination& to, const worker::WorkerState& state) {
+  return to.is_request ? state.worker_of(to.partition) : core::TableId::shard_of(to.id);
 }
 
 }  // namespace
@@ -77,14 +55,12 @@ bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Fra
   }
   uint8_t receiver = 0;
   if (reader_) {
-    reader_->set_partitions(workers_.main().driver()->partitions());
     reader_->start(frame);
-    const Message* message = reader_->next();
-    if (message == nullptr || frame.header.message_count != 1) {
+    peer::Destination to;
+    if (reader_->skim(&to).empty() || frame.header.message_count != 1) {
       return false;
     }
-    receiver = receiver_of(*message, workers_.main().state());
-    reader_->release();
+    receiver = receiver_of(to, workers_.main().state());
   }
   if (receiver == 0) {
     workers_.main().shard_host().receive_large(from.node, frame, assembled);
@@ -94,34 +70,27 @@ bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Fra
   return true;
 }
 
-// Splits a peer's data frame into one frame per destination worker.
+// Splits a peer's data frame into one frame per destination worker, by copying its messages' bytes.
 void DataFrameRouter::route_data(NodeId from, const peer::Frame& frame) {
+  worker::Worker& main = workers_.main();
   const auto hand_over = [&](size_t worker) {
     if (routed_[worker].message_count() > 0) {
-      std::string bytes(routed_[worker].finish(frame.header.origin));
+      worker::InboundFrame part{from, std::string(routed_[worker].finish(frame.header.origin))};
       routed_[worker].clear();
-      workers_.main().mail().send_to(static_cast<uint8_t>(worker),
-                                     worker::InboundFrame{from, std::move(bytes)});
+      worker == 0 ? main.shard_host().handle(part)
+                  : main.mail().send_to(static_cast<uint8_t>(worker), std::move(part));
     }
   };
-  worker::ShardDriver* own = workers_.main().driver();
-  if (own->partitions().layers() > 1) {
-    // Some keyspaces have partitions of their own. Worker 0 uses its messages as they are decoded
-    // here, so the reader needs the full map to assign each key to the right partition.
-    reader_->set_partitions(own->partitions());
-  }
   reader_->start(frame);
-  workers_.main().state().refresh_now();
-  while (const Message* message = reader_->next()) {
-    const uint8_t receiver = receiver_of(*message, workers_.main().state());
-    if (receiver == 0) {
-      own->receive(from, *message);
-    } else if (receiver < workers_.size() && !routed_[receiver].append(*message)) {
+  peer::Destination to;
+  for (std::string_view bytes; !(bytes = reader_->skim(&to)).empty();) {
+    const uint8_t receiver = receiver_of(to, main.state());
+    if (receiver < workers_.size() && !routed_[receiver].append_encoded(bytes, 1)) {
       hand_over(receiver);
-      static_cast<void>(routed_[receiver].append(*message));
+      static_cast<void>(routed_[receiver].append_encoded(bytes, 1));
     }
   }
-  for (size_t worker = 1; worker < workers_.size(); ++worker) {
+  for (size_t worker = 0; worker < workers_.size(); ++worker) {
     hand_over(worker);
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/record/page_record.h"
+#include "replication/pages/page.h"
 
 namespace kindred::storage {
 
@@ -10,7 +11,7 @@ size_t page_bytes(const pages::PageWrites& writes) {
   constexpr size_t kRowOverheadBytes = 64;
   size_t bytes = 0;
   for (const pages::PageWrites::Write& page : writes.pages) {
-    bytes += kRowOverheadBytes + page.bytes.size();
+    bytes += kRowOverheadBytes + (page.page != nullptr ? page.page->encoded_bytes() : 0);
   }
   return bytes;
 }
@@ -20,8 +21,9 @@ std::vector<Value> encode_page_rows(const pages::PageWrites& writes) {
   rows.reserve(writes.pages.size());
   for (const pages::PageWrites::Write& page : writes.pages) {
     std::string row;
-    if (page.bytes.size() != 0) {
-      record::encode_page_row(record::page_key(writes.file, page.number), page.bytes.bytes(), &row);
+    if (page.page != nullptr) {
+      record::encode_page_row(record::page_key(writes.file, page.number),
+                              page.page->encode().bytes(), &row);
     }
     rows.push_back(Value::taken(std::move(row)));
   }
@@ -44,10 +46,10 @@ size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
        ++next) {
     const pages::PageWrites::Write& page = writes.pages[next];
     const std::string key = record::page_key(writes.file, page.number);
-    if (page.bytes.size() == 0) {
+    if (page.page == nullptr) {
       batch->remove(key);
     } else if (rows.empty()) {
-      put(key, page.bytes.bytes());
+      put(key, page.page->encode().bytes());
     } else {
       batch->put_borrowed(key, rows[next].bytes());
     }

@@ -12,6 +12,14 @@ namespace kindred::storage {
 
 namespace {
 
+/// A checkpoint begins when writes have been dirty for this long, or none has arrived for a while.
+constexpr uint64_t kCheckpointIntervalMs = 5000;
+constexpr uint64_t kCheckpointIdleMs = 100;
+/// A smaller record goes into the next group commit, which costs less than keeping it dirty.
+constexpr size_t kDirtyBytesMin = 512;
+/// How much of a checkpoint goes into one group commit, where it delays the writes of clients.
+constexpr size_t kCheckpointStepBytes = 256 << 10;
+
 // Decodes a record. An empty record decodes as a key that was never written.
 LoadStatus read_record(const KeyRef& key, std::string_view record, State* state) {
   return record::decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
@@ -114,6 +122,9 @@ void ThreadedStore::queue_engine_read(std::string stored_key) {
 }
 
 const GroupedWrite* ThreadedStore::find_pending_write(std::string_view stored_key) const {
+  if (const DirtyRecords::Record* dirty = dirty_.find(stored_key); dirty != nullptr) {
+    return &dirty->write;
+  }
   if (!large_.empty()) [[unlikely]] {
     if (const GroupedWrite* newest = large_.find(stored_key); newest != nullptr) {
       return newest;
@@ -125,6 +136,7 @@ const GroupedWrite* ThreadedStore::find_pending_write(std::string_view stored_ke
 
 bool ThreadedStore::is_storing(const KeyRef& key) {
   record::encode_stored_key(key, &stored_key_);
+  write_back(dirty_.take(stored_key_));
   return find_pending_write(stored_key_) != nullptr;
 }
 
@@ -184,6 +196,7 @@ StoreStatus ThreadedStore::store_paged(const KeyRef& key, std::string_view head,
 
 void ThreadedStore::release_file(const KeyRef& key, pages::FileId file) {
   record::encode_stored_key(key, &stored_key_);
+  write_back(dirty_.take(stored_key_));
   const GroupedWrite* write = find_pending_write(stored_key_);
   if (write == nullptr) {
     return collector_.suspect(file);
@@ -208,13 +221,66 @@ StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
   write->token = token;
   write->is_from_peer =
       token != 0 && key.hint_for == 0 && core::TableId::kind_of(token) == core::IdKind::kReplica;
+
+  // Without a log on disk, there is nothing to save. If checkpoints fall behind, further changes
+  // are written at once, so that a full queue slows their writers down.
+  const DirtyRecords::Record* dirty = dirty_.find(stored_key_);
+  const bool stays_dirty =
+      key.hint_for == 0 && is_deferrable(key, *write) && durability != Durability::kMemory &&
+      write->queued_bytes < (write->is_change() ? dirty_bytes_max() / 4 : kLargeValueBytes) &&
+      (dirty != nullptr || write->pages != nullptr || write->record.size() >= kDirtyBytesMin) &&
+      dirty_.bytes() + written_back_bytes_ < 2 * dirty_bytes_max();
+  // Any other write may build on the key's dirty pages. So may the readers of a replaced
+  // collection.
+  if (dirty != nullptr && (!stays_dirty || (dirty->file && !write->is_change()))) {
+    write_back(dirty_.take(stored_key_));
+  }
+  if (stays_dirty) {
+    dirty_.add(key.slot, *write);
+    supersede_load(*write);
+    idle_ms_ = 0;
+    return StoreStatus::kPending;
+  }
+  logged_bytes_ += key.hint_for == kLogRecords ? write->queued_bytes : 0;
   is_awaited_ = is_awaited_ || !is_deferrable(key, *write);
   add(*write);
   return write->needs_ack ? StoreStatus::kPending : StoreStatus::kDone;
 }
 
+/// Dirty pages cannot be evicted, so they get only a part of the page cache.
+size_t ThreadedStore::dirty_bytes_max() const {
+  return std::clamp<size_t>(page_cache_->capacity() / 3, size_t{1} << 20, size_t{64} << 20);
+}
+
+void ThreadedStore::write_back(DirtyRecords::Records records) {
+  for (DirtyRecords::Record& record : records) {
+    GroupedWrite& write = record.write;
+    write.queued_bytes = write.stored_key.size() + write.bytes();
+    add(write);
+    merged_tokens_.emplace(write.number, std::move(record.earlier_tokens));
+    written_back_bytes_ += write.queued_bytes;
+    is_awaited_ = true;
+  }
+}
+
+void ThreadedStore::checkpoint() {
+  dirty_.begin_checkpoint();
+  logged_bytes_ = dirty_ms_ = 0;
+  is_awaited_ = !open_group_->empty();
+}
+
+void ThreadedStore::age_deferred_writes() {
+  is_awaited_ = !open_group_->empty();
+  dirty_ms_ += kDeferMs;
+  idle_ms_ += kDeferMs;
+  if (!dirty_.has_due() && (dirty_ms_ >= kCheckpointIntervalMs || idle_ms_ >= kCheckpointIdleMs)) {
+    checkpoint();
+  }
+}
+
 void ThreadedStore::quarantine(const KeyRef& key) {
   record::encode_stored_key(key, &stored_key_);
+  write_back(dirty_.take(stored_key_));
   GroupedWrite write;
   write.stored_key = stored_key_;
   write.durability = Durability::kLogged;
@@ -235,10 +301,15 @@ void ThreadedStore::add(GroupedWrite& write) {
   } else {
     open_group_->add(write);
   }
+  supersede_load(write);
+}
+
+void ThreadedStore::supersede_load(const GroupedWrite& write) {
   if (loading_.empty()) {
     return;
   }
-  if (const auto loading = loading_.find(stored_key_); loading != loading_.end()) {
+  if (const auto loading = loading_.find(std::string(write.stored_key));
+      loading != loading_.end()) {
     loading->second.is_changed = write.blocks_loads;
     if (write.blocks_loads) {
       return;
@@ -250,6 +321,10 @@ void ThreadedStore::add(GroupedWrite& write) {
 }
 
 void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
+  if (range.hint_for == 0 && !dirty_.empty()) {
+    write_back(dirty_.take_slots(
+        range.from_slot, std::min(range.last_slot, partitions_.slots_of(range.partition).last)));
+  }
   if (large_.empty()) {
     open_group_->ranges.push_back({token, RangeRead(range)});
   } else {
@@ -259,6 +334,14 @@ void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
 
 void ThreadedStore::flush() {
   large_records_.clear();
+  // The logs keep their entries in memory until the checkpoint, so those count too.
+  if (!dirty_.has_due() &&
+      (dirty_.bytes() > dirty_bytes_max() || logged_bytes_ > queue_.batch_bytes())) {
+    checkpoint();
+  }
+  if (dirty_.has_due() && !is_group_writing_) {
+    write_back(dirty_.take_due(kCheckpointStepBytes));
+  }
   // Stop postponing the queued writes if there are range reads, blocked loads or large writes,
   // because any of those may be waiting for them.
   is_awaited_ =
@@ -380,6 +463,12 @@ void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
       report_lost_write(write, is_last, *refused, client);
     }
   }
+  if (const auto merged = merged_tokens_.extract(write.number); !merged.empty()) {
+    written_back_bytes_ -= write.queued_bytes;
+    for (const StoreToken token : merged.mapped()) {
+      client.stored(token, refused == nullptr);
+    }
+  }
   if (write.needs_ack) {
     client.stored(write.token, refused == nullptr);
   }
@@ -478,12 +567,14 @@ void ThreadedStore::retry_blocked_loads(StoreClient& client) {
 /// full record. `open_group_` is searched first, because its writes to a key are older than those
 /// in `large_`.
 void ThreadedStore::cancel_changes(std::string_view stored_key) {
+  write_back(dirty_.take(stored_key));
   if (!open_group_->cancel_changes(stored_key)) {
     large_.cancel_changes(stored_key);
   }
 }
 
 void ThreadedStore::stop() {
+  write_back(dirty_.take_slots(0, kSlotCount - 1));
   flush();
   writer_.finish_large();
   writer_.finish_groups();

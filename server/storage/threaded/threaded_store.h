@@ -11,6 +11,7 @@
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/state_store.h"
 #include "server/storage/threaded/absent_keys.h"
+#include "server/storage/threaded/dirty_records.h"
 #include "server/storage/threaded/large_writes.h"
 #include "server/storage/threaded/storage_writer.h"
 #include "server/storage/threaded/write_group.h"
@@ -50,8 +51,11 @@ class ThreadedStore final : public StateStore {
     }
   }
   void flush() override;
-  bool has_deferred_writes() const override { return !is_awaited_ && !open_group_->empty(); }
-  void release_deferred_writes() override { is_awaited_ = !open_group_->empty(); }
+  bool has_deferred_writes() const override {
+    return !dirty_.empty() || (!is_awaited_ && !open_group_->empty());
+  }
+  void age_deferred_writes() override;
+  void checkpoint() override;
   bool deliver(StoreClient& client) override;
   uint64_t writer_cpu_us() const override { return writer_.cpu_us(); }
   void expect_unsynced() override { writer_.stop_probing(); }
@@ -78,7 +82,10 @@ class ThreadedStore final : public StateStore {
   void queue_engine_read(std::string stored_key);
   StoreStatus enqueue_write(const KeyRef& key, GroupedWrite* write, Durability durability,
                             StoreToken token);
+  size_t dirty_bytes_max() const;
+  void write_back(DirtyRecords::Records records);
   void add(GroupedWrite& write);
+  void supersede_load(const GroupedWrite& write);
   void finish_writes(const StorageResult& result, StoreClient& client);
   void finish_large(const StorageResult& result, StoreClient& client);
   void finish_write(const GroupedWrite& write, bool is_last, const CurrentRecord* refused,
@@ -109,6 +116,15 @@ class ThreadedStore final : public StateStore {
   /// as soon as possible.
   bool is_awaited_ = false;
   LargeWrites large_;
+  DirtyRecords dirty_;
+  /// For each formerly dirty record in the queue, by its GroupedWrite::number, the tokens of the
+  /// earlier writes that it includes.
+  std::unordered_map<uint64_t, boost::container::small_vector<StoreToken, 2>> merged_tokens_;
+  size_t written_back_bytes_ = 0;  // The size of those records.
+  // These count from the start of the last checkpoint.
+  size_t logged_bytes_ = 0;
+  uint64_t dirty_ms_ = 0;
+  uint64_t idle_ms_ = 0;  // The time since the last write that was added to `dirty_`.
   uint64_t last_write_ = 0;
   /// The files to collect when a write has completed, by GroupedWrite::number.
   std::multimap<uint64_t, pages::FileId> released_;

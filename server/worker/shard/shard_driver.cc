@@ -220,6 +220,13 @@ void ShardDriver::send(NodeId to, const Message& message) {
   static_cast<void>(builder_for(to).append(message));
 }
 
+void ShardDriver::share_frame(NodeId to, const peer::Frame& frame) {
+  if (!builder_for(to).append_encoded(frame.payload, frame.header.message_count)) {
+    send_buffered(to);
+    static_cast<void>(builder_for(to).append_encoded(frame.payload, frame.header.message_count));
+  }
+}
+
 void ShardDriver::send_buffered(NodeId to) {
   for (PeerOutput& output : outputs_) {
     if (output.node == to) {

@@ -67,11 +67,14 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
                    core::ReplicaState initial_replica_state);
   /// Processes a peer's data frame, up to the first malformed message.
   void receive_frame(NodeId from, const peer::Frame& frame);
-  void receive(NodeId from, const Message& message);
   /// Processes a data frame stored in `assembled` without copying its large values. The block may
   /// be modified, so the caller must not read it afterwards.
   void receive_large(NodeId from, const peer::Frame& frame,
                      const boost::intrusive_ptr<ByteBlock>& assembled);
+  /// Adds the messages of another worker's frame to the next frame for the same peer.
+  void share_frame(NodeId to, const peer::Frame& frame);
+  /// Sends the messages that have been collected for a peer.
+  void send_buffered(NodeId to);
   /// Passes completed storage operations to the shard. Returns true if there were any.
   bool deliver_storage() { return store_.deliver(*this); }
   /// Sends the peer frames and the storage batch collected during this event loop iteration.
@@ -117,6 +120,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override {
     outlet_.run_page_work(std::move(work), std::move(then));
   }
+  void checkpoint() override { store_.checkpoint(); }
+  [[nodiscard]] bool is_disk_behind() override { return store_.queue().is_full(); }
   [[nodiscard]] bool is_storing(const KeyRef& key) override { return store_.is_storing(key); }
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override { store_.quarantine(key); }
@@ -160,6 +165,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
     peer::FrameBuilder builder;
   };
 
+  void receive(NodeId from, const Message& message);
   bool shed_if_behind(NodeId from, const Message& message);
   void receive_prefetched(NodeId from, Now now);
   peer::FrameBuilder& builder_for(NodeId to);
@@ -170,7 +176,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void note_large(NodeId from, const Message& message);
   StoreStatus note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
                                size_t bytes);
-  void send_buffered(NodeId to);
   void send_large(NodeId to, const Message& message);
 
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override {

@@ -29,6 +29,14 @@ uint64_t cycle_interval_ms(const config::Config& config) {
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
 }
 
+/// Opens a frame that another worker has built.
+peer::Frame frame_of(std::string_view bytes) {
+  peer::Frame frame{.header = {}, .payload = bytes.substr(peer::kFrameHeaderBytes)};
+  const auto error = peer::read_frame_header(bytes, peer::kFramePayloadBytesMax, &frame.header);
+  KINDRED_ASSERT(error == peer::FrameError::kNone, "Workers exchange only valid frames.");
+  return frame;
+}
+
 /// Attributes a job for another thread to the request that is starting it.
 std::function<void()> for_current_request(std::function<void()> job) {
   return [tag = current_request(), run = std::move(job)] {
@@ -117,6 +125,7 @@ storage::Inventory ShardHost::take_inventory(const std::optional<record::Shutdow
   visitor.data_bytes_max = kStartupDataBytesMax / state_.shard_count();
   storage::Inventory inventory =
       kindred::storage::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
+  shard.finish_inventory();
   if (!inventory.status.ok()) {
     // The scan failed partway, so do not report the damaged records to the shard. The shard would
     // respond by rewriting the partition's stored tombstone cleanup state, which it may not have
@@ -187,11 +196,19 @@ void ShardHost::receive_large(NodeId from, const peer::Frame& frame,
 }
 
 void ShardHost::handle(InboundFrame& inbound) {
-  peer::Frame frame;
-  if (peer::read_frame_header(inbound.bytes, peer::kFramePayloadBytesMax, &frame.header) ==
-      peer::FrameError::kNone) {
-    frame.payload = std::string_view(inbound.bytes).substr(peer::kFrameHeaderBytes);
-    receive_frame(inbound.from, frame);
+  receive_frame(inbound.from, frame_of(inbound.bytes));
+}
+
+void ShardHost::handle(OutboundFrame& outbound) {
+  if (driver_) {
+    driver_->share_frame(outbound.to, frame_of(outbound.bytes));
+  }
+}
+
+void ShardHost::handle(OutboundLargeFrame& outbound) {
+  if (driver_) {
+    driver_->send_buffered(outbound.to);  // The worker's earlier messages may be there.
+    deliver_large(outbound.to, std::move(outbound.frame));
   }
 }
 
@@ -293,7 +310,7 @@ void ShardHost::deliver_frame(NodeId to, std::string_view frame) {
   if (state_.index == 0) {
     state_.node.peers.send_frame(to, frame);
   } else {
-    mail_.send_to(0, OutboundFrame{to, std::string(frame)});
+    mail_.send_to(0, OutboundFrame{to, std::string(frame), state_.index, state_.busy_clients});
   }
 }
 

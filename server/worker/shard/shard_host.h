@@ -59,12 +59,8 @@ class ShardHost final : private ShardOutlet {
                      const boost::intrusive_ptr<ByteBlock>& assembled);
   void handle(InboundFrame& inbound);
   void handle(InboundLargeFrame& inbound);
-  void handle(OutboundFrame& outbound) {
-    state_.node.peers.send_frame(outbound.to, outbound.bytes);
-  }
-  void handle(OutboundLargeFrame& outbound) {
-    state_.node.peers.send_large(outbound.to, std::move(outbound.frame));
-  }
+  void handle(OutboundFrame& outbound);
+  void handle(OutboundLargeFrame& outbound);
 
   void run_in_background(std::function<void()> job, std::function<void()> done) override;
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
@@ -103,7 +99,7 @@ class ShardHost final : private ShardOutlet {
   io::Timer slow_tick_{state_.loop, [this] { tick(); }};
   io::Timer cycle_timer_{state_.loop, [this] { start_cycle(); }};
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_timer_`.
-  io::Timer deferred_writes_timer_{state_.loop, [this] { store_.release_deferred_writes(); }};
+  io::Timer deferred_writes_timer_{state_.loop, [this] { store_.age_deferred_writes(); }};
   io::Timer large_work_timer_{state_.loop, [this] { report_large_work(); }};
   io::Timer collector_timer_{state_.loop, [this] { store_.collect_pages(); }};
   io::ThreadPool page_threads_;

@@ -48,7 +48,8 @@ struct PendingStore {
   uint8_t shard = 0;
   StoreToken token = 0;
   DiskRecord record;
-  std::shared_ptr<const void> pin;  // See PageWrites::pin.
+  pages::PageWrites pages;
+  bool is_dirty = false;  // True while it waits for a checkpoint.
 };
 
 /// One record in a node's engine, such as a replica of a key or a hint.

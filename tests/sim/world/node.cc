@@ -22,26 +22,9 @@ namespace {
 
 /// Returns the index of the shard that must handle a message.
 size_t shard_for(const Message& message, size_t slot_partitions, size_t lanes, size_t shards) {
-  return std::visit(
-      [slot_partitions, lanes, shards](const auto& one) -> size_t {
-        using Type = std::decay_t<decltype(one)>;
-        if constexpr (std::is_same_v<Type, Replicate> || std::is_same_v<Type, Fetch> ||
-                      std::is_same_v<Type, Await> || std::is_same_v<Type, DifferenceFetch>) {
-          return one.key.partition % slot_partitions % lanes % shards;
-        } else if constexpr (std::is_same_v<Type, Forward>) {
-          return one.operation->key.partition % slot_partitions % lanes % shards;
-        } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
-                             std::is_same_v<Type, KeyDigestsFetch> ||
-                             std::is_same_v<Type, RoundCall> ||
-                             std::is_same_v<Type, AccessReport> ||
-                             std::is_same_v<Type, ScrubRequest> ||
-                             std::is_same_v<Type, LeaderMessage>) {
-          return one.partition % slot_partitions % lanes % shards;
-        } else {
-          return core::TableId::shard_of(one.id) % shards;
-        }
-      },
-      message);
+  const peer::Destination to = peer::destination_of(message);
+  return (to.is_request ? to.partition % slot_partitions % lanes : core::TableId::shard_of(to.id)) %
+         shards;
 }
 
 constexpr uint16_t kPortBase = 17000;
@@ -281,21 +264,45 @@ void SimNode::replay_early_frames() {
   }
 }
 
-StoreStatus SimNode::store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us) {
+StoreStatus SimNode::store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us,
+                                 bool is_dirty) {
   PendingStore store;
+  store.is_dirty = is_dirty;
   store.number = ++last_store_;
   store.shard = shard;
   store.token = token;
   store.record = disk_.at(key).visible;
   disk_.at(key).pending.push_back(std::move(store));
+  complete_later(key, delay_us);
+  return StoreStatus::kPending;
+}
+
+void SimNode::write_back(uint32_t key) {
+  std::deque<PendingStore>& pending = disk_.at(key).pending;
+  if (!pending.empty() && std::exchange(pending.back().is_dirty, false)) {
+    complete_later(key,
+                   cluster_.prng(RandomPurpose::kEngine).between(50, cluster_.plan().sync_us_max));
+  }
+}
+
+void SimNode::checkpoint(uint8_t shard) {
+  for (uint32_t key = 0; key < disk_.size(); ++key) {
+    if (!disk_.at(key).pending.empty() && disk_.at(key).pending.back().shard == shard) {
+      write_back(key);
+    }
+  }
+}
+
+/// Schedules the end of the key's latest store.
+void SimNode::complete_later(uint32_t key, uint64_t delay_us) {
   const bool ok =
       disk_fault_ == StorageFault::kNone &&
       (cluster_.is_healing() ||
        !cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_failure_chance));
-  later(cluster_.busy_disks().delay_store(*this, delay_us), [this, key, number = last_store_, ok] {
-    store_done(key, number, ok && disk_fault_ == StorageFault::kNone);
-  });
-  return StoreStatus::kPending;
+  later(cluster_.busy_disks().delay_store(*this, delay_us),
+        [this, key, number = disk_.at(key).pending.back().number, ok] {
+          store_done(key, number, ok && disk_fault_ == StorageFault::kNone);
+        });
 }
 
 void SimNode::begin_disk_fault(StorageFault storage_fault, uint64_t length_us) {
@@ -389,7 +396,7 @@ void SimNode::store_done(uint32_t key, uint64_t number, bool ok) {
   end_stores(key, number, ok, ended);
   const bool ends_group = cluster_.plan().stores_in_groups && !ended.empty();
   for (uint32_t disk_index = 0; ends_group && disk_index < disk_.size(); ++disk_index) {
-    if (!disk_.at(disk_index).pending.empty()) {
+    if (!disk_.at(disk_index).pending.empty() && !disk_.at(disk_index).pending.back().is_dirty) {
       end_stores(disk_index, disk_.at(disk_index).pending.back().number, ok, ended);
     }
   }
@@ -711,6 +718,7 @@ void SimNode::install_in_shard(uint8_t shard,
       config.loop_work_max =
           std::array<size_t, 3>{4, 100, pages::kEventLoopWorkMax}[plan.seed / 8 % 3];
     }
+    config.commit_notice_delay_us = plan.seed % 5 < 3 ? 2000 : 0;
     config.paging.chunk_bytes = plan.splits_strings ? 5 : config.paging.chunk_bytes;
     // These limits multiply the round trips of a reconciliation, which is too slow for a timed WAN.
     // Over a slow WAN, copying a large key would also outlast the time allowed for recovery.
@@ -787,8 +795,7 @@ void SimNode::take_inventory(uint8_t index) {
   std::stable_partition(records.begin(), records.end(), [this](uint32_t disk_index) {
     return disk_.target_of(disk_index) != kLogRecords;
   });
-  std::stable_partition(records.begin(), records.end(),
-                        [this](uint32_t disk_index) { return !disk_.at(disk_index).is_damaged; });
+  std::vector<KeyRef> damaged;
   for (const uint32_t i : records) {
     const KeyRef key = shards_[index]->key_at(i);
     State state;
@@ -796,7 +803,7 @@ void SimNode::take_inventory(uint8_t index) {
       continue;
     }
     if (disk_.at(i).is_damaged) {
-      shard.found_corrupt(key);
+      damaged.push_back(key);
     } else if (!record::decode_record(key, disk_.at(i).visible.stored(), &state)) {
       cluster_.oracle().fail("an engine holds a record that can't be read");
     } else if (!state.never_written() && key.hint_for == 0 && counts_later) {
@@ -804,6 +811,10 @@ void SimNode::take_inventory(uint8_t index) {
     } else if (!state.never_written()) {
       shards_[index]->count_existing(i, state);
     }
+  }
+  shard.finish_inventory();
+  for (const KeyRef& key : damaged) {
+    shard.found_corrupt(key);
   }
 }
 

@@ -184,7 +184,11 @@ class SimNode final : public membership::MembershipPorts {
   peer::FrameOrigin origin() const;
   /// Called when a shard learns that `holder` has a newer configuration.
   void fetch_config_from(NodeId holder);
-  StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us);
+  StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us,
+                          bool is_dirty = false);
+  /// These end the wait for a checkpoint, of one record or of all that the shard has written.
+  void write_back(uint32_t key);
+  void checkpoint(uint8_t shard);
   void report_storage_state(StorageFault storage_fault);
 
   // MembershipPorts
@@ -236,6 +240,7 @@ class SimNode final : public membership::MembershipPorts {
   void refuse(ClientToken token, bool is_refused);
   bool read_context(Request& request);
   void write_context(Reply& reply, const Waiting& waiting);
+  void complete_later(uint32_t key, uint64_t delay_us);
   void store_done(uint32_t key, uint64_t number, bool ok);
   void end_stores(uint32_t key, uint64_t number, bool ok, std::vector<PendingStore>& ended);
   void revert(uint32_t disk_index);

@@ -13,12 +13,12 @@ namespace kindred::sim {
 struct PageFile final : pages::PageReader {
   void apply(const pages::PageWrites& writes) {
     id = writes.file;
-    for (const auto& [number, bytes] : writes.pages) {
+    for (const auto& [number, page] : writes.pages) {
       damaged.erase(number);
-      if (bytes.size() == 0) {
+      if (page == nullptr) {
         contents.erase(number);
       } else {
-        contents[number] = bytes;
+        contents[number] = page->encode();
       }
     }
   }

@@ -470,7 +470,7 @@ StoreStatus ShardHost::store_paged(const KeyRef& key, const State& head, pages::
   const StoreStatus status =
       next ? store_record(key, std::move(*next), durability, token) : StoreStatus::kFailed;
   if (status == StoreStatus::kPending) {
-    kept.pending.back().pin = std::move(writes.pin);
+    kept.pending.back().pages = std::move(writes);
   }
   return status;
 }
@@ -546,6 +546,12 @@ StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreTok
   if (plan.durability == Durability::kMemory) {
     return StoreStatus::kDone;
   }
+  if (plan.seed % 3 == 0 && durability != Durability::kMemory &&
+      core::TableId::kind_of(token) == core::IdKind::kLogApply) {
+    cluster_.probes().add("store_awaits_checkpoint");
+    const uint64_t dirty_us = prng.between(1'000, cluster_.is_healing() ? 100'000 : 3'000'000);
+    return node_.store_later(disk_place, index_, token, dirty_us, /*is_dirty=*/true);
+  }
   const bool waits = durability != Durability::kMemory || !kept.pending.empty();
   const bool is_in_fault = node_.disk_fault() != StorageFault::kNone;
   if (!waits || (durability == Durability::kLogged && kept.pending.empty() && !is_in_fault &&
@@ -560,7 +566,12 @@ StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreTok
   return node_.store_later(disk_place, index_, token, delay_us);
 }
 
+void ShardHost::checkpoint() {
+  node_.checkpoint(index_);
+}
+
 bool ShardHost::is_storing(const KeyRef& key) {
+  node_.write_back(disk_index_of(key));
   return !node_.disk().at(disk_index_of(key)).pending.empty();
 }
 

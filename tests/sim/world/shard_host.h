@@ -79,6 +79,7 @@ class ShardHost final : public ShardPorts {
   void release_file(const KeyRef& key, pages::FileId file) override;
   pages::PageCache& page_cache() override { return pages_.cache(); }
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
+  void checkpoint() override;
   bool is_storing(const KeyRef& key) override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;

@@ -70,6 +70,7 @@ void World::restart(NodeId id) {
     ASSERT_TRUE(record::decode_record(key, record, &state));
     ASSERT_TRUE(peer(id).shard().count_existing(key, state, now));
   }
+  peer(id).shard().finish_inventory();
 }
 
 void Peer::request_cluster_config(NodeId) {

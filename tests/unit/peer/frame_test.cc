@@ -10,8 +10,10 @@
 
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/framing/frame_reader.h"
+#include "protocol/peer/message_reader.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "tests/unit/peer/message_frames.h"
 #include "tests/unit/peer/recorded_wire.h"
 
 namespace kindred {
@@ -235,6 +237,27 @@ TEST(FrameBuilderTest, CanBeReusedAndMoved) {
   ASSERT_TRUE(builder.append(reply));
   builder.clear();
   EXPECT_EQ(builder.size_bytes(), 0U);
+}
+
+TEST(FrameBuilderTest, AFrameIsSplitAndJoinedWithoutEncodingItsMessages) {
+  const LeaderMessageBody body = VoteRequest{};
+  const std::string payload = bytes_of(LeaderMessage{.rounds = {}, .partition = 5, .body = &body}) +
+                              bytes_of(Wake{.id = 77});
+  peer::MessageReader reader(8);
+  reader.start(data_frame(payload, 2));
+  peer::FrameBuilder builder;
+  peer::Destination to;
+  ASSERT_TRUE(builder.append_encoded(reader.skim(&to), 1));
+  EXPECT_TRUE(to.is_request && to.partition == 5);
+  ASSERT_TRUE(builder.append_encoded(reader.skim(&to), 1));
+  EXPECT_TRUE(!to.is_request && to.id == 77);
+  EXPECT_TRUE(reader.skim(&to).empty() && !reader.failed());
+  EXPECT_EQ(builder.message_count(), 2U);
+  EXPECT_FALSE(builder.append_encoded(std::string(1 << 20, 'x'), 1));
+  EXPECT_EQ(builder.finish({}).substr(peer::kFrameHeaderBytes), payload);
+
+  reader.start(data_frame(std::string_view(payload).substr(0, 9), 1));
+  EXPECT_TRUE(reader.skim(&to).empty() && reader.failed());
 }
 
 TEST(FrameBuilderTest, AMessageThatFitsNoFrameIsLeftOut) {

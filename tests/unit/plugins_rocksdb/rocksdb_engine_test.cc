@@ -2,6 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <fcntl.h>
+#include <sys/uio.h>
+#include <unistd.h>
 #include <cstdlib>
 #include <filesystem>
 #include <string>
@@ -46,6 +49,31 @@ TEST_F(RocksdbEngineTest, SortedLoadIsOrderedWithOtherWritesAcrossARestart) {
   };
   ASSERT_TRUE(opened.engine->scan("", "", collect).ok());
   EXPECT_EQ(found, "a2c3d1");
+}
+
+TEST_F(RocksdbEngineTest, NonBlockingReadUsesTheKernelsCacheButNotTheDisk) {
+  const OpenedEngine opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  WriteBatch loaded;
+  loaded.put("cached", std::string(50'000, 'c'));
+  loaded.put("huge", std::string(1'000'000, 'h'));
+  ASSERT_TRUE(opened.engine
+                  ->load_sorted([&](WriteBatch* batch) {
+                    *batch = std::exchange(loaded, WriteBatch());
+                    return !batch->empty();
+                  })
+                  .ok());
+  std::string value;
+  ASSERT_TRUE(opened.engine->get("d", &value).not_found());  // This opens the table file.
+
+  PinnedValue pinned;
+  EXPECT_EQ(opened.engine->try_get("huge", &pinned), TryGet::kWouldBlock);
+  const int file = ::open((options_.dir + "/CURRENT").c_str(), O_RDONLY | O_CLOEXEC);
+  const iovec first{value.assign(1, 0).data(), 1};
+  const bool is_supported = ::preadv2(file, &first, 1, 0, RWF_NOWAIT) == 1;
+  ::close(file);
+  EXPECT_EQ(opened.engine->try_get("cached", &pinned),
+            is_supported ? TryGet::kFound : TryGet::kWouldBlock);
 }
 
 // RocksDB opens only 16 table files at startup. Ascending keys produce many more, because files

@@ -36,6 +36,17 @@ TEST_F(BatchDelayTest, WaitsForHalfOfTheBusyClients) {
   EXPECT_TRUE(turn(1));
 }
 
+TEST_F(BatchDelayTest, CountsTheClientsOfOtherWorkersOnce) {
+  for (const uint8_t worker : std::array<uint8_t, 4>{1, 2, 3, 1}) {
+    delay_.note_frame(worker, /*busy_clients=*/4, now_us_);
+  }
+  period_with_busy(4);
+  delay_.note_frame(1, 4, now_us_);
+  EXPECT_EQ(delay_.busy_clients(now_us_), 16U);
+  EXPECT_TRUE(turn(0));
+  EXPECT_EQ(delay_.busy_clients(now_us_ + 2 * worker::BatchDelay::kPeriodUs), 0U);
+}
+
 TEST_F(BatchDelayTest, EndsWithoutNewInputOrAtTheDeadline) {
   period_with_busy(50);
   EXPECT_TRUE(turn(1));

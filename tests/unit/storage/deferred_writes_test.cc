@@ -16,7 +16,7 @@ class DeferredWritesTest : public testing::Test {
 
   DeferredWritesTest() {
     store_.set_partitions(kTestPartitions);
-    write(key_, record_of(key_, "applied", 1), kApply);
+    write(key_, record_of(key_, applied_, 1), kApply);
     write(log_key_, "", kLog);
     store_.flush();
     EXPECT_TRUE(store_.has_deferred_writes());
@@ -24,6 +24,16 @@ class DeferredWritesTest : public testing::Test {
 
   void write(const KeyRef& key, std::string_view record, StoreToken token) {
     EXPECT_EQ(store_.store(key, record, Durability::kSynced, token), StoreStatus::kPending);
+  }
+  void wait_for_stores(size_t count) {
+    store_.flush();
+    wakes_.deliver_until(store_, client_, [&] { return client_.stores.size() == count; });
+  }
+  std::string in_engine() {
+    std::string stored_key;
+    record::encode_stored_key(key_, &stored_key);
+    std::string record;
+    return engine_.get(stored_key, &record).ok() ? record : "";
   }
   void expect_one_batch(size_t writes) {
     store_.flush();
@@ -33,6 +43,7 @@ class DeferredWritesTest : public testing::Test {
     EXPECT_EQ(engine_.applied().size(), 1U);
   }
 
+  const std::string applied_ = std::string(1000, 'a');
   const KeyRef key_ = record::make_key("key", kTestPartitions);
   const KeyRef log_key_ = KeyRef::log_record(key_.partition, kTestPartitions, 0);
   SlowEngine engine_;
@@ -41,21 +52,60 @@ class DeferredWritesTest : public testing::Test {
   storage::ThreadedStore store_{engine_, 1, [this] { wakes_.wake(); }};
 };
 
-TEST_F(DeferredWritesTest, ShareTheSyncOfTheNextLogRecord) {
+TEST_F(DeferredWritesTest, AKeyReachesTheEngineOnceForEachCheckpoint) {
+  constexpr size_t kEntries = 20;
+  for (size_t entry = 1; entry <= kEntries; ++entry) {
+    write(log_key_, record_of(log_key_, "entry", entry), kLog + entry);
+    write(key_, record_of(key_, applied_, 1 + entry), kApply + entry);
+    wait_for_stores(1 + entry);
+  }
+  EXPECT_EQ(engine_.applied().back().first, 1U);
+  EXPECT_EQ(in_engine(), "");
+  store_.checkpoint();
+  wait_for_stores(2 + 2 * kEntries);
+  EXPECT_EQ(engine_.applied().back().first, 1U);
+  EXPECT_EQ(in_engine(), record_of(key_, applied_, 1 + kEntries));
+  EXPECT_FALSE(store_.has_deferred_writes());
+}
+
+TEST_F(DeferredWritesTest, ASmallRecordSharesTheSyncOfTheNextLogRecord) {
+  const KeyRef small = record::make_key("small", kTestPartitions);
+  write(small, record_of(small, "1", 1), kApply + 1);
+  store_.flush();
   write(log_key_, record_of(log_key_, "entry", 1), kLog + 1);
+  wait_for_stores(3);
+  EXPECT_EQ(engine_.applied().size(), 1U);
+}
+
+TEST_F(DeferredWritesTest, AnIdleStoreTakesACheckpoint) {
+  for (int calls = 0; calls < 20; ++calls) {
+    store_.age_deferred_writes();
+  }
+  expect_one_batch(2);
+}
+
+TEST_F(DeferredWritesTest, APlainWriteIsNotOvertakenByTheCheckpoint) {
+  write(key_, record_of(key_, "plain", 2), 1);
+  store_.checkpoint();
   expect_one_batch(3);
+  EXPECT_EQ(in_engine(), record_of(key_, "plain", 2));
+}
+
+TEST_F(DeferredWritesTest, AreSubmittedWhenTheShardWaitsForTheirOutcome) {
+  EXPECT_TRUE(store_.is_storing(key_));
+  expect_one_batch(2);
 }
 
 TEST_F(DeferredWritesTest, AreVisibleBeforeTheyAreReleased) {
   State state;
   EXPECT_EQ(store_.try_load(key_, &state), LoadStatus::kLoaded);
-  EXPECT_EQ(value_in(state), "applied");
-  store_.release_deferred_writes();
+  EXPECT_EQ(value_in(state), applied_);
+  store_.checkpoint();
   expect_one_batch(2);
 }
 
 TEST_F(DeferredWritesTest, AreSubmittedForARangeRead) {
-  store_.read_range(FetchRange{}, 1);
+  store_.read_range(FetchRange{.partition = key_.partition, .after_key = {}}, 1);
   expect_one_batch(2);
 }
 

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "protocol/record/page_record.h"
+#include "replication/core/op_table.h"
 #include "replication/pages/varints.h"
 #include "server/storage/direct_store.h"
 #include "server/storage/paged/page_batches.h"
@@ -11,6 +12,13 @@
 
 namespace kindred::storage {
 namespace {
+
+/// Returns a page whose encoding ends with these bytes.
+pages::SharedPage leaf_of(std::string_view bytes) {
+  auto page = std::make_shared<pages::Page>();
+  page->entries = Value::copied(bytes);
+  return page;
+}
 
 using plugins::EngineCall;
 
@@ -37,10 +45,10 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
   std::shared_ptr<pages::FileSnapshot> use(pages::FileId file) {
     return std::make_shared<pages::FileSnapshot>(store_->page_cache().shared_from_this(), file, 0);
   }
-  void save(pages::FileId file, bool is_new, size_t count, char fill) {
+  void save(pages::FileId file, bool is_new, size_t count, char fill, StoreToken token_base = 0) {
     pages::PageWrites writes{file, is_new, {}, use(file)};
     for (pages::PageNumber number = 1; number <= count; ++number) {
-      writes.pages.push_back({number, Value::copied(std::string(1000, fill))});
+      writes.pages.push_back({number, leaf_of(std::string(1000, fill))});
     }
     std::string description;
     pages::put_fixed(&description, file);
@@ -48,7 +56,8 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
     head.siblings.front().type = kTypeHead;
     std::string bytes;
     record::encode_record(key_, head, &bytes);
-    note(store_->store_paged(key_, bytes, std::move(writes), Durability::kSynced, writes_));
+    note(store_->store_paged(key_, bytes, std::move(writes), Durability::kSynced,
+                             token_base + writes_));
   }
   void erase_key(Durability durability = Durability::kSynced) {
     note(store_->store(key_, "", durability, ++writes_));
@@ -91,7 +100,7 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
     Value bytes;
     const pages::PageStatus status =
         EnginePageReader(engine_).read_page(file, number, /*may_wait=*/true, &bytes);
-    return status == pages::PageStatus::kOk ? bytes.bytes().front() : '?';
+    return status == pages::PageStatus::kOk ? bytes.bytes().back() : '?';
   }
   char head() {
     client_.loads.clear();
@@ -125,7 +134,7 @@ TEST_P(PagedStoreTest, AChangeWaitsForTheBatchesOfANewFile) {
 }
 
 TEST(PageBatchesTest, RowsThatWereEncodedEarlierAreBorrowed) {
-  const pages::PageWrites writes{1, false, {{1, Value::copied("page")}, {2, Value()}}, nullptr};
+  const pages::PageWrites writes{1, false, {{1, leaf_of("page")}, {2, nullptr}}, nullptr};
   const std::vector<Value> rows = encode_page_rows(writes);
   plugins::WriteBatch copied;
   plugins::WriteBatch borrowed;
@@ -137,6 +146,36 @@ TEST(PageBatchesTest, RowsThatWereEncodedEarlierAreBorrowed) {
   EXPECT_EQ(borrowed[1].key, copied[1].key);
   EXPECT_EQ(borrowed[1].kind, plugins::WriteBatch::Kind::kDelete);
   EXPECT_EQ(borrowed.payload_bytes(), copied.payload_bytes());
+}
+
+// The log can redo only its own writes, so any other write must take the dirty pages along.
+TEST_P(PagedStoreTest, APlainWriteIncludesTheDirtyPagesThatItBuildsOn) {
+  constexpr StoreToken kApply = core::first_id(0, core::IdKind::kLogApply);
+  save(1, true, 3, 'a');
+  settle();
+  save(1, false, 3, 'b', kApply);
+  save(1, false, 2, 'c', kApply);
+  EXPECT_EQ(head(), 'c');
+  EXPECT_EQ(page(1, 3), GetParam() ? 'a' : 'b');
+  save(1, false, 1, 'd');
+  settle();
+  EXPECT_EQ((std::string{head(), page(1, 1), page(1, 2), page(1, 3)}), "ddcb");
+}
+
+TEST_P(PagedStoreTest, AFailedCheckpointFailsEveryWriteInIt) {
+  constexpr StoreToken kApply = core::first_id(0, core::IdKind::kLogApply);
+  save(1, true, 3, 'a');
+  settle();
+  if (!GetParam()) {
+    GTEST_SKIP() << "this store has no dirty pages";
+  }
+  save(1, false, 3, 'b', kApply);
+  save(1, false, 2, 'c', kApply);
+  fail_after(0);
+  store_->checkpoint();
+  settle();
+  EXPECT_EQ((std::string{head(), page(1, 1), page(1, 3)}), "aaa");
+  EXPECT_FALSE(client_.stores[1].ok || client_.stores[2].ok);
 }
 
 TEST_P(PagedStoreTest, ALargeChangeIsOneBatch) {

@@ -41,9 +41,9 @@ class StoredCollectionTest : public ::testing::Test, public pages::PageReader {
     size_t bytes = 0;
     for (; !pending_.empty(); pending_.pop_front()) {
       for (const auto& write : pending_.front().pages) {
-        bytes += write.bytes.size();
-        if (write.bytes.size() > 0) {
-          stored_[write.number] = write.bytes;
+        if (write.page != nullptr) {
+          stored_[write.number] = write.page->encode();
+          bytes += stored_[write.number].size();
         } else {
           EXPECT_EQ(stored_.erase(write.number), 1U);
         }
