@@ -117,6 +117,26 @@ TEST_F(DeferredWritesTest, AreSubmittedForALoadThatWaitsForThem) {
   EXPECT_EQ(client_.loads.front().value, "large");
 }
 
+TEST(DirtyRecordsTest, RepeatedCheckpointsReachEveryKeyAndMissNone) {
+  storage::DirtyRecords dirty;
+  const auto change = [&dirty](uint16_t slot, std::string_view key) {
+    storage::GroupedWrite write;
+    write.stored_key = key;
+    dirty.add(slot, write);
+  };
+  change(0, "busy");
+  change(kSlotCount - 1, "quiet");
+  for (int step = 0; step < 2; ++step) {
+    dirty.begin_checkpoint();
+    EXPECT_EQ(dirty.take_due(1).size(), 1U);
+    change(0, "busy");
+  }
+  EXPECT_EQ(dirty.find("quiet"), nullptr);
+  // The second request came during the first pass, and covers the key that was changed again.
+  dirty.take_due(SIZE_MAX);
+  EXPECT_TRUE(dirty.empty());
+}
+
 TEST_F(DeferredWritesTest, AreWrittenByAStop) {
   store_.stop();
   EXPECT_EQ(engine_.applied().size(), 1U);
