@@ -17,7 +17,7 @@ Status try_writing(const std::string& dir);
 // MiB. It ignores write errors, whereas RocksDB's own logger would abort the process.
 std::shared_ptr<rocksdb::Logger> open_event_log(const std::string& dir);
 
-// Returns the default environment, extended so that it honours CachedReadsOnly.
+// Returns a RocksDB environment whose table files support the non-blocking reads described below.
 rocksdb::Env* environment();
 
 // While this exists, the calling thread reads table files only from the kernel's page cache.

@@ -6,7 +6,8 @@
 
 namespace kindred::types {
 
-// Functions on whole keys of any type. They follow the rules of Key.
+// Functions that read or replace the whole value of a key of any type. The comment on class Key
+// describes how such functions report errors.
 
 /// Returns a string's bytes, or a collection's items as ItemWriter encodes them: each element's
 /// name, followed by its value if the type has values. A hash may have one more item, with the

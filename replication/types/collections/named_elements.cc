@@ -12,7 +12,7 @@
 namespace kindred::types {
 namespace {
 
-/// The memory that a reply needs for each element besides its bytes.
+/// The estimated memory overhead of one element in a reply, in addition to its name and value.
 constexpr uint64_t kReplyItemBytes = 64;
 
 /// Measures a reply in which elements may be repeated, before it is built.
@@ -332,7 +332,7 @@ void replace_versions(Key& key, std::string_view name, std::optional<std::string
 }
 
 bool keeps_order(uint8_t type, const State& state, const MutationLimits& limits) {
-  // This errs towards keeping the order, because half of the state's entries may be field TTLs.
+  // Up to half of the entries may be field TTLs, so halving gives a lower bound on the elements.
   const size_t size = (limits.omitted.siblings + state.siblings.size()) / 2;
   const size_t size_max = data_type(type).traits().ordered_elements_max;
   return size_max != 0 && size <= size_max;

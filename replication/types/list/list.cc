@@ -13,7 +13,7 @@
 namespace kindred::types {
 namespace {
 
-/// Indexes into State::siblings, in list order. See list_order().
+/// The positions of a list's elements in State::siblings, from the list's head to its tail.
 using Order = std::vector<uint32_t>;
 
 /// Returns the elements from index `first` to `last`, following the rules of LRANGE.

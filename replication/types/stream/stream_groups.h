@@ -125,7 +125,7 @@ class StreamView {
   StreamView& operator=(const StreamView&) = delete;
 
   const Stream& stream() const { return stream_; }
-  // These count in the entire stream. The group must be in stream().
+  // These totals include the records that have not been loaded. `group` must be in stream().
   uint64_t groups() const;
   uint64_t consumers(std::string_view group) const;
   uint64_t pending(std::string_view group) const;

@@ -96,7 +96,7 @@ class PopFirst {
  private:
   KeyRef key_at(size_t key) const { return call_.key(options_.first_key + key); }
 
-  /// Returns false if it has found nothing, and has not replied.
+  /// Tries to pop from the keys. Returns false, without replying, if all of them are empty.
   Async<bool> try_all() {
     std::deque<size_t> candidates;
     for (size_t checked = 0; !candidates.empty() || checked < options_.keys;) {

@@ -17,7 +17,7 @@ constexpr uint64_t kCheckpointIntervalMs = 5000;
 constexpr uint64_t kCheckpointIdleMs = 100;
 /// A smaller record goes into the next group commit, which costs less than keeping it dirty.
 constexpr size_t kDirtyBytesMin = 512;
-/// How much of a checkpoint goes into one group commit, where it delays the writes of clients.
+/// A checkpoint adds about this many bytes to each group commit, so that it barely delays clients.
 constexpr size_t kCheckpointStepBytes = 256 << 10;
 
 // Decodes a record. An empty record decodes as a key that was never written.

@@ -186,7 +186,7 @@ class SimNode final : public membership::MembershipPorts {
   void fetch_config_from(NodeId holder);
   StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us,
                           bool is_dirty = false);
-  /// These end the wait for a checkpoint, of one record or of all that the shard has written.
+  /// Start writing dirty records to disk: write_back() one key's, and checkpoint() a whole shard's.
   void write_back(uint32_t key);
   void checkpoint(uint8_t shard);
   void report_storage_state(StorageFault storage_fault);

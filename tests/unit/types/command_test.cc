@@ -184,7 +184,7 @@ TEST(KeyRules, APageFaultLeavesTheKeyUnchanged) {
     const Operation write = operation_of(words);
     for (StagedKey& key : both_forms(type, 40)) {
       const State before = key.full_state();
-      // The copy shares nothing with the key, which may therefore be changed in place.
+      // Compute the expected result on a separate copy, so that the key itself stays unshared.
       StagedKey uninterrupted = key.is_large() ? StagedKey(Collection(before)) : StagedKey(before);
       const Outcome expected = uninterrupted.run(write, context);
       Outcome outcome;
