@@ -6,8 +6,8 @@ kindred_module(record kindred_entropy kindred_membership kindred_ports Threads::
 kindred_module(context kindred_hmac kindred_record OpenSSL::Crypto)
 kindred_module(rdb kindred_record kindred_resp kindred_types ${KINDRED_LZF})
 kindred_module(scripts kindred_catalog kindred_record kindred_resp OpenSSL::Crypto)
-kindred_module(peer kindred_health kindred_hmac kindred_notifications kindred_scripts kindred_snapshot
-  PkgConfig::ZSTD)
+kindred_module(peer kindred_atomic kindred_health kindred_hmac kindred_notifications kindred_scripts
+  kindred_snapshot PkgConfig::ZSTD)
 
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")  # This file is called only if the processor supports AVX2.
   set_source_files_properties(record/hash_avx2.cc PROPERTIES COMPILE_OPTIONS -mavx2)

@@ -34,6 +34,9 @@ constexpr std::uint64_t kReservedMin = 64 << 10;
 // The largest step in which the file is preallocated. It is capped because the next fsync has to
 // write all the new zeros.
 constexpr std::uint64_t kReservedMax = 512 << 10;
+// For records of this size, writing the zeros would cost more than it saves in syncs. The space is
+// then only allocated, and reads as zeros all the same.
+constexpr std::size_t kUnwrittenRecordBytesMin = 16 << 10;
 // The minimum number of preallocated zero bytes after the last record. Recovery relies on this
 // margin to distinguish a truncated file from a write that a crash interrupted.
 constexpr std::uint64_t kMarginBytes = 32 << 10;
@@ -313,6 +316,12 @@ Status WriteLog::reserve(std::uint64_t bytes) {
   static const std::string zeros(kReservedMin, '\0');
   const std::uint64_t more = std::clamp(reserved_bytes_, kReservedMin, kReservedMax);
   const std::uint64_t wanted = bytes > reserved_bytes_ ? bytes + more : 0;
+  // If this fails, writing the zeros either succeeds or reports the reason.
+  if (reserved_bytes_ < wanted && record_.size() >= kUnwrittenRecordBytesMin &&
+      ::fallocate(file_, 0, static_cast<off_t>(reserved_bytes_),
+                  static_cast<off_t>(wanted - reserved_bytes_)) == 0) {
+    reserved_bytes_ = wanted;
+  }
   while (reserved_bytes_ < wanted) {
     const std::uint64_t piece = std::min(wanted - reserved_bytes_, kReservedMin);
     if (Status status = write_at(file_, std::string_view(zeros).substr(0, piece), reserved_bytes_);

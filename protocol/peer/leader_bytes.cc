@@ -12,6 +12,7 @@
 #include "protocol/peer/operation_bytes.h"
 #include "protocol/record/key.h"
 #include "protocol/record/large_records.h"
+#include "replication/atomic/log/log_record.h"
 
 namespace kindred::peer {
 
@@ -67,7 +68,9 @@ class BodyWriter {
   void write(const KeyHolder& key) { output_.sized(key.ref().key); }
   void write(const OwnedOperation& operation) { output_.add(operation); }
   void write(const Outcome& outcome) { output_.add(outcome); }
-  void write(const SharedEntry& entry) { (*this)(*entry, entry->fragment); }
+  void write(const SharedEntry& entry) {
+    (*this)(entry->encoded.fields, entry->encoded.large_values);
+  }
   void write(const CausalContext& context) {
     write(context.vector().size());
     for (const CausalContext::Entry& entry : context.vector()) {
@@ -153,9 +156,16 @@ class BodyReader {
     }
   }
   void read(SharedEntry& result) {
-    auto entry = std::make_shared<LogEntry>();
-    (*this)(*entry, entry->fragment);
-    result = std::move(entry);
+    EncodedEntry encoded;
+    shared(encoded.fields);
+    for (size_t left = bytes_.count(kLargeValueBytes); left > 0; --left) {
+      shared(encoded.large_values.emplace_back());
+    }
+    result = atomic::decode_entry(std::move(encoded));
+    if (result == nullptr) {
+      bytes_.fail();
+      result = std::make_shared<LogEntry>();  // The checks of the enclosing message still run.
+    }
   }
   void read(std::shared_ptr<const OwnedOperation>& result) {
     if (bytes_.boolean()) {

@@ -591,6 +591,14 @@ bool Leadership::retains(const std::function<bool(const KeyRef&)>& matches) cons
   });
 }
 
+uint64_t Leadership::count_entries() const {
+  uint64_t count = 0;
+  for (const auto& replica : replicas_) {
+    count += replica != nullptr ? replica->log().entries().size() : 0;
+  }
+  return count;
+}
+
 core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
   if (find_idle(partition) != nullptr) {
     return {};

@@ -72,6 +72,7 @@ class Leadership final : public core::GroupLogs {
   bool may_write(const std::function<bool(const KeyRef&)>& matches) const;
   /// Returns true if a log retains an entry for such a key, which a restart would apply again.
   bool retains(const std::function<bool(const KeyRef&)>& matches) const;
+  uint64_t count_entries() const;
 
   /// The next four methods implement the methods of the same names in Shard.
   std::optional<Stamp> highest_stamp(std::span<const NodeId> absent, Now now);

@@ -37,6 +37,7 @@ struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
   uint64_t forwarded_requests = 0;
+  uint64_t log_entries = 0;  // Whoever reports the metrics copies this from Shard::log_entries().
   uint64_t led_partitions = 0;       // The number of partitions that this shard currently leads.
   uint64_t leader_elections = 0;     // Leader elections won by this node.
   uint64_t leader_requests = 0;      // Requests that this shard executed as leader.

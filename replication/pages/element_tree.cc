@@ -345,8 +345,8 @@ std::vector<Subtree> ElementTree::insert_into_leaf(Subtree& subtree, const LeafE
   // A push onto a full leaf, or an insertion beside a large element, starts a new leaf so that the
   // existing one need not be written again.
   if (const SharedPage leaf = load(subtree);
-      leaf->entries.size() + entry.bytes() > limits_.leaf_bytes) {
-    const bool has_large = std::max(leaf->entries.size(), entry.bytes()) > limits_.leaf_bytes;
+      leaf->entries.size() + entry.bytes() > limits_.bytes_for(leaf->size() + 1)) {
+    const bool has_large = std::max(leaf->entries.size(), entry.bytes()) > limits_.bytes_for(1);
     const std::string_view first = leaf->entry(0).key;
     const std::string_view last = leaf->entry(leaf->size() - 1).key;
     if ((edges.last || has_large) && entry.key > last) {
@@ -370,7 +370,7 @@ std::vector<Subtree> ElementTree::insert_into_leaf(Subtree& subtree, const LeafE
 /// after the first.
 std::vector<Subtree> ElementTree::split_leaf(Subtree& subtree) const {
   Page& leaf = *subtree.unsaved;
-  const size_t middle = leaf.entries.size() > limits_.leaf_bytes ? middle_of(leaf) : 0;
+  const size_t middle = leaf.entries.size() > limits_.bytes_for(leaf.size()) ? middle_of(leaf) : 0;
   if (middle == 0) {
     return {};
   }
@@ -460,17 +460,28 @@ struct ElementTree::Frontier {
     --height;
   }
 
-  std::vector<uint64_t> sorted_sums() const {
-    std::vector<uint64_t> sums(subtrees.size());
-    std::ranges::transform(subtrees, sums.begin(), &Subtree::sum);
-    std::ranges::sort(sums);
-    return sums;
+  /// Removes the subtrees that both frontiers have. Equal sums mean equal elements.
+  void drop_shared(Frontier& other) {
+    const auto own = by_sum();
+    const auto others = other.by_sum();
+    for (auto one = own.begin(), two = others.begin(); one != own.end() && two != others.end();) {
+      if (one->first == two->first) {
+        *(one++)->second = *(two++)->second = nullptr;
+      } else {
+        ++(one->first < two->first ? one : two);
+      }
+    }
+    std::erase(subtrees, nullptr);
+    std::erase(other.subtrees, nullptr);
   }
-
-  void drop(const std::vector<uint64_t>& sums) {
-    std::erase_if(subtrees, [&sums](const Subtree* one) {
-      return std::ranges::binary_search(sums, one->sum);
-    });
+  std::vector<std::pair<uint64_t, const Subtree**>> by_sum() {
+    std::vector<std::pair<uint64_t, const Subtree**>> places;
+    places.reserve(subtrees.size());
+    for (const Subtree*& subtree : subtrees) {
+      places.emplace_back(subtree->sum, &subtree);
+    }
+    std::ranges::sort(places, {}, [](const auto& place) { return place.first; });
+    return places;
   }
 
   /// Moves to the first or the next entry of a frontier of leaves. At the end, `leaf` is null.
@@ -510,9 +521,7 @@ void ElementTree::compare(const ElementTree& before, const ElementTree& after,
   while (old.height > 0 || fresh.height > 0) {
     (old.height > fresh.height ? old : fresh).descend();
     if (old.height == fresh.height) {
-      const std::vector<uint64_t> old_sums = old.sorted_sums();
-      old.drop(fresh.sorted_sums());
-      fresh.drop(old_sums);
+      old.drop_shared(fresh);
     }
   }
   old.advance();

@@ -18,6 +18,13 @@ namespace kindred::pages {
 struct PageLimits {
   uint32_t leaf_bytes = 2048;
   uint32_t children = 24;  // At least 4.
+
+  /// A leaf with this few elements may be as many times larger. Elements of a kilobyte would
+  /// otherwise get a leaf each, and the branches would be too many to stay in memory.
+  static constexpr size_t kFewElements = 4;
+  size_t bytes_for(size_t elements) const {
+    return elements <= kFewElements ? kFewElements * leaf_bytes : leaf_bytes;
+  }
 };
 
 /// Collects the pages of one save of a collection.

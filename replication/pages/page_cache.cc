@@ -134,7 +134,7 @@ SharedPage PageCache::load(const FileSnapshot& snapshot, const Subtree& subtree)
 SharedPage PageCache::find(const FileSnapshot& snapshot, const Subtree& subtree) {
   const auto cached = index_.find({snapshot.file(), subtree.number});
   if (cached != index_.end() && cached->second.saved_in == subtree.saved_in) {
-    pages_.splice(pages_.begin(), pages_, pages_.iterator_to(cached->second));
+    cached->second.was_used = true;
     return cached->second.page;
   }
   const auto kept = snapshot.overwritten_.find(subtree.number);
@@ -146,33 +146,50 @@ SharedPage PageCache::find(const FileSnapshot& snapshot, const Subtree& subtree)
 void PageCache::insert(FileId file, const SharedPage& page) {
   Cached& cached = index_[{file, page->number}];
   if (cached.is_linked()) {
-    pages_.erase(pages_.iterator_to(cached));
+    unlink(cached);
   }
-  pages_.push_front(cached);
   cached.address = {file, page->number};
   cached.page = page;
   cached.saved_in = page->saved_in;
-  metrics_.cached_bytes -= std::exchange(cached.bytes, page->memory_bytes());
+  cached.bytes = page->memory_bytes();
+  cached.queue = page->is_leaf() ? &leaves_ : &branches_;
+  cached.queue->pages.push_front(cached);
+  cached.queue->bytes += cached.bytes;
   metrics_.cached_bytes += cached.bytes;
+}
+
+void PageCache::unlink(Cached& cached) {
+  cached.queue->pages.erase(cached.queue->pages.iterator_to(cached));
+  cached.queue->bytes -= cached.bytes;
+  metrics_.cached_bytes -= cached.bytes;
 }
 
 void PageCache::erase(Index::iterator cached) {
   if (cached != index_.end()) {
-    metrics_.cached_bytes -= cached->second.bytes;
-    pages_.erase(pages_.iterator_to(cached->second));
+    unlink(cached->second);
     index_.erase(cached);
   }
 }
 
 void PageCache::evict() {
+  evict_from(leaves_,
+             bytes_max_ / 4);  // Busy leaves need some room however many branches there are.
+  evict_from(branches_, 0);
+  evict_from(leaves_, 0);
+}
+
+void PageCache::evict_from(Queue& queue, size_t kept_bytes) {
   // A large pending write can pin most pages. Later calls continue where this one gives up.
-  constexpr size_t kSkippedMax = 16;
-  for (size_t skipped = 0; metrics_.cached_bytes > bytes_max_ && skipped < kSkippedMax;) {
-    if (pages_.back().page.use_count() == 1) {
-      erase(index_.find(pages_.back().address));
+  constexpr size_t kPinnedMax = 16;
+  size_t pinned = 0;
+  while (metrics_.cached_bytes > bytes_max_ && queue.bytes > kept_bytes && pinned < kPinnedMax) {
+    Cached& oldest = queue.pages.back();
+    const bool was_used = std::exchange(oldest.was_used, false);
+    if (!was_used && oldest.page.use_count() == 1) {
+      erase(index_.find(oldest.address));
     } else {
-      pages_.splice(pages_.begin(), pages_, std::prev(pages_.end()));
-      ++skipped;
+      queue.pages.splice(queue.pages.begin(), queue.pages, queue.pages.iterator_to(oldest));
+      pinned += was_used ? 0 : 1;
     }
   }
 }

@@ -57,7 +57,8 @@ struct PageMetrics {
   uint64_t written_bytes = 0;
 };
 
-/// A shard's LRU cache of saved pages. A page is not evicted while anything else refers to it.
+/// A shard's cache of saved pages. It evicts by second chance (CLOCK), and leaves before branches,
+/// because a branch serves many leaves. A page is not evicted while anything else refers to it.
 /// Create it with std::make_shared. Thread-safe.
 class PageCache : public std::enable_shared_from_this<PageCache> {
  public:
@@ -87,11 +88,19 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   struct AddressHash {
     size_t operator()(const Address& address) const { return address.first + address.second; }
   };
-  /// It repeats two properties of the page, so that most operations need not touch that.
+  struct Queue;
+  /// It repeats some properties of the page, so that most operations need not touch that.
   struct Cached : boost::intrusive::list_base_hook<> {
     Address address;
     SharedPage page;
     SaveNumber saved_in = 0;
+    size_t bytes = 0;
+    Queue* queue = nullptr;
+    bool was_used = false;  // True if it was found since it last entered its queue.
+  };
+  /// The pages of one kind. The next candidate for eviction comes last.
+  struct Queue {
+    boost::intrusive::list<Cached> pages;
     size_t bytes = 0;
   };
   using Index = std::unordered_map<Address, Cached, AddressHash>;
@@ -101,13 +110,16 @@ class PageCache : public std::enable_shared_from_this<PageCache> {
   SharedPage find(const FileSnapshot& snapshot, const Subtree& subtree);
   void insert(FileId file, const SharedPage& page);
   void erase(Index::iterator cached);
+  void unlink(Cached& cached);
   void evict();
+  void evict_from(Queue& queue, size_t kept_bytes);
 
   PageReader& reader_;
   mutable std::mutex mutex_;
   size_t bytes_max_;
   Index index_;
-  boost::intrusive::list<Cached> pages_;  // The most recently used page comes first.
+  Queue leaves_;
+  Queue branches_;
   std::multimap<std::pair<FileId, SaveNumber>, FileSnapshot*> snapshots_;
   SaveNumber last_save_ = 0;
   PageMetrics metrics_;

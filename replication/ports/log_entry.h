@@ -124,6 +124,13 @@ struct Fragment {
   bool is_in_run() const { return continues || has_more; }
 };
 
+/// The bytes of a log entry. The leader produces them once, and the same bytes are sent to every
+/// follower and stored by every replica (docs/design/formats.md).
+struct EncodedEntry {
+  Value fields;
+  std::vector<Value> large_values;  // These are kept apart, so that they are never copied.
+};
+
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
@@ -141,6 +148,8 @@ struct LogEntry {
   std::vector<TransactionId> resolved;
   std::vector<DecisionRecord> decisions;
   Fragment fragment;
+  /// The fields above in encoded form, which the effects point into. See atomic::seal_entry().
+  EncodedEntry encoded = {};
 
   /// The approximate size in memory and on the wire.
   size_t bytes() const {

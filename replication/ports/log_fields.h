@@ -97,7 +97,7 @@ void fields(Io& io, Of<Io, Fragment>& fragment) {
   }
 }
 
-/// The entry's fragment follows these fields. A stored record omits it if there is none.
+/// The entry's fragment follows these fields, if it has one.
 template <typename Io>
 void fields(Io& io, Of<Io, LogEntry>& entry) {
   io(entry.position, entry.previous_term, entry.must_sync);

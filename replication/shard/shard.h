@@ -300,6 +300,8 @@ class Shard {
   /// to hand off. ShardPorts::replicas_changed() is called when the result changes.
   bool is_ready_to_leave() const;
   const core::ShardMetrics& metrics() const { return core_.metrics; }
+  /// Returns the number of entries that the logs have not truncated yet.
+  uint64_t log_entries() const { return leadership_.count_entries(); }
   const entropy::BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
   /// The driver must report its clients' accesses to the evictor, and poll it.
   eviction::Evictor& evictor() { return evictor_; }

@@ -274,6 +274,7 @@ void replication_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "coordinated_reads", shard.coordinated_reads);
   line(out, "coordinated_writes", shard.coordinated_writes);
   line(out, "passed_on_requests", shard.forwarded_requests);
+  line(out, "log_entries", shard.log_entries);
   line(out, "led_partitions", shard.led_partitions);
   line(out, "leader_elections", shard.leader_elections);
   line(out, "leader_requests", shard.leader_requests);

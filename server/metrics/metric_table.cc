@@ -196,6 +196,8 @@ constexpr MetricSpec kMetrics[] = {
      of_shard<&ShardMetrics::coordinated_writes>},
     {"kindred_passed_on_requests_total", kCounter, "passed_on_requests", "Requests forwarded to a replica of their key.",
      of_shard<&ShardMetrics::forwarded_requests>},
+    {"kindred_log_entries", kGauge, "log_entries", "Entries of the replicated logs that wait for a checkpoint.",
+     of_shard<&ShardMetrics::log_entries>},
     {"kindred_led_partitions", kGauge, "led_partitions", "Partitions that this node leads.",
      of_shard<&ShardMetrics::led_partitions>},
     {"kindred_leader_elections_total", kCounter, "leader_elections", "Leader elections that this node won.",

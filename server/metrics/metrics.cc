@@ -12,6 +12,7 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   shard.coordinated_reads += other.shard.coordinated_reads;
   shard.coordinated_writes += other.shard.coordinated_writes;
   shard.forwarded_requests += other.shard.forwarded_requests;
+  shard.log_entries += other.shard.log_entries;
   shard.led_partitions += other.shard.led_partitions;
   shard.leader_elections += other.shard.leader_elections;
   shard.leader_requests += other.shard.leader_requests;

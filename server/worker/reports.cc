@@ -74,6 +74,7 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   }
   shard::Shard& shard = worker.driver()->shard();
   metrics.shard = shard.metrics();
+  metrics.shard.log_entries = shard.log_entries();
   metrics.live_bytes = shard.live_bytes(worker.state().now);
   metrics.background = shard.background();
   metrics.scrub = shard.scrub_status(worker.state().now);

@@ -214,6 +214,8 @@ class VeryLongTest(CollectionsCase):
             cluster.wait_for_members(node, 2)
         for _ in range(20):
             known.change(present[0])
+        wait_until(lambda: not any(self.client(node).info("everything")["log_entries"] for node in present), 30,
+                   "the log no longer has the changes")
         cluster.start()
         # The node learns from the leader that it has skipped entries, and starts an exchange.
         known.wait_for_replicas([absent])

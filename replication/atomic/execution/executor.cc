@@ -1,6 +1,7 @@
 #include "replication/atomic/execution/executor.h"
 
 #include <algorithm>
+#include <boost/container/static_vector.hpp>
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
@@ -186,8 +187,25 @@ void Executor::run_concurrent(Now now) {
   }
 }
 
+/// Prefetches the keys of the next few queued requests, and returns the request after those.
+std::list<Executor::Request*>::iterator Executor::prefetch_keys(
+    std::list<Request*>::iterator next) {
+  boost::container::static_vector<KeyRef, ShardPorts::kPrefetchedKeysMax> keys;
+  for (; next != queue_.end() && keys.size() < keys.capacity(); ++next) {
+    if ((*next)->loaded_keys == 0 && (*next)->procedure == nullptr) {
+      keys.push_back((*next)->operation().key);
+    }
+  }
+  term_.core.ports.prefetch({keys.data(), keys.size()});
+  return next;
+}
+
 void Executor::run_queue(Now now) {
+  auto prefetched_end = queue_.begin();
   for (auto next = queue_.begin(); next != queue_.end() && !term_.batch.is_full();) {
+    if (next == prefetched_end) {
+      prefetched_end = prefetch_keys(next);
+    }
     const auto position = next++;
     if (try_execute(**position, now)) {
       queue_.erase(position);
@@ -715,44 +733,44 @@ Value Executor::logged_outcome(const Request& request, bool is_logged) {
 
 Executor::Batch Executor::seal(Now now) {
   const LogPosition last = term_.log.entries().last();
-  auto entry = std::make_shared<LogEntry>();
-  entry->position = {term_.log.promise().term, last.index + 1};
-  entry->previous_term = last.term;
-  term_.working_set.seal(entry.get());
+  LogEntry entry;
+  entry.position = {term_.log.promise().term, last.index + 1};
+  entry.previous_term = last.term;
+  term_.working_set.seal(&entry);
   OpenBatch batch = std::exchange(term_.batch, {});
-  const bool is_logged = !entry->effects.empty() || !entry->observed_sets.empty() ||
+  const bool is_logged = !entry.effects.empty() || !entry.observed_sets.empty() ||
                          batch.has_records() || batch.has_large_write ||
                          term_.fragments.has_bytes_left();
-  merge_effects(std::move(batch.committed), &entry->effects);
-  entry->prepared = std::move(batch.prepared);
-  entry->resolved = std::move(batch.resolved);
-  entry->decisions = std::move(batch.decisions);
-  entry->must_sync = batch.must_sync;
-  KINDRED_ASSERT(log_fields::are_sorted(entry->effects), "An entry has one effect for each key.");
+  merge_effects(std::move(batch.committed), &entry.effects);
+  entry.prepared = std::move(batch.prepared);
+  entry.resolved = std::move(batch.resolved);
+  entry.decisions = std::move(batch.decisions);
+  entry.must_sync = batch.must_sync;
+  KINDRED_ASSERT(log_fields::are_sorted(entry.effects), "An entry has one effect for each key.");
   if (is_logged) {
-    entry->fragment = term_.fragments.next();
-    entry->replies = std::exchange(unlogged_, {}).replies();
+    entry.fragment = term_.fragments.next();
+    entry.replies = std::exchange(unlogged_, {}).replies();
     if (!term_.log.entries().has_uncommitted()) {
       being_logged_ = {};
     }
-    being_logged_.add(entry->replies, {}, now);
+    being_logged_.add(entry.replies, {}, now);
   }
   for (const RequestId& id : open_) {
     Request& request = requests_.at(id);
     KINDRED_ASSERT(request.phase == Phase::kExecuted, "A request is in one batch.");
     request.phase = Phase::kSealed;
-    entry->must_sync = entry->must_sync || request.message.synced > 0;
+    entry.must_sync = entry.must_sync || request.message.synced > 0;
     if (request.message.step != nullptr) {
       // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
       continue;
     }
-    entry->replies.push_back(
+    entry.replies.push_back(
         {id, request.message.finished_below, logged_outcome(request, is_logged)});
   }
   if (!is_logged) {
-    unlogged_.add(entry->replies, {}, now);
+    unlogged_.add(entry.replies, {}, now);
   }
-  return {is_logged ? std::move(entry) : nullptr, std::exchange(open_, {})};
+  return {is_logged ? seal_entry(entry) : nullptr, std::exchange(open_, {})};
 }
 
 void Executor::answer(const RequestId& id, std::optional<Outcome> error) {

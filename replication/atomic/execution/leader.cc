@@ -50,10 +50,10 @@ Leader::Leader(LogContext& context, GroupLog& log, const TermPromise& predecesso
   context.core.metrics.led_partitions += partitions_;
   // Append an empty entry, because entries of earlier terms can commit only together with an entry
   // of the current term (Raft, section 5.4.2).
-  auto first = std::make_shared<LogEntry>();
-  first->position = {log.promise().term, followers_.term_start()};
-  first->previous_term = log.entries().last().term;
-  log.append(std::move(first));
+  LogEntry first;
+  first.position = {log.promise().term, followers_.term_start()};
+  first.previous_term = log.entries().last().term;
+  log.append(seal_entry(first));
   start_executor();
 }
 

@@ -1,11 +1,13 @@
 #include "replication/atomic/log/log_record.h"
 
+#include <algorithm>
 #include <memory>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/ports/log_fields.h"
 #include "replication/types/packing.h"
 
@@ -28,11 +30,7 @@ class LogRecordWriter {
   template <typename T>
   using Of = const T;
 
-  explicit LogRecordWriter(bool has_gap) {
-    constexpr size_t kUsualBytes = 512;
-    bytes_.reserve(kUsualBytes);
-    types::put(&bytes_, has_gap ? kLogRecordFormatWithGap : kLogRecordFormat);
-  }
+  explicit LogRecordWriter(size_t expected_bytes) { bytes_.reserve(expected_bytes); }
 
   void operator()(const auto&... values) { (write(values), ...); }
   void wide(auto... numbers) { (write(numbers), ...); }
@@ -42,17 +40,18 @@ class LogRecordWriter {
       return write(value);
     }
     types::put(&bytes_, kInOwnSibling);
-    add_sibling(value);
+    large_values_.push_back(value);
+  }
+  void append(const EncodedEntry& entry) {
+    bytes_ += entry.fields.bytes();
+    large_values_ = entry.large_values;
   }
 
-  State finish() && {
-    add_sibling(Value::taken(std::move(bytes_)));
-    state_.context.raise(kLogRecordActor, state_.siblings.size());
-    return std::move(state_);
-  }
+  EncodedEntry finish() && { return {Value::taken(std::move(bytes_)), std::move(large_values_)}; }
 
  private:
   void write(bool flag) { types::put(&bytes_, static_cast<uint8_t>(flag)); }
+  void write(uint8_t number) { types::put(&bytes_, number); }
   void write(uint16_t number) { types::put(&bytes_, number); }
   void write(uint64_t number) { types::put(&bytes_, number); }
   void write(const Value& value) { types::put_bytes(&bytes_, value.bytes()); }
@@ -70,14 +69,8 @@ class LogRecordWriter {
   }
   void write(const auto& value) { log_fields::fields(*this, value); }
 
-  void add_sibling(Value value) {
-    Sibling& sibling = state_.siblings.emplace_back();
-    sibling.dot = {state_.siblings.size(), kLogRecordActor};
-    sibling.value = std::move(value);
-  }
-
   std::string bytes_;
-  State state_;
+  std::vector<Value> large_values_;
 };
 
 class LogRecordReader {
@@ -85,13 +78,9 @@ class LogRecordReader {
   template <typename T>
   using Of = T;
 
-  /// There must be at least one sibling.
-  explicit LogRecordReader(const Siblings& siblings)
-      : bytes_(siblings.back().value.bytes()),
-        large_(siblings.data(), siblings.size() - 1),
-        format_(bytes_.take<uint8_t>()) {
-    bytes_.expect(format_ == kLogRecordFormat || has_gap());
-  }
+  /// The arguments must outlive the reader. Effects share their memory.
+  LogRecordReader(const Value& fields, std::span<const Value> large_values)
+      : fields_(fields), bytes_(fields.bytes()), large_(large_values) {}
 
   void operator()(auto&... values) { (read(values), ...); }
   void wide(auto&... numbers) { (read(numbers), ...); }
@@ -99,20 +88,20 @@ class LogRecordReader {
   void shared(Value& value) {
     const auto size = bytes_.take<uint32_t>();
     if (size == kInOwnSibling && !large_.empty()) {
-      value = large_.front().value;
-      value.own();
+      value = large_.front();
       large_ = large_.subspan(1);
-    } else {
-      value = Value::copied(bytes_.take_bytes(size));
+    } else if (size != 0) {
+      value = fields_.slice(bytes_.take_bytes(size));
     }
   }
 
-  bool has_gap() const { return format_ == kLogRecordFormatWithGap; }
+  std::string_view take_rest() { return bytes_.take_rest(); }
   bool has_more() const { return bytes_.ok() && !bytes_.at_end(); }
   bool is_complete() const { return bytes_.ok() && bytes_.at_end() && large_.empty(); }
 
  private:
   void read(bool& flag) { bytes_.read(&flag); }
+  void read(uint8_t& number) { number = bytes_.take<uint8_t>(); }
   void read(uint16_t& number) { number = bytes_.take<uint16_t>(); }
   void read(uint64_t& number) { number = bytes_.take<uint64_t>(); }
   void read(Value& value) { value = Value::copied(bytes_.take_bytes()); }
@@ -125,54 +114,103 @@ class LogRecordReader {
   }
   template <typename T>
   void read(std::vector<T>& values) {
-    for (auto left = bytes_.take<uint32_t>(); left > 0 && bytes_.ok(); --left) {
+    constexpr uint32_t kReservedMax = 1024;  // A corrupt count must not cause a large allocation.
+    auto left = bytes_.take<uint32_t>();
+    values.reserve(std::min(left, kReservedMax));
+    for (; left > 0 && bytes_.ok(); --left) {
       read(values.emplace_back());
     }
   }
   void read(auto& value) { log_fields::fields(*this, value); }
 
+  const Value& fields_;
   types::PackedDecoder bytes_;
-  std::span<const Sibling> large_;  // The siblings with large values that have not been read yet.
-  uint8_t format_;
+  std::span<const Value> large_;  // The large values that have not been read yet.
 };
+
+std::shared_ptr<LogEntry> read_entry(EncodedEntry encoded) {
+  auto entry = std::make_shared<LogEntry>();
+  entry->encoded = std::move(encoded);
+  LogRecordReader reader(entry->encoded.fields, entry->encoded.large_values);
+  reader(*entry);
+  if (reader.has_more()) {
+    reader(entry->fragment);
+  }
+  return reader.is_complete() ? entry : nullptr;
+}
 
 }  // namespace
 
+EncodedEntry encode_entry(const LogEntry& entry) {
+  LogRecordWriter writer(std::min(entry.bytes(), kLargeValueBytes));
+  writer(entry);
+  if (entry.fragment.is_in_run()) {
+    writer(entry.fragment);
+  }
+  return std::move(writer).finish();
+}
+
+SharedEntry decode_entry(EncodedEntry encoded) {
+  return read_entry(std::move(encoded));
+}
+
+SharedEntry seal_entry(const LogEntry& entry) {
+  std::shared_ptr<LogEntry> sealed = read_entry(encode_entry(entry));
+  KINDRED_ASSERT(sealed != nullptr, "A leader builds only entries that its followers accept.");
+  sealed->fragment.record = entry.fragment.record;
+  return sealed;
+}
+
 State encode_log_record(const LogRecord& record) {
+  constexpr size_t kHeaderBytesMax = 128;
   const bool has_gap = record.gap != GapMark{};
-  LogRecordWriter writer(has_gap);
+  LogRecordWriter writer(kHeaderBytesMax +
+                         (record.entry ? record.entry->encoded.fields.size() : 0));
+  writer(has_gap ? kLogRecordFormatWithGap : kLogRecordFormat);
   writer(record.serial, record.promise, record.base);
   if (has_gap) {
     writer(record.gap.end, record.gap.has_dropped_writes);
   }
   if (record.entry != nullptr) {
-    writer(*record.entry);
-    if (record.entry->fragment.is_in_run()) {
-      writer(record.entry->fragment);
-    }
+    KINDRED_ASSERT(record.entry->encoded.fields.size() != 0, "Only a sealed entry is stored.");
+    writer.append(record.entry->encoded);
   }
-  return std::move(writer).finish();
+  EncodedEntry written = std::move(writer).finish();
+  State state;
+  const auto add_sibling = [&state](Value& value) {
+    Sibling& sibling = state.siblings.emplace_back();
+    sibling.dot = {state.siblings.size(), kLogRecordActor};
+    sibling.value = std::move(value);
+  };
+  std::ranges::for_each(written.large_values, add_sibling);
+  add_sibling(written.fields);
+  state.context.raise(kLogRecordActor, state.siblings.size());
+  return state;
 }
 
 std::optional<LogRecord> decode_log_record(const State& state) {
   if (state.siblings.empty()) {
     return std::nullopt;
   }
-  LogRecordReader reader(state.siblings);
+  LogRecordReader reader(state.siblings.back().value, {});
   LogRecord record;
-  reader(record.serial, record.promise, record.base);
-  if (reader.has_gap()) {
+  uint8_t format = 0;
+  reader(format, record.serial, record.promise, record.base);
+  reader.check(
+      [format] { return format == kLogRecordFormat || format == kLogRecordFormatWithGap; });
+  if (format == kLogRecordFormatWithGap) {
     reader(record.gap.end, record.gap.has_dropped_writes);
   }
-  if (reader.has_more()) {
-    auto entry = std::make_shared<LogEntry>();
-    reader(*entry);
-    if (reader.has_more()) {
-      reader(entry->fragment);
-    }
-    record.entry = std::move(entry);
+  if (!reader.has_more()) {
+    return reader.is_complete() && state.siblings.size() == 1 ? std::optional(record)
+                                                              : std::nullopt;
   }
-  return reader.is_complete() ? std::optional(std::move(record)) : std::nullopt;
+  EncodedEntry encoded{Value::copied(reader.take_rest()), {}};
+  for (size_t i = 0; i + 1 < state.siblings.size(); ++i) {
+    encoded.large_values.emplace_back(state.siblings[i].value).own();
+  }
+  record.entry = decode_entry(std::move(encoded));
+  return record.entry != nullptr ? std::optional(std::move(record)) : std::nullopt;
 }
 
 }  // namespace kindred::atomic

@@ -31,6 +31,13 @@ struct LogRecord {
   GapMark gap = {};
 };
 
+/// Encodes an entry that the leader has built, and returns it as every replica will hold it.
+[[nodiscard]] SharedEntry seal_entry(const LogEntry& entry);
+/// Encodes an entry without checking that it is valid.
+[[nodiscard]] EncodedEntry encode_entry(const LogEntry& entry);
+/// Returns the entry, or null if the bytes are malformed. `encoded` must own its values.
+[[nodiscard]] SharedEntry decode_entry(EncodedEntry encoded);
+
 /// Wraps the record in a State, which is the only thing that engines store. Large values are shared
 /// with the entry, not copied.
 [[nodiscard]] State encode_log_record(const LogRecord& record);

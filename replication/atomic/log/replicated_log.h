@@ -23,6 +23,7 @@ class ReplicatedLog {
   LogPosition committed() const { return position_of(committed_); }
   bool has_uncommitted() const { return committed_ < last().index; }
   bool empty() const { return entries_.empty(); }
+  size_t size() const { return entries_.size(); }
   size_t bytes() const { return bytes_; }
 
   /// Returns the entry at `index`, which must be after base() and at most last().

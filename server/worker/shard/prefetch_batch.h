@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "replication/ports/messages.h"
+#include "replication/ports/ports.h"
 
 namespace kindred::worker {
 
@@ -31,7 +32,7 @@ class PrefetchBatch {
   void clear() { size_ = 0; }
 
  private:
-  static constexpr size_t kMessagesMax = 16;
+  static constexpr size_t kMessagesMax = ShardPorts::kPrefetchedKeysMax;
 
   template <typename Kind>
   void keep(const Kind& message, const KeyRef& key) {

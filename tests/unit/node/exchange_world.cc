@@ -57,6 +57,9 @@ void Peer::resume_page_work() {
 void World::restart(NodeId id) {
   auto restarted = std::make_unique<Peer>(*this, id);
   restarted->engine() = std::exchange(peer(id).engine(), {});
+  for (const auto& [stored, record] : peer(id).checkpointed) {
+    restarted->engine()[stored] = record;
+  }
   std::erase_if(restarted->engine(), [](const auto& entry) { return entry.second.empty(); });
   restarted->files = peer(id).files;
   std::swap(peers[id - 1], restarted);

@@ -64,7 +64,7 @@ class Peer final : public MemoryPagePorts {
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
-                    StoreToken) override {
+                    StoreToken token) override {
     std::string stored;
     record::encode_stored_key(key, &stored);
     if (refuses_stores) {
@@ -80,9 +80,17 @@ class Peer final : public MemoryPagePorts {
       return StoreStatus::kPending;
     }
     ++stores;
+    const bool stays_dirty =
+        stalls_checkpoints && core::TableId::kind_of(token) == core::IdKind::kLogApply;
+    if (stays_dirty) {
+      checkpointed.try_emplace(stored, engine_[stored]);
+    } else {
+      checkpointed.erase(stored);
+    }
     engine_[stored] = record;
-    return StoreStatus::kDone;
+    return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
+  void checkpoint() override { ++checkpoint_requests; }
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   /// Ends a stall of the background work.
   void resume_page_work();
@@ -118,8 +126,11 @@ class Peer final : public MemoryPagePorts {
   std::map<ClientToken, ScanPage> pages;
   KeyPartitions partitions{kPartitions};  // from the last installed configuration
   bool refuses_stores = false;
-  bool stalls_log = false;                          // log records never reach the engine
-  bool stalls_data = false;                         // keys never reach the engine
+  bool stalls_log = false;          // log records never reach the engine
+  bool stalls_data = false;         // keys never reach the engine
+  bool stalls_checkpoints = false;  // applied entries are visible, but a restart undoes them
+  std::map<std::string, std::string> checkpointed;  // the records that a restart goes back to
+  uint64_t checkpoint_requests = 0;
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
   bool stalls_page_work = false;

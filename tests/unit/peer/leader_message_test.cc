@@ -17,6 +17,9 @@ namespace {
 class LeaderMessageTest : public testing::Test {
  protected:
   static AppendRequest append(std::vector<SharedEntry> entries) {
+    for (SharedEntry& entry : entries) {
+      entry = with_encoding(*entry);
+    }
     return {3, 300, {{1, 2}, {6, 7}}, {2, 3}, {2, 4}, 4, std::move(entries), true};
   }
   static ExecuteRequest execute(std::string_view key) {
@@ -33,7 +36,7 @@ class LeaderMessageTest : public testing::Test {
     return request;
   }
   static std::vector<LeaderMessageBody> samples() {
-    const SharedEntry entry = sample_entry();
+    const SharedEntry entry = with_encoding(*sample_entry());
     const auto outcome = std::make_shared<Outcome>(failure(OutcomeCode::kLocksLost));
     outcome->value = Value::copied("old");
     const auto locked =

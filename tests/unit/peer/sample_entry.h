@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "protocol/record/key.h"
+#include "replication/atomic/log/log_record.h"
 #include "replication/ports/log_entry.h"
 
 namespace kindred {
@@ -29,6 +30,12 @@ inline std::shared_ptr<LogEntry> sample_entry(std::string_view record = "record"
                                              {{27, 28}},
                                              {{{29, 30}, {31, 32}, {33, 340}}},
                                              {}});
+}
+
+/// Unlike atomic::seal_entry(), this also encodes an invalid entry.
+inline SharedEntry with_encoding(LogEntry entry) {
+  entry.encoded = atomic::encode_entry(entry);
+  return std::make_shared<LogEntry>(std::move(entry));
 }
 
 }  // namespace kindred

@@ -146,6 +146,21 @@ TEST_F(WriteLogTest, PowerLossIsNotCorruption) {
   EXPECT_TRUE(status.ok()) << status.text();
 }
 
+TEST_F(WriteLogTest, LargeRecordsAreFollowedByZerosToo) {
+  const std::string path = log_path(dir_, 8);
+  std::unique_ptr<WriteLog> log;
+  ASSERT_TRUE(WriteLog::create(path, &log).ok());
+  for (size_t kilobytes = 1; kilobytes <= 1024; kilobytes *= 2) {
+    WriteBatch batch;
+    batch.put("k", std::string(kilobytes << 10, 'v'));
+    ASSERT_TRUE(log->append(batch).ok());
+    EXPECT_GE(std::filesystem::file_size(path), log->bytes() + (32 << 10));
+  }
+  size_t replayed = 0;
+  EXPECT_TRUE(read_log(path, false, [&](const WriteBatch&) { ++replayed; }).ok());
+  EXPECT_EQ(replayed, 11U);
+}
+
 TEST_F(WriteLogTest, DoesNotParseValuesAsRecords) {
   std::string bytes(std::filesystem::file_size(path_), 0);
   std::ifstream(path_, std::ios::binary)

@@ -14,8 +14,9 @@ using namespace atomic;
 
 namespace {
 
-State log_state(SharedEntry entry) {
-  return encode_log_record({1, {3, 21, 22}, {{2, 4}, {23, 24}}, std::move(entry)});
+State log_state(const SharedEntry& entry) {
+  return encode_log_record(
+      {1, {3, 21, 22}, {{2, 4}, {23, 24}}, entry ? seal_entry(*entry) : nullptr});
 }
 
 // Nodes have these bytes on their disks, so a change needs a new format number.
@@ -47,6 +48,15 @@ TEST(LogRecord, SharesLargeEffectsAndRequiresThem) {
   EXPECT_TRUE(state.siblings[1].value.shares_block_with(entry->prepared[0].effects[0].record));
   state.siblings.erase(state.siblings.begin());
   EXPECT_FALSE(decode_log_record(state));
+}
+
+TEST(LogRecord, EndsWithTheBytesThatFollowersReceive) {
+  const SharedEntry entry = seal_entry(*sample_entry());
+  const State state = encode_log_record({1, {}, {}, entry});
+  EXPECT_TRUE(state.siblings.back().value.bytes().ends_with(entry->encoded.fields.bytes()));
+  EXPECT_TRUE(entry->effects[0].record.shares_block_with(entry->encoded.fields));
+  // A saved reply outlives the entry, so it must not keep those bytes in memory.
+  EXPECT_FALSE(entry->replies[0].outcome.shares_block_with(entry->encoded.fields));
 }
 
 TEST(LogRecord, RefusesOtherFormatsAndMalformedRecords) {

@@ -68,7 +68,7 @@ class MergedKeysTest : public testing::Test {
     log.promise = {only.position.term, 1, 1};
     only.previous_term = 1;
     log.base.position = {1, only.position.index - 1};
-    log.entry = std::make_shared<LogEntry>(std::move(only));
+    log.entry = atomic::seal_entry(only);
     store(node, KeyRef::log_record(key(tag).partition, 16, 1), atomic::encode_log_record(log));
   }
   void store_round(NodeId node, std::string_view tag, Round round) {

@@ -179,6 +179,18 @@ TEST_F(StoredCollectionTest, ColdOrLongWorkIsInterrupted) {
   EXPECT_EQ(pages::try_without_blocking(read_all, 500), PageStatus::kWouldBlock);
 }
 
+TEST_F(StoredCollectionTest, AScanOfManyLeavesDoesNotEvictTheBranches) {
+  const Collection all = stored_hash(50'000);
+  cache_->set_capacity(512 << 10);
+  EXPECT_EQ(all.full_state().siblings.size(), 50'000U);
+  const uint64_t before = cache_->metrics().misses;
+  for (size_t rank = 0; rank < 10'000; rank += 1000) {
+    static_cast<void>(all.primary().at(rank));
+  }
+  EXPECT_EQ(cache_->metrics().misses - before, 10U);
+  EXPECT_LE(cache_->metrics().cached_bytes, 512U << 10);
+}
+
 TEST_F(StoredCollectionTest, ALostPageWriteIsDetected) {
   Collection all = stored_hash(1000);
   all.add(field(1000));
@@ -209,6 +221,16 @@ TEST(ElementTree, PushesAtBothEndsFillTheirLeaves) {
   EXPECT_EQ(tree.at(0).dot.stamp, 500U);
   EXPECT_EQ(tree.at(499).dot.stamp, 499U);
   EXPECT_LE(tree.root().unsaved->children.size(), 51U);  // Ten elements fit into a leaf.
+}
+
+TEST(ElementTree, ElementsOfAKilobyteShareTheirLeaves) {
+  pages::ElementTree tree(kTypeList, {});
+  for (uint64_t i = 0; i < 48; ++i) {
+    std::string key;
+    pages::put_sortable(&key, i);
+    tree.insert(key, {.dot = {i + 1, 1}, .value = Value::copied(std::string(1024, 'v'))});
+  }
+  EXPECT_EQ(tree.root().unsaved->children.size(), 12U);
 }
 
 }  // namespace

@@ -1,0 +1,74 @@
+// How a log behaves while its applied entries wait for a checkpoint.
+
+#include <gtest/gtest.h>
+
+#include "tests/scenarios/leader_cluster.h"
+
+namespace kindred::leader_test {
+namespace {
+
+class Checkpoints : public LeaderCluster {
+ protected:
+  void stall_everywhere_and_count_to(int64_t count) {
+    for (NodeId node = 1; node <= 3; ++node) {
+      world_.peer(node).stalls_checkpoints = true;
+    }
+    while (run(1, increment()).integer < count) {
+    }
+    pass_ms(1000);
+  }
+};
+
+TEST_F(Checkpoints, EntriesAreKeptAndRedoneAfterARestart) {
+  stall_everywhere_and_count_to(20);
+  for (NodeId node = 1; node <= 3; ++node) {
+    EXPECT_EQ(shard(node).log_entries(), 20U);
+    EXPECT_EQ(world_.peer(node).checkpoint_requests, 0U);
+    world_.restart(node);
+    EXPECT_EQ(shown(stored(node)), "nil");
+  }
+  EXPECT_EQ(run(2, increment()).integer, 21);
+}
+
+TEST_F(Checkpoints, AGapStaysOpenWhileSkippedEntriesAreNotDurable) {
+  world_.peer(3).stalls_checkpoints = true;
+  run(1, increment());
+  pass_ms(1000);
+  take_down(3);
+  run(1, increment(kOther));
+  pass_ms(1000);
+  heal();
+  run(1, increment(2));
+  pass_ms(2000);
+  EXPECT_EQ(shown(stored(3)), "1");
+  EXPECT_GT(world_.peer(3).checkpoint_requests, 0U);
+  // Neither the log nor the disk of node 3 has the first increment now.
+  world_.restart(3);
+  pass_ms(5000);
+  EXPECT_EQ(shown(stored(3)), "1");
+  EXPECT_EQ(shown(stored(3, kOther)), "1");
+}
+
+TEST_F(Checkpoints, ANewLeaderResendsOnlyWhatAFollowerLacksAndAsksForACheckpoint) {
+  stall_everywhere_and_count_to(50);
+  isolate(3);
+  run(1, increment());
+  pass_ms(100);
+  heal();
+  take_down(1);
+  size_t most_entries = 0;
+  world_.observe = [&most_entries](NodeId, const Message& message) {
+    if (const auto* append = leader_body<AppendRequest>(message); append != nullptr) {
+      most_entries = std::max(most_entries, append->entries.size());
+    } else if (const auto* vote = leader_body<VoteReply>(message); vote != nullptr) {
+      most_entries = std::max(most_entries, vote->entries.size());
+    }
+  };
+  EXPECT_EQ(run(2, increment()).integer, 52);
+  EXPECT_LT(most_entries, 5U);
+  EXPECT_GT(world_.peer(2).checkpoint_requests, 0U);
+  world_.observe = nullptr;
+}
+
+}  // namespace
+}  // namespace kindred::leader_test
