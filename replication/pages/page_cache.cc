@@ -181,15 +181,19 @@ void PageCache::evict() {
 void PageCache::evict_from(Queue& queue, size_t kept_bytes) {
   // A large pending write can pin most pages. Later calls continue where this one gives up.
   constexpr size_t kPinnedMax = 16;
+  // If all pages have been used, one call must not walk through the whole cache.
+  constexpr size_t kSecondChancesMax = 64;
   size_t pinned = 0;
+  size_t second_chances = 0;
   while (metrics_.cached_bytes > bytes_max_ && queue.bytes > kept_bytes && pinned < kPinnedMax) {
     Cached& oldest = queue.pages.back();
-    const bool was_used = std::exchange(oldest.was_used, false);
+    const bool was_used =
+        std::exchange(oldest.was_used, false) && second_chances < kSecondChancesMax;
     if (!was_used && oldest.page.use_count() == 1) {
       erase(index_.find(oldest.address));
     } else {
       queue.pages.splice(queue.pages.begin(), queue.pages, queue.pages.iterator_to(oldest));
-      pinned += was_used ? 0 : 1;
+      ++(was_used ? second_chances : pinned);
     }
   }
 }

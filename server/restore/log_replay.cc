@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "replication/atomic/log/fragment_assembler.h"
 #include "replication/atomic/log/log_record.h"
 #include "replication/atomic/log/replicated_log.h"
 #include "replication/atomic/log/transaction_records.h"
@@ -56,7 +57,9 @@ void append_effects(const std::map<PartitionIndex, std::vector<atomic::Replicate
   std::vector<atomic::TransactionRecords> partitions;
   for (const auto& [partition, replicas] : logs) {
     atomic::TransactionRecords& transactions = partitions.emplace_back();
-    for (const auto& [index, entry] : surviving_entries(replicas)) {
+    atomic::FragmentAssembler fragments;
+    for (const auto& [index, logged] : surviving_entries(replicas)) {
+      const SharedEntry entry = fragments.assemble(logged);
       effects->insert(effects->end(), entry->effects.begin(), entry->effects.end());
       transactions.add(entry);
     }

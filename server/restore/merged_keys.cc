@@ -1,6 +1,7 @@
 #include "server/restore/merged_keys.h"
 
 #include <algorithm>
+#include <deque>
 
 #include "protocol/record/record.h"
 #include "replication/core/dead_records.h"
@@ -123,14 +124,25 @@ std::string MergedKeys::merge_stored(const std::string& position, State* merged)
 }
 
 std::string MergedKeys::merge_logged(const std::string& position, State* merged) {
-  while (const auto logged = logged_.extract(position)) {
-    State state;
-    if (!record::decode_record(logged.mapped().key.ref(), logged.mapped().record.bytes(), &state)) {
+  const auto [first, end] = logged_.equal_range(position);
+  std::deque<State> states;
+  for (auto logged = first; logged != end; ++logged) {
+    const KeyEffect& effect = logged->second;
+    if (effect.record.size() == 0 ||
+        !record::decode_record(effect.key.ref(), effect.record.bytes(), &states.emplace_back())) {
       return "a log entry is damaged: restore another backup";
     }
-    *merged = merge(*merged, state);
+  }
+  // A merge copies both states, and a log may hold thousands of changes to one large collection.
+  // They are therefore merged in pairs first.
+  for (; states.size() > 1; states.erase(states.begin(), states.begin() + 2)) {
+    states.push_back(merge(states[0], states[1]));
+  }
+  if (!states.empty()) {
+    *merged = merge(*merged, states.front());
     merged->own();
   }
+  logged_.erase(first, end);
   return "";
 }
 

@@ -24,60 +24,12 @@ bool is_stored(ShardPorts& ports, const KeyEffect& effect, const KeyRef& key, co
 }  // namespace
 
 void LogApplier::push(SharedEntry entry) {
-  const Fragment& fragment = entry->fragment;
-  if (!fragment.continues) {
-    assembled_.clear();
-    partial_.reset();
-  }
-  if (fragment.has_more) {
-    take_fragment(fragment);
-  } else if (fragment.continues) {
-    entry = with_assembled_records(*entry);
-  }
+  entry = fragments_.assemble(std::move(entry));
   if (!entry->effects.empty()) {
     const size_t bytes = entry->bytes();
     bytes_ += bytes;
     items_.push_back({std::move(entry), bytes});
   }
-}
-
-/// Ignores a piece that does not fit. Its record is then missing, which counts as corruption.
-void LogApplier::take_fragment(const Fragment& fragment) {
-  const std::string_view piece = fragment.bytes.bytes();
-  if (piece.empty() || fragment.record_bytes > kFragmentedRecordBytesMax) {
-    return;
-  }
-  if (fragment.record.size() != 0) {
-    if (fragment.offset == 0) {
-      assembled_.push_back(fragment.record);
-    }
-    return;
-  }
-  if (fragment.offset == 0) {
-    partial_ = ByteBlock::make(static_cast<uint32_t>(fragment.record_bytes));
-    partial_bytes_ = 0;
-  }
-  if (partial_ == nullptr || fragment.offset != partial_bytes_ ||
-      piece.size() > partial_->size() - partial_bytes_) {
-    return;
-  }
-  std::ranges::copy(piece, partial_->data() + partial_bytes_);
-  partial_bytes_ += piece.size();
-  if (const std::string_view all(partial_->data(), partial_->size());
-      all.size() == partial_bytes_) {
-    assembled_.push_back(Value::shared(std::exchange(partial_, nullptr), all));
-  }
-}
-
-SharedEntry LogApplier::with_assembled_records(const LogEntry& entry) {
-  auto whole = std::make_shared<LogEntry>(entry);
-  for (KeyEffect& effect : whole->effects) {
-    if (effect.record.size() == 0 && !assembled_.empty()) {
-      effect.record = std::move(assembled_.front());
-      assembled_.pop_front();
-    }
-  }
-  return whole;
 }
 
 bool LogApplier::is_applied(LogIndex index) const {

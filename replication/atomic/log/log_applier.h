@@ -6,6 +6,7 @@
 #include <span>
 #include <unordered_map>
 
+#include "replication/atomic/log/fragment_assembler.h"
 #include "replication/atomic/log/log_context.h"
 
 namespace kindred::atomic {
@@ -17,8 +18,6 @@ inline constexpr size_t kLogBacklogMax = 512;
 /// by a majority. They must last for as long as a checkpoint or one huge collection takes.
 inline constexpr size_t kTailEntriesMax = 8192;
 inline constexpr size_t kTailBytesMax = size_t{64} << 20;
-
-inline constexpr size_t kFragmentedRecordBytesMax = UINT32_MAX / 2;
 
 /// Applies a group's committed log entries to local storage, in order for each key. Updates
 /// that need the disk run in parallel, also those of consecutive entries. An entry is kept until
@@ -101,8 +100,6 @@ class LogApplier {
 
   std::optional<LogIndex> index_at(size_t offset) const;
 
-  void take_fragment(const Fragment& fragment);
-  SharedEntry with_assembled_records(const LogEntry& entry);
   void report_progress(Now now);
   bool must_wait(const Item& next) const;
   void load_next(Now now);
@@ -132,10 +129,7 @@ class LogApplier {
   size_t applied_ = 0;
   size_t started_ = 0;  // Like `applied_`, but it includes entries with deferred updates.
   std::unordered_map<StoreToken, Item*> stores_;
-  /// The complete records of the current run of fragments, and the incomplete one.
-  std::deque<Value> assembled_;
-  boost::intrusive_ptr<ByteBlock> partial_;
-  size_t partial_bytes_ = 0;
+  FragmentAssembler fragments_;
   NodeId leader_ = 0;
   bool is_loading_ = false;
   uint64_t retry_at_us_ = 0;

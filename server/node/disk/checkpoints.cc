@@ -22,7 +22,7 @@ std::string checkpoint_name_at(uint64_t now_ms) {
 }
 
 // Waits until all pending writes have reached the engines, so that the checkpoint contains every
-// acknowledged write.
+// acknowledged write. A change to a dirty record is there as a log entry, which a restore applies.
 void Checkpoints::create(const std::string& target, const Done& done,
                          const std::function<void()>& captured) {
   sources_.after_pending_writes([=, this] { write_checkpoint(target, done, captured); });

@@ -21,7 +21,8 @@ class LocalScans {
 
   /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores.
   void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer);
-  /// Calls `done` once all earlier writes have reached the engine. `done` must not call the shard.
+  /// Calls `done` once all earlier writes have reached the engine, except for those that a log can
+  /// redo. `done` must not call the shard.
   void after_writes(std::function<void()> done);
 
   /// Returns true if the result of the read `token` must be passed to range_read().

@@ -61,15 +61,15 @@ class MergedKeysTest : public testing::Test {
     ASSERT_TRUE(
         checkpoints_[node - 1]->engine().put(stored, bytes, plugins::Durability::kNone).ok());
   }
-  /// Gives the node a log with one entry for the partition of `tag`.
-  void store_log(NodeId node, std::string_view tag, LogEntry only) {
+  /// Stores the `number`th entry of the node's log for the partition of `tag`.
+  void store_log(NodeId node, std::string_view tag, LogEntry entry, uint64_t number = 1) {
     atomic::LogRecord log;
-    log.serial = 1;
-    log.promise = {only.position.term, 1, 1};
-    only.previous_term = 1;
-    log.base.position = {1, only.position.index - 1};
-    log.entry = atomic::seal_entry(only);
-    store(node, KeyRef::log_record(key(tag).partition, 16, 1), atomic::encode_log_record(log));
+    log.serial = number;
+    log.promise = {entry.position.term, 1, 1};
+    entry.previous_term = 1;
+    log.base.position = {1, entry.position.index - number};
+    log.entry = atomic::seal_entry(entry);
+    store(node, KeyRef::log_record(key(tag).partition, 16, number), atomic::encode_log_record(log));
   }
   void store_round(NodeId node, std::string_view tag, Round round) {
     State mark;
@@ -123,6 +123,25 @@ TEST_F(MergedKeysTest, EntriesThatALaterLeaderReplacedAreNotApplied) {
   store_log(2, "a", entry({1, 5}, "{a}replaced"));
   store_log(3, "a", entry({2, 5}, "{a}latest"));
   EXPECT_EQ(merged(), (Values{{"{a}dropped by the others", "logged"}, {"{a}latest", "logged"}}));
+}
+
+TEST_F(MergedKeysTest, ALargeWriteIsAssembledFromItsFragmentsOrRefused) {
+  LogEntry last = entry({1, 7}, "a");
+  const Value whole = std::exchange(last.effects[0].record, {});
+  last.fragment.continues = true;
+  store_log(1, "a", last);
+  EXPECT_NE(restore::MergedKeys(checkpoints_, *config_).for_each([](auto&&...) { return true; }),
+            "");
+
+  LogEntry piece;
+  piece.position = {1, 5};
+  piece.fragment = {false, true, whole.size(), 0, Value::copied(whole.bytes().substr(0, 10))};
+  store_log(1, "a", piece, 1);
+  piece.position = {1, 6};
+  piece.fragment = {true, true, whole.size(), 10, Value::copied(whole.bytes().substr(10))};
+  store_log(1, "a", piece, 2);
+  store_log(1, "a", last, 3);
+  EXPECT_EQ(merged(), (Values{{"a", "logged"}}));
 }
 
 TEST_F(MergedKeysTest, APreparedTransactionIsAppliedOnlyWithItsDecision) {
