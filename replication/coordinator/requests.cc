@@ -47,7 +47,7 @@ void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& ou
     const Dot dot =
         reply.outcome.dot == batch->dot || outcome.dot.is_zero() ? outcome.dot : reply.outcome.dot;
     Outcome result = outcome.code == OutcomeCode::kOk ? std::move(reply.outcome) : Outcome(outcome);
-    result.strict = outcome.strict;
+    result.strict = result.strict && outcome.strict;
     result.dot = dot;
     return result;
   };

@@ -254,6 +254,11 @@ void LeaderlessWrites::seal(CoordinatedOp& op, Now now) {
   core_.clock.observe(now.cluster_ms, write.dot.stamp);
   op.batch->dot = write.dot;
   op.batch->replies = std::move(executor->replies());
+  // A write that reaches the replicas still cannot remove what a sloppy read has missed.
+  const bool was_read_strict = core::is_strictly_met(op.read.acks, op.read.rule);
+  for (LeaderlessBatch::Reply& reply : op.batch->replies) {
+    reply.outcome.strict = was_read_strict;
+  }
   for (const LeaderlessBatch::Reply& reply : std::span(op.batch->replies).subspan(1)) {
     if (CoordinatedOp* batched = parts_.requests.find(reply.request); batched != nullptr) {
       batched->written = true;

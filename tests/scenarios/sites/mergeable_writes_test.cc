@@ -63,6 +63,21 @@ class MergeableWrites : public SiteCluster {
   }
 };
 
+TEST_F(MergeableWrites, AWriteOverASloppyReadIsReportedAsSloppy) {
+  start({.replicas = {2, 2}});
+  fill(2);
+  EXPECT_TRUE(run(1, remove_field("0")).strict);
+  // The read asks a fallback node, and the replica is back in time for the write.
+  shard(1).set_alive(2, false, world_.now);
+  const ClientToken token = submit(1, remove_field("1"));
+  world_.end_turns();
+  shard(1).set_alive(2, true, world_.now);
+  const Outcome outcome = await(token);
+  EXPECT_EQ(outcome.code, OutcomeCode::kOk);
+  EXPECT_FALSE(outcome.strict);
+  EXPECT_TRUE(fields(2).empty());
+}
+
 /// The parameter is the number of fields, which makes the hash packed or paged.
 class MergeableHashes : public MergeableWrites, public testing::WithParamInterface<size_t> {
  protected:

@@ -480,7 +480,8 @@ void SimCluster::read_everywhere(uint32_t key) {
 
 /// Checks that anti-entropy alone makes the replicas equal. In each round, every pair of replicas
 /// is compared once. One more reap round removes what a replica could not drop while its disk was
-/// full. Extra rounds are allowed because a write in flight can restore a pruned context.
+/// full, and a second one follows in case the configuration changed during the first. Extra rounds
+/// are allowed because a write in flight can restore a pruned context.
 void SimCluster::exchange_everywhere() {
   constexpr int kRoundsMin = 3;
   constexpr int kRoundsMax = 6;
@@ -493,7 +494,7 @@ void SimCluster::exchange_everywhere() {
     for (auto& node : nodes_) {
       for (ShardHost* host : node->shards()) {
         host->start_exchanges();
-        if (plan_.reap_every_ms != 0 && round == 1) {
+        if (plan_.reap_every_ms != 0 && (round == 1 || round == 3)) {
           host->start_reaping();
         }
       }
