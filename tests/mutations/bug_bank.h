@@ -177,6 +177,7 @@
   X(older_term_accepted, "a replica accepts entries of a term before the one it promised")         \
   X(gap_closed_before_checkpoint, "a gap closes while its writes are only in memory")              \
   X(sloppy_read_not_reported, "a leaderless write over a sloppy read counts as strict")            \
+  X(string_read_with_holes, "one replica answers with a string that lacks a part")                 \
   X(promise_not_stored, "a replica votes without storing its promise")                             \
   X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \
   X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                    \

@@ -441,6 +441,27 @@ TEST_F(SplitStrings, OnlyRepeatedPartialReadsCauseASplit) {
   expect_after_healing(value_);
 }
 
+TEST_F(SplitStrings, AReadOfOneReplicaNeverShowsAHole) {
+  append(1, "aaaa");
+  take_down(3);
+  append(1, "bbbbbbbb");
+  pass_ms(1000);
+  heal();
+  // Node 3 follows the log again, but cannot fetch the entry that it has skipped.
+  world_.drops = [](NodeId from, NodeId, const Message& message) {
+    return from == 3 && !std::holds_alternative<LeaderMessage>(message);
+  };
+  append(1, "cccc");
+  pass_ms(500);
+  Operation read_one = get();
+  read_one.quorum.r = 1;
+  EXPECT_EQ(await(submit(3, read_one)).code, OutcomeCode::kNoQuorumRead);
+  world_.drops = nullptr;
+  pass_ms(3000);
+  take_down(3);
+  EXPECT_EQ(shown(run(3, read_one).state), value_ + "aaaabbbbbbbbcccc");
+}
+
 TEST_F(SplitStrings, ASplitForReadsKeepsAnUnseenSet) {
   run_in_minority(set("new"));
   check_existence(2, atomic::StringSplitter::kReadsBeforeSplit);

@@ -1,17 +1,14 @@
 #include "replication/coordinator/read/reads.h"
 
-#include <vector>
-
-#include <optional>
-
-#include "replication/types/collections/collection_subset.h"
-#include "replication/types/execution/fingerprint.h"
-
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
 #include "replication/types/string/chunked_string.h"
 
@@ -99,6 +96,15 @@ void answer_paged_later(core::ShardCore& core, const KeyRef& key,
   });
 }
 
+/// Returns true for a split string that has a change without the earlier ones, as when its replica
+/// has skipped log entries. The missing parts would read as zeros.
+bool may_have_holes(const core::LocalKeyState& held) {
+  return !held.state.context.dots().empty() &&
+         (held.large != nullptr
+              ? held.large->type() == kTypeChunk
+              : std::ranges::count(held.state.siblings, kTypeChunk, &Sibling::type) != 0);
+}
+
 }  // namespace
 
 void Reads::begin(Op& op, Now now) {
@@ -132,6 +138,10 @@ void Reads::on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now 
   if (status != LoadStatus::kLoaded ||
       (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain)) {
     return parts_.request_router.leave(op, now);
+  }
+  if (may_have_holes(held) && op.kind == OpKind::kRead && !op.is_local()) {
+    const size_t majority = core_.topology.replica_count_of(op.key.partition()) / 2U + 1;
+    op.read.rule.needed = std::max(op.read.rule.needed, static_cast<uint8_t>(majority));
   }
   return held.large != nullptr ? on_local_paged(op, held, now)
                                : on_local_state(op, std::move(held.state), now);

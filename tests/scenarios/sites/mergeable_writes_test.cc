@@ -64,6 +64,7 @@ class MergeableWrites : public SiteCluster {
 };
 
 TEST_F(MergeableWrites, AWriteOverASloppyReadIsReportedAsSloppy) {
+  config_.quorum.sloppy = SloppyQuorum::kYes;
   start({.replicas = {2, 2}});
   fill(2);
   EXPECT_TRUE(run(1, remove_field("0")).strict);
