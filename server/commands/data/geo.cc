@@ -8,6 +8,7 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/types/floats.h"
 #include "replication/types/geo/geo_search.h"
 #include "replication/types/items.h"
 #include "replication/types/zset/sorted_set.h"
