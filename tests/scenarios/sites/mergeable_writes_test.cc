@@ -68,7 +68,7 @@ TEST_F(MergeableWrites, AWriteOverASloppyReadIsReportedAsSloppy) {
   start({.replicas = {2, 2}});
   fill(2);
   EXPECT_TRUE(run(1, remove_field("0")).strict);
-  // The read asks a fallback node, and the replica is back in time for the write.
+  // Node 2 is down during the read, so another node stands in for it. It is up for the write.
   shard(1).set_alive(2, false, world_.now);
   const ClientToken token = submit(1, remove_field("1"));
   world_.end_turns();

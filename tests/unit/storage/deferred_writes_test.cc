@@ -132,7 +132,7 @@ TEST(DirtyRecordsTest, RepeatedCheckpointsReachEveryKeyAndMissNone) {
     change(0, "busy");
   }
   EXPECT_EQ(dirty.find("quiet"), nullptr);
-  // The second request came during the first pass, and covers the key that was changed again.
+  // The second checkpoint was requested while the first was running, so it must write "busy" again.
   dirty.take_due(SIZE_MAX);
   EXPECT_TRUE(dirty.empty());
 }
