@@ -170,16 +170,25 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending
       return;
     }
     if (!is_decided && !fall_back(core_, *waiting)) {
-      // Like an atomic command, a strict request waits for an election while a majority is up.
-      if (atomic::is_majority_up(core_, waiting->key.partition()) &&
-          core_.storage.accepts_writes()) {
-        return request_router_.delay(*waiting, now);
-      }
-      waiting->stage = Stage::kDelayed;
-      return request_router_.on_due(*waiting, now);
+      return on_log_undecided(*waiting, now);
     }
     begin(*waiting, waiting->operation, now);
   });
+}
+
+/// Like an atomic command, a strict request waits for an election while a majority is up.
+void Coordinator::on_log_undecided(CoordinatedOp& op, Now now) {
+  const uint16_t partition = op.key.partition();
+  if (!atomic::is_majority_up(core_, partition)) {
+    const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed : op.quorum.write.needed;
+    return requests_.fail(op, OutcomeCode::kNoReplicas, needed,
+                          std::min<size_t>(core_.topology.replicas_up(partition), needed - 1), now);
+  }
+  if (core_.storage.accepts_writes()) {
+    return request_router_.delay(op, now);
+  }
+  op.stage = Stage::kDelayed;
+  request_router_.on_due(op, now);
 }
 
 /// Routes a request again after the leader returned it unexecuted. The partition's replicas may

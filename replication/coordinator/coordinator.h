@@ -79,6 +79,7 @@ class Coordinator : private RequestRunner {
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
   bool waits_for_log(const CoordinatedOp& op, const Operation& operation) const;
   void wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries, Now arrival);
+  void on_log_undecided(CoordinatedOp& op, Now now);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);

@@ -18,6 +18,7 @@ from harness.wait import wait_until  # noqa: E402
 
 BATCH = 500
 LOADERS = 4
+PROGRESS_KEYS = 1_000_000
 TARGET_S = 5
 WAIT_S = 600
 
@@ -40,6 +41,8 @@ class RestartTrial:
                 connection.sendall("".join(f"SET key:{number} {self._value}\n" for number in batch).encode())
                 received = replies.read(5 * len(batch))
                 assert received == b"+OK\r\n" * len(batch), received[received.find(b"-"):][:200]
+                if batch[0] % PROGRESS_KEYS == 0 and first != 0:
+                    print(f"loaded about {batch[0]:,} of {self._loaded:,} keys", flush=True)
 
     def _change_keys(self, client):
         """Reads and overwrites an old key, and creates two keys of which it deletes one."""

@@ -55,6 +55,17 @@ TEST_F(PlainRequests, GetWaitsForAnEntryThatTheFollowersHaveNotApplied) {
   EXPECT_EQ(read(2), "1");
 }
 
+TEST_F(PlainRequests, ThatWaitForAnEntryReportAMissingMajority) {
+  lose_leader_after_increment();
+  take_down(3);
+  for (const Operation& operation : {get(), set("v")}) {
+    const Outcome refused = await(submit(2, operation));
+    EXPECT_EQ(refused.code, OutcomeCode::kNoReplicas);
+    EXPECT_EQ(refused.needed, 2);
+    EXPECT_EQ(refused.seen, 1);
+  }
+}
+
 TEST_F(PlainRequests, CommandSeesAnEarlierSet) {
   for (NodeId node = 1; node <= 4; ++node) {
     run(1, increment());
