@@ -1,10 +1,11 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
-
 #include <functional>
 #include <string_view>
+
 #include "replication/health/memory_pressure.h"
 #include "server/session/clients/client_memory.h"
 #include "server/session/transactions/together_advisor.h"
@@ -17,6 +18,7 @@ struct SharedCounters {
   std::atomic<uint64_t> slow_commands{0};  // The id of the next slow log entry.
   std::atomic<uint32_t> monitors{0};       // The number of MONITOR connections.
   std::atomic<uint32_t> tracking_clients{0};
+  std::atomic<uint64_t> last_wait_ticket{0};
   /// The number of keys that CLIENT TRACKING remembers on this node. A long key counts as several,
   /// so that the limit also bounds memory.
   std::atomic<uint64_t> tracked_keys{0};
@@ -39,6 +41,18 @@ struct SharedCounters {
   std::function<void(std::string_view user, std::string_view address, uint8_t database,
                      std::string_view command)>
       audit;
+
+  /// Returns a ticket that orders blocked clients by arrival. It is the cluster time followed by a
+  /// counter, which orders the clients of all workers that block within one millisecond.
+  uint64_t next_wait_ticket(uint64_t cluster_now_ms) {
+    constexpr unsigned kCounterBits = 10;
+    uint64_t last = last_wait_ticket.load();
+    uint64_t next = 0;
+    do {
+      next = std::max(last + 1, cluster_now_ms << kCounterBits);
+    } while (!last_wait_ticket.compare_exchange_weak(last, next));
+    return next;
+  }
 
   health::MemoryPressure own_pressure(const CacheSettings& cache) const {
     return cache.maxmemory == 0 ? health::MemoryPressure::kNone

@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import itertools
+import select
 import socket
 import statistics
 import threading
@@ -394,6 +395,41 @@ class BlockingCommandsTest(unittest.TestCase):
         print(f"from ZADD to BZPOPMIN: median {statistics.median(latencies):.1f} ms, "
               f"longest {max(latencies):.1f} ms")
         self.assertLess(statistics.median(latencies), 100)
+
+
+class OneNodeTest(unittest.TestCase):
+    def test_clients_of_different_workers_keep_their_order_within_a_millisecond(self):
+        def send(connection, *command):
+            connection.sendall(" ".join(command).encode() + b"\r\n")
+
+        def connect():
+            return self.enterContext(socket.create_connection(("127.0.0.1", port), 60))
+
+        def await_blocked(count):
+            """Polls without a pause, and without the delay of a client library."""
+            deadline = time.monotonic() + 60
+            while True:
+                send(observer, "INFO", "clients")
+                if b"blocked_clients:%d\r" % count in observer.recv(1 << 16):
+                    return
+                self.assertLess(time.monotonic(), deadline)
+
+        port = self.enterContext(Cluster(1, {"workers": 2, "storage-engine": "memory"})).ports[0]
+        observer, waiters, pusher = connect(), [connect(), connect()], self.enterContext(redis.Redis(port=port))
+        overtaken = 0
+        for number in range(300):
+            waiters.reverse()
+            for count, waiter in enumerate(waiters, 1):
+                send(waiter, "BLPOP", f"jobs:{number}", "0")
+                await_blocked(count)
+            pusher.rpush(f"jobs:{number}", "first")
+            served = select.select(waiters, [], [], 60)[0]
+            pusher.rpush(f"jobs:{number}", "second")
+            for waiter in waiters:
+                waiter.recv(1 << 16)
+            overtaken += served != waiters[:1]
+        # A client is skipped if its worker does not respond within 100 ms.
+        self.assertLessEqual(overtaken, 2)
 
 
 if __name__ == "__main__":

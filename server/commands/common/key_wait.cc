@@ -63,7 +63,7 @@ void KeyWait::found_nothing(Call& call) {
   }
   is_trying_ = false;
   if (!has_waited()) {
-    ticket_ = call.hub().blocked_clients().next_ticket(call.service().cluster_now_ms());
+    ticket_ = call.hub().counters().next_wait_ticket(call.service().cluster_now_ms());
     send_wait_for_all_keys(AwaitStatus::kBegin);
   } else {
     for (const uint32_t key : tried_) {

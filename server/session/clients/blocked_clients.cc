@@ -1,6 +1,5 @@
 #include "server/session/clients/blocked_clients.h"
 
-#include <algorithm>
 #include <vector>
 
 #include "replication/base/assert.h"
@@ -8,17 +7,9 @@
 namespace kindred::session {
 
 namespace {
-// A wait ticket orders blocked clients by arrival. It is the time in milliseconds followed by this
-// many counter bits, which order the clients that block within one millisecond.
-constexpr unsigned kWaitTicketBits = 10;
 // The delay until a blocked client's timer fires again, unless Waiter::on_timer() sets another.
 constexpr uint64_t kNextTimeMs = 1000;
 }  // namespace
-
-uint64_t BlockedClients::next_ticket(uint64_t cluster_now_ms) {
-  last_ticket_ = std::max(last_ticket_ + 1, cluster_now_ms << kWaitTicketBits);
-  return last_ticket_;
-}
 
 void BlockedClients::set_timer(SessionId id, uint64_t at_ms) {
   const uint64_t client = pack(id);

@@ -24,9 +24,6 @@ class BlockedClients {
   /// Sets a blocked session's timer to the monotonic time `at_ms`. A value of 0 marks the session
   /// as no longer blocked.
   void set_timer(SessionId id, uint64_t at_ms);
-  /// Returns a ticket that orders blocked clients by arrival. Tickets follow the cluster clock and
-  /// strictly increase on this worker.
-  uint64_t next_ticket(uint64_t cluster_now_ms);
   bool contains(SessionId id) const { return timer_of_.contains(pack(id)); }
   size_t size() const { return timers_.size(); }
   std::optional<uint64_t> next_timer_ms() const;
@@ -46,7 +43,6 @@ class BlockedClients {
   Notify notify_;
   std::set<Timer> timers_;
   std::unordered_map<uint64_t, uint64_t> timer_of_;  // The due time for each packed session id.
-  uint64_t last_ticket_ = 0;
 };
 
 }  // namespace kindred::session
