@@ -99,6 +99,16 @@ TEST_P(TransferDuringRequest, ATransactionCommitsInAllGroups) {
 
 INSTANTIATE_TEST_SUITE_P(Hops, TransferDuringRequest, testing::Range(0, 16));
 
+TEST_F(GroupTransfer, TheSourceAsksForTheCheckpointThatItsReleaseNeeds) {
+  world_.peer(2).stalls_checkpoints = true;
+  run(1, increment());
+  pass_ms(1000);
+  EXPECT_EQ(world_.peer(2).checkpoint_requests, 0U);
+  regroup(1);
+  pass_ms(1000);
+  EXPECT_GT(world_.peer(2).checkpoint_requests, 0U);
+}
+
 TEST_F(GroupTransfer, OneGroupNeedsNoTwoPhaseCommit) {
   regroup(1);
   finish_transfers();

@@ -87,6 +87,18 @@ class FaultDuringTransaction : public TransactionRecovery, public testing::WithP
   }
 };
 
+// A new leader would have to confirm every decision that is still in the log.
+TEST_F(TransactionRecovery, ManyDecisionsCauseACheckpoint) {
+  world_.peer(2).stalls_checkpoints = true;
+  const auto requests_after = [this](int64_t commits) {
+    while (run(1, increment_all()).integer < commits) {
+    }
+    return world_.peer(2).checkpoint_requests;
+  };
+  EXPECT_EQ(requests_after(400), 0U);
+  EXPECT_GT(requests_after(600), 0U);
+}
+
 TEST_P(FaultDuringTransaction, LocksOfADeadCoordinatorAreReleased) {
   expect_release_within_two_seconds([this] { take_down(1); });
 }
