@@ -12,6 +12,10 @@ kindred_module(load kindred_record)
 kindred_module(session kindred_access kindred_colocation kindred_context kindred_notifications kindred_report
   kindred_load kindred_scripting)
 kindred_module(commands kindred_io kindred_rdb kindred_session)
+if(KINDRED_FUZZ)
+  # Clang 14 cannot compile a coroutine with both this check and libFuzzer's coverage counters.
+  target_compile_options(kindred_commands PRIVATE -fno-sanitize=function)
+endif()
 kindred_module(metrics kindred_api kindred_config kindred_session kindred_shard)
 kindred_module(admin kindred_metrics kindred_tls OpenSSL::Crypto nlohmann_json::nlohmann_json)
 kindred_module(console kindred_admin)
