@@ -176,7 +176,8 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending
   });
 }
 
-/// Like an atomic command, a strict request waits for an election while a majority is up.
+/// Handles a request whose key has a log entry that no leader has committed or discarded. While a
+/// majority of the replicas is up, the request waits for a new leader. Otherwise it fails.
 void Coordinator::on_log_undecided(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
   if (!atomic::is_majority_up(core_, partition)) {

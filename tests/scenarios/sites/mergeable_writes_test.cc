@@ -68,7 +68,8 @@ TEST_F(MergeableWrites, AWriteOverASloppyReadIsReportedAsSloppy) {
   start({.replicas = {2, 2}});
   fill(2);
   EXPECT_TRUE(run(1, remove_field("0")).strict);
-  // Node 2 is down during the read, so another node stands in for it. It is up for the write.
+  // The delete first reads the key. Node 2 is down then, so a fallback node answers in its place.
+  // Node 2 is up again when the delete is written.
   shard(1).set_alive(2, false, world_.now);
   const ClientToken token = submit(1, remove_field("1"));
   world_.end_turns();
