@@ -66,6 +66,17 @@ TEST_F(PlainRequests, ThatWaitForAnEntryReportAMissingMajority) {
   }
 }
 
+TEST_F(PlainRequests, ThatWaitForAnEntryFailEarlyOnAFullDisk) {
+  lose_leader_after_increment();
+  shard(2).set_storage(StorageFault::kFull);
+  Operation patient = get();
+  patient.quorum.timeout_ms = 60'000;
+  const ClientToken token = submit(2, patient);
+  pass_ms(20'000);
+  ASSERT_TRUE(is_answered(token));
+  EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumRead);
+}
+
 TEST_F(PlainRequests, CommandSeesAnEarlierSet) {
   for (NodeId node = 1; node <= 4; ++node) {
     run(1, increment());
