@@ -38,6 +38,14 @@ def sorted_texts(reply):
     return reply
 
 
+def up_to_nul(reply):
+    """Keeps the part of each string that Redis sorts by, because LIMIT may pick any of several ties."""
+    kind, content = reply
+    if not isinstance(content, list):
+        return reply
+    return (kind, [(part, text.partition(b"\0")[0]) for part, text in content])
+
+
 def page(reply):
     """Normalizes a scan page that holds all elements, whose order is undefined."""
     kind, content = reply
@@ -244,7 +252,8 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
                                        [*self._numeric(), b"LIMIT", b"0", b"2"],
                                        [b"ALPHA", b"GET", b"#", b"GET", b"k*"],
                                        [b"ALPHA", b"BY", b"k*->f1", b"GET", b"k*->f2"]])
-        compared = in_order if b"BY" in options else sorted_texts  # Elements of equal weight have no defined order.
+        # Elements of equal weight have no defined order.
+        compared = in_order if b"BY" in options else up_to_nul if b"LIMIT" in options else sorted_texts
         return [self._random.choice([b"SORT", b"SORT_RO"]), self._key(), *options], compared
 
     # all types

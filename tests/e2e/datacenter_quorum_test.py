@@ -48,7 +48,9 @@ class LocalQuorumTest(unittest.TestCase):
         self.cluster.isolate(self.cluster.site("west"))
         self.east.mset(dict.fromkeys(keys, 1))
         self.east.delete("missing")
-        self.assertEqual(self.east.wait(2, 1500), 1)
+        self.assertLess(self.east.wait(2, 500), 2)
+        # WAIT counts the older writes only once the silent replica has been declared down.
+        wait_until(lambda: self.east.wait(2, 500) == 1, 30, "the second local replica is counted")
         self.cluster.heal()
         self.east.set("last", 1)
         wait_until(lambda: self.east.wait(2, 2000) == 2, 30, "the other site has the writes")
