@@ -6,9 +6,20 @@
 
 namespace kindred::sim {
 
+namespace {
+
+uint64_t count_since(const std::vector<uint64_t>& times_us, uint64_t at_us) {
+  return static_cast<uint64_t>(times_us.end() - std::ranges::lower_bound(times_us, at_us));
+}
+
+}  // namespace
+
 uint64_t MembershipChecker::epochs_since(uint64_t at_us) const {
-  const auto first = std::lower_bound(newer_at_us_.begin(), newer_at_us_.end(), at_us);
-  return static_cast<uint64_t>(newer_at_us_.end() - first);
+  return count_since(newer_at_us_, at_us);
+}
+
+uint64_t MembershipChecker::regroupings_since(uint64_t at_us) const {
+  return count_since(regrouped_at_us_, at_us);
 }
 
 void MembershipChecker::installed(Number number, const membership::ClusterConfig* before,
@@ -16,6 +27,9 @@ void MembershipChecker::installed(Number number, const membership::ClusterConfig
   if (membership::number_of(cluster_config) > newest_) {
     newest_ = membership::number_of(cluster_config);
     newer_at_us_.push_back(cluster_.queue().now_us());
+    if (before != nullptr && before->log_groups.epoch != cluster_config.log_groups.epoch) {
+      regrouped_at_us_.push_back(cluster_.queue().now_us());
+    }
   }
   for (Number other = 1; before != nullptr && other <= cluster_.node_count(); ++other) {
     const bool is_new = SimNode::member_in(*before, other) == nullptr &&

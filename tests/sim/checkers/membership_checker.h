@@ -26,6 +26,8 @@ class MembershipChecker {
                  const membership::ClusterConfig& cluster_config);
   /// Returns the number of new epochs that have been installed since `at_us`.
   uint64_t epochs_since(uint64_t at_us) const;
+  /// Returns how many of those epochs moved partitions to other log groups.
+  uint64_t regroupings_since(uint64_t at_us) const;
   /// Records a process start. A new process considers all other nodes down.
   void started(Number number) { believed_up_[number].clear(); }
   void alive_changed(Number observer, Number subject, NodeId id, bool is_up);
@@ -58,6 +60,7 @@ class MembershipChecker {
   SimCluster& cluster_;
   membership::ConfigNumber newest_;
   std::vector<uint64_t> newer_at_us_;
+  std::vector<uint64_t> regrouped_at_us_;
   std::array<Row, kNodesMax + 1> pairs_{};  // [observer][subject]
   std::array<std::set<NodeId>, kNodesMax + 1> believed_up_;
   std::map<NodeId, std::set<Number>> marked_down_by_;
