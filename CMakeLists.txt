@@ -1,5 +1,5 @@
 # Kindred: a Dynamo-style key-value store whose nodes speak the Redis protocol.
-# docs/design/build.md describes the targets and the presets.
+# docs/design/testing.md describes the targets and the presets.
 cmake_minimum_required(VERSION 3.25)
 project(kindred VERSION 0.11.0 LANGUAGES C CXX)
 

@@ -20,27 +20,29 @@ nav:
   - Home: index.md
   - Tutorial:
       - Your first cluster: tutorial.md
-  - How-to guides:
+  - Writing applications:
       - Connecting clients: clients.md
+      - Sentinel clients: sentinel.md
+      - Using a proxy: proxies.md
       - Running Redis applications: programs.md
-      - Migrating from and to Redis: migration.md
-      - Using an existing redis.conf: redis-conf.md
       - Handling concurrent writes: versions.md
       - Configuring keyspaces: keyspaces.md
       - Running a cache: caching.md
-      - Running in several data centres: datacenters.md
+  - Deploying a cluster:
       - Sizing a cluster: sizing.md
       - Running and monitoring a service: service.md
-      - Finding hot and large keys: hot-keys.md
       - Running in containers: containers.md
-      - Securing a cluster: security.md
-      - Sentinel clients: sentinel.md
-      - Using a proxy: proxies.md
       - Finding nodes through DNS: discovery.md
+      - Running in several data centres: datacenters.md
+      - Securing a cluster: security.md
+      - Migrating from and to Redis: migration.md
+      - Using an existing redis.conf: redis-conf.md
+  - Operating a cluster:
+      - Operations: operations.md
+      - kindred-ctl: kindred-ctl.md
       - The web console: console.md
-      - Using kindred-ctl: kindred-ctl.md
-      - Operating a cluster: operations.md
       - The cluster report: report.md
+      - Finding hot and large keys: hot-keys.md
       - Backup and restore: backup.md
       - Disaster runbooks: runbooks.md
       - Recovering from disk failures: disks.md
@@ -80,61 +82,18 @@ nav:
       - Glossary: glossary.md
   - Design:
       - Architecture overview: design/overview.md
-      - Versions and causality: design/versions.md
-      - Quorum reads and writes: design/requests.md
-      - Leaders: design/leader.md
-      - Log groups: design/log-groups.md
-      - Transactions: design/transactions.md
-      - Two-phase commit: design/two-phase-commit.md
-      - Atomic commands across sites: design/site-consistency.md
-      - Script execution: design/scripts.md
-      - Collection types: design/types.md
-      - Hash field TTLs: design/field-ttls.md
-      - Large collections: design/large-collections.md
-      - Large values: design/large-values.md
-      - Large requests: design/large-requests.md
-      - Blocking commands: design/waiting.md
-      - Notifications: design/notifications.md
-      - Databases: design/databases.md
-      - Sentinel: design/sentinel.md
-      - Keyspaces and resolvers: design/keyspaces.md
-      - Key colocation: design/colocation.md
-      - Taking backups: design/backups.md
-      - Cluster formation: design/cluster-formation.md
-      - Partition assignment: design/claim.md
-      - Ring changes: design/ring-changes.md
-      - Failure detection: design/gossip.md
+      - The runtime: design/runtime.md
+      - Versions and quorum requests: design/requests.md
+      - Leaders and log groups: design/leader.md
+      - Transactions and scripts: design/transactions.md
+      - Data types: design/types.md
+      - Storage: design/storage.md
+      - Repair: design/repair.md
+      - Membership: design/membership.md
       - Several data centres: design/datacenters.md
-      - Writes without a leader: design/leaderless-writes.md
-      - Distance: design/distance.md
-      - Changing addresses: design/addresses.md
-      - Hinted handoff: design/hints.md
-      - Repair between sites: design/site-repair.md
-      - Health and draining: design/health.md
-      - Hot and large keys: design/hot-keys.md
-      - The cluster report: design/report.md
-      - Web console: design/console.md
-      - kindred-ctl: design/kindred-ctl.md
-      - Anti-entropy: design/anti-entropy.md
-      - Startup after a crash: design/startup.md
-      - Tombstone reaping: design/reaping.md
-      - Eviction: design/eviction.md
-      - Threads and event loops: design/runtime.md
-      - Secrets and logs: design/secrets-and-logs.md
-      - Memory, CPU and descriptor limits: design/resources.md
-      - Overload: design/overload.md
-      - Storage engines: design/engines.md
-      - Disk failures: design/disks.md
-      - Restoring backups: design/restore.md
-      - WAN traffic: design/wan-traffic.md
-      - Upgrades: design/upgrades.md
+      - Tools: design/tools.md
+      - Building and testing: design/testing.md
       - Disk and wire formats: design/formats.md
-      - RDB support: design/rdb.md
-      - Live import: design/live-import.md
-      - Performance: design/performance.md
-      - Build and test stages: design/build.md
       - Dependencies: design/dependencies.md
-      - The simulator: design/simulator.md
       - The bug bank: bug-bank.md
       - Published failures of other stores: published-failures.md
-      - Regression cases: design/regression-cases.md

@@ -1,4 +1,4 @@
-# The hardening options of the OpenSSF's Compiler Options Hardening Guide for C and C++. docs/design/build.md lists
+# The hardening options of the OpenSSF's Compiler Options Hardening Guide for C and C++. docs/design/testing.md lists
 # the recommendations that Kindred does not follow.
 add_compile_definitions(_GLIBCXX_ASSERTIONS)
 add_compile_options(-Wformat=2 -Wimplicit-fallthrough -Werror=format-security -fstack-protector-strong

@@ -26,7 +26,7 @@ kindred_module(client kindred_resp OpenSSL::Crypto OpenSSL::SSL fmt::fmt)
 kindred_module(terminal fmt::fmt)
 kindred_module(transfer kindred_client kindred_rdb kindred_restore kindred_terminal Threads::Threads)
 kindred_module(ctl kindred_buffer kindred_large kindred_lmdb kindred_report kindred_rocksdb kindred_transfer)
-kindred_module(node kindred_backup kindred_console kindred_restore kindred_worker)
+kindred_module(node kindred_backup kindred_console kindred_worker)
 
 # The console's files become one generated source, so editing them recompiles nothing else.
 set(web ${CMAKE_CURRENT_SOURCE_DIR}/console/web)

@@ -1,4 +1,4 @@
-# Measures the cost of repair in one process: docs/design/anti-entropy.md.
+# Measures the cost of repair in one process: docs/design/repair.md.
 kindred_program(kindred-repair SOURCES main.cc pair.cc DEPENDS kindred_peer kindred_shard)
 
 if(KINDRED_TESTS)

@@ -2,7 +2,7 @@
 
 The server's repair code reconciles two replicas of N keys (a million by default), and the bytes of
 the peer frames are counted. --save writes bench/baselines/repair.json and the chart in
-docs/design/anti-entropy.md.
+docs/design/repair.md.
 """
 
 import argparse

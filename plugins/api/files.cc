@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdio>
 #include <filesystem>
 
 namespace kindred::plugins {
@@ -18,21 +19,41 @@ File::~File() {
   }
 }
 
-int write_synced(const std::string& path, std::string_view content, unsigned mode) {
-  const File file(path, O_WRONLY | O_CREAT | O_TRUNC, mode);
-  while (file.is_open() && !content.empty()) {
-    const ssize_t written = ::write(file.get(), content.data(), content.size());
+int write_all(const File& file, std::string_view bytes) {
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(file.get(), bytes.data(), bytes.size());
     if (written < 0 && errno != EINTR) {
       return errno;
     }
-    content.remove_prefix(written > 0 ? static_cast<std::size_t>(written) : 0);
+    bytes.remove_prefix(written > 0 ? static_cast<std::size_t>(written) : 0);
   }
-  return file.is_open() && ::fsync(file.get()) == 0 ? 0 : errno;
+  return 0;
+}
+
+int write_synced(const std::string& path, std::string_view content, unsigned mode) {
+  const File file(path, O_WRONLY | O_CREAT | O_TRUNC, mode);
+  const int error = file.is_open() ? write_all(file, content) : errno;
+  return error == 0 && ::fsync(file.get()) != 0 ? errno : error;
 }
 
 int sync_path(const std::string& path) {
   const File file(path, O_RDONLY);
   return file.is_open() && ::fsync(file.get()) == 0 ? 0 : errno;
+}
+
+int replace_synced(const std::string& path, std::string_view content, unsigned mode,
+                   std::string_view suffix) {
+  const std::string temporary = path + std::string(suffix);
+  int error = write_synced(temporary, content, mode);
+  if (error == 0 && ::rename(temporary.c_str(), path.c_str()) != 0) {
+    error = errno;
+  }
+  if (error != 0) {
+    ::unlink(temporary.c_str());
+    return error;
+  }
+  const std::filesystem::path directory = std::filesystem::path(path).parent_path();
+  return sync_path(directory.empty() ? "." : directory);
 }
 
 std::uint64_t file_number(std::string_view path, std::string_view suffix) {

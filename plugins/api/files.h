@@ -1,4 +1,4 @@
-// File system helpers shared by the built-in engines.
+// File system helpers shared by the server and the built-in engines.
 #pragma once
 
 #include <cerrno>
@@ -39,10 +39,16 @@ class File {
   const int descriptor_;
 };
 
+// Writes all of `bytes` to the file. Returns 0 or an errno value.
+int write_all(const File& file, std::string_view bytes);
 // Creates or truncates a file, writes `content` and syncs it. Returns 0 or an errno value.
 int write_synced(const std::string& path, std::string_view content, unsigned mode = 0600);
 // Syncs a file or directory to disk. Returns 0 or an errno value.
 int sync_path(const std::string& path);
+// Replaces a file atomically and durably, through a temporary file whose name ends in `suffix`.
+// Returns 0 or an errno value.
+int replace_synced(const std::string& path, std::string_view content, unsigned mode = 0600,
+                   std::string_view suffix = ".new");
 
 // Returns N for a path whose file name is N followed by `suffix`, and 0 for any other path.
 std::uint64_t file_number(std::string_view path, std::string_view suffix);

@@ -93,16 +93,9 @@ Status read_identity(const std::string& dir, Identity* identity) {
 
 Status write_identity(const std::string& dir, const Identity& identity) {
   const std::string path = dir + "/" + kIdentityFile;
-  const std::string fresh_path = path + ".new";
   const std::string text = text_of(identity);
-  if (const int error = write_synced(fresh_path, text + checksum_line(text), 0644); error != 0) {
-    return io_error("can't write", fresh_path, error);
-  }
-  if (::rename(fresh_path.c_str(), path.c_str()) != 0) {
-    return io_error("can't rename to", path, errno);
-  }
-  const int error = sync_path(dir);
-  return error == 0 ? Status() : io_error("can't sync", dir, error);
+  const int error = replace_synced(path, text + checksum_line(text), 0644);
+  return error == 0 ? Status() : io_error("can't write", path, error);
 }
 
 Status claim_directory(const std::string& dir, const Identity& expected) {

@@ -48,15 +48,12 @@ Status damaged(const std::string& path) {
 
 // The following functions return 0 on success or an errno value.
 
-int write_all(const File& file, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t wrote = ::write(file.get(), bytes.data(), std::min(bytes.size(), kCopiedBytes));
-    if (wrote < 0 && errno != EINTR) {
-      return errno;
-    }
-    bytes.remove_prefix(wrote > 0 ? static_cast<std::size_t>(wrote) : 0);
+int write_in_pieces(const File& file, std::string_view bytes) {
+  int error = 0;
+  for (std::size_t at = 0; at < bytes.size() && error == 0; at += kCopiedBytes) {
+    error = write_all(file, bytes.substr(at, kCopiedBytes));
   }
-  return 0;
+  return error;
 }
 
 // Flushes each chunk to disk before writing the next. Otherwise dirty pages would accumulate and
@@ -65,7 +62,7 @@ int write_in_chunks(const File& file, std::string_view bytes, off_t at,
                     const OnChunkWritten& wrote) {
   while (!bytes.empty()) {
     const std::string_view piece = bytes.substr(0, kChunkBytes);
-    if (const int error = write_all(file, piece); error != 0) {
+    if (const int error = write_in_pieces(file, piece); error != 0) {
       return error;
     }
     // Ignore errors: some file systems do not support this call, and the final sync reports real

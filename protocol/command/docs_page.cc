@@ -131,8 +131,9 @@ void append_command(const CommandSpec& spec, std::string& page) {
   page += "## " + name + "\n\n`" + name;
   page += spec.syntax.empty() ? "" : " " + std::string(spec.syntax);
   page += "`\n\n" + std::string(spec.summary) + "\n\nSince ";
-  page += spec.group == "kindred" || spec.group == "keyspace" || spec.group == "ring" ? "Kindred "
-                                                                                      : "Redis ";
+  const bool is_own = spec.group == "kindred" || spec.group == "keyspace" || spec.group == "ring" ||
+                      spec.since.starts_with("0.");
+  page += is_own ? "Kindred " : "Redis ";
   page += std::string(spec.since) + ". " + spec.complexity.text() + ".";
   if (!spec.deprecated_since.empty()) {
     page += " Deprecated: use " + std::string(spec.replaced_by) + " instead.";

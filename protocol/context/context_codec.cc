@@ -10,9 +10,9 @@
 
 #include "protocol/context/base64url.h"
 #include "protocol/hmac/hmac.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "replication/base/assert.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::context {
 
@@ -25,7 +25,7 @@ constexpr size_t kTagBytes = 16;
 constexpr size_t kHeaderBytes = 2 + sizeof(KeyDigest);
 constexpr size_t kFieldBytesMin = 2;
 constexpr size_t kFieldBytesMax =
-    2 * record::kVarintBytesMax + record::kDotBytes * (kClientContextEntriesMax + 1);
+    2 * kVarintBytesMax + record::kDotBytes * (kClientContextEntriesMax + 1);
 constexpr size_t kContextBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
 
 // Aborts the process if an OpenSSL call failed. That happens only if memory is exhausted or SHA-256
@@ -83,7 +83,7 @@ class ContextCodec::Crypto {
       return false;
     }
     char cluster[sizeof cluster_id_];
-    record::store_le(cluster, cluster_id_);
+    store_le(cluster, cluster_id_);
     const hmac::Hmac::Digest full_digest = signer->hmac.digest({{cluster, sizeof cluster}, bytes});
     std::memcpy(tag->data(), full_digest.data(), kTagBytes);
     return true;
@@ -183,7 +183,7 @@ ContextStatus ContextCodec::describe(std::string_view text, ContextDescription* 
     return ContextStatus::kForged;
   }
   std::memcpy(description->key_digest.data(), bytes + 2, sizeof(KeyDigest));
-  record::ByteReader reader(tagged.substr(kHeaderBytes));
+  ByteReader reader(tagged.substr(kHeaderBytes));
   if (!record::load_client_context(reader, kClientContextEntriesMax, &description->context) ||
       !reader.complete() || description->context.empty()) {
     return ContextStatus::kMalformed;

@@ -2,25 +2,12 @@
 
 #include <algorithm>
 
+#include "protocol/peer/leader_fields.h"
 #include "protocol/peer/message_bytes.h"
-#include "protocol/peer/message_fields.h"
+#include "replication/base/assert.h"
 #include "replication/entropy/tree.h"
-#include "replication/ring/slot.h"
 
 namespace kindred::peer {
-
-// The fields of each Message in the order of their encoding. The same description is used to
-// measure, write and read a message. `io` provides these calls:
-//
-//   fixed, varint   Integers, either little-endian in the width of their type or variable-length.
-//   choice          A one-byte enumeration, given with its last valid value.
-//   flags           Booleans packed into one byte, lowest bit first.
-//   sized, key      Bytes or a key name with a length prefix.
-//   rest            Bytes or a key name that extend to the end of the message.
-//   payload         Like rest, but a large value is not copied. sized_payload adds a length.
-//   list            A count, followed by the elements.
-//   field           A structure that has its own encoding.
-//   check           A condition that the reader requires. The writer ignores it.
 
 /// The kind of each alternative of Message, in the order of the variant.
 inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
@@ -48,26 +35,83 @@ inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
                                                 MessageKind::kScrubReply};
 static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
 
-struct ListShape {
-  size_t count_max = 0;
-  size_t element_bytes_min = 1;  // The encoded size of an element whose strings are empty.
-};
+}  // namespace kindred::peer
 
-void data_fields(auto& io, MaybeConst<RelayRoute> auto& route) {
-  io.fixed(route.ticket, route.origin);
-  io.list(route.targets, {.count_max = kRelayTargetsMax, .element_bytes_min = sizeof(NodeId)},
-          [&](auto& target) { io.fixed(target); });
+// The fields of each Message. A Message owns nothing, so the Reader's stream supplies the objects
+// and lists that it points to (see MessageStorage).
+namespace kindred::codec {
+
+template <typename Pointer>
+void pointee_field(auto& io, Pointer& pointer) {
+  if constexpr (kIsReader<decltype(io)>) {
+    auto& stored = std::get<std::remove_cvref_t<decltype(*pointer)>>(io.stream.storage);
+    io(stored);
+    pointer = &stored;
+  } else {
+    KINDRED_ASSERT(pointer != nullptr, "A message has all the parts that its fields announce.");
+    io(*pointer);
+  }
+}
+
+/// Visits a last field that the Reader skips if it only looks for the message's destination.
+void costly_field(auto& io, auto& pointer) {
+  if constexpr (kIsReader<decltype(io)>) {
+    if (io.stream.is_skimming) {
+      io.stream.rest();
+      return;
+    }
+  }
+  pointee_field(io, pointer);
+}
+
+template <typename Span>
+void span_field(auto& io, Span& elements, size_t count_max, const auto& visit) {
+  if constexpr (kIsReader<decltype(io)>) {
+    auto& stored = std::get<std::vector<typename Span::value_type>>(io.stream.storage);
+    io.list(stored, count_max, visit);
+    elements = stored;
+  } else {
+    io.list(elements, count_max, visit);
+  }
+}
+
+/// The Reader accepts an index that could exist in any cluster configuration. A keyspace with its
+/// own replica count adds partitions, and the sender may learn of them before this node does.
+void partition_field(auto& io, Of<uint16_t> auto& partition) {
+  io(partition);
+  if constexpr (kIsReader<decltype(io)>) {
+    const uint32_t per_layer = io.stream.partitions.slot_partitions();
+    io.check(partition < per_layer * layers_max(per_layer));
+  }
+}
+
+/// `clean` is encoded as its distance from `committed`, which is usually 0 and then takes one byte.
+void fields(auto& io, Of<Rounds> auto& rounds) {
+  Stamp ahead = rounds.clean - rounds.committed;
+  io.varint(rounds.committed, ahead);
+  if constexpr (kIsReader<decltype(io)>) {
+    rounds.clean = rounds.committed + ahead;
+    io.check(rounds.clean >= rounds.committed);
+  } else {
+    KINDRED_ASSERT(rounds.clean >= rounds.committed,
+                   "The clean round is never behind the committed round.");
+  }
+}
+
+void fields(auto& io, Of<RelayRoute> auto& route) {
+  io(route.ticket, route.origin);
+  span_field(io, route.targets, peer::kRelayTargetsMax, [&](auto& target) { io(target); });
   io.check((route.origin == 0) != route.targets.empty());
 }
 
-void data_fields(auto& io, MaybeConst<RelayReceipt> auto& message) {
-  io.fixed(message.id, message.relay);
+void fields(auto& io, Of<RelayReceipt> auto& message) {
+  io(message.id, message.relay);
 }
 
-void data_fields(auto& io, MaybeConst<Replicate> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<Replicate> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
-  io.field(message.rounds);
+  io(message.rounds);
   io.choice(message.durability, Durability::kSynced);
   // A hint is a write to be held for an unreachable replica, whose node id follows the flags.
   NodeId hint_for = message.key.hint_for;
@@ -76,223 +120,228 @@ void data_fields(auto& io, MaybeConst<Replicate> auto& message) {
   bool is_relayed = message.route != nullptr;
   io.flags(message.is_repair, is_hint, is_delta, is_relayed);
   if (is_relayed) {
-    io.field(message.route);
+    pointee_field(io, message.route);
   }
   if (is_hint) {
-    io.fixed(hint_for);
+    io(hint_for);
     io.check(hint_for != 0);
   }
   if (is_delta) {
-    io.fixed(message.delta.through.stamp, message.delta.through.actor, message.delta.after);
-    io.sized(message.delta.locators);
+    io(message.delta.through.stamp, message.delta.through.actor, message.delta.after);
+    io(message.delta.locators);
     io.check(message.delta.through.actor != 0 && message.delta.after < message.delta.through.stamp);
   }
-  io.key(message.key, hint_for);
-  io.payload(message.record);
+  io(message.key);
+  if constexpr (kIsReader<decltype(io)>) {
+    message.key.hint_for = hint_for;
+  }
+  io.rest(message.record);
 }
 
-void data_fields(auto& io, MaybeConst<ReplicateAck> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<ReplicateAck> auto& message) {
+  io(message.id);
   io.choice(message.status, AckStatus::kUnclean);
   io.choice(message.durability, Durability::kSynced);
   io.varint(message.round, message.term);
   io.flags(message.is_leader);
-  io.field(message.highest);
+  io(message.highest);
 }
 
-void data_fields(auto& io, MaybeConst<Fetch> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<Fetch> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
   io.flags(message.full_state, message.from_hints, message.unless_large, message.is_leaderless,
            message.is_local);
-  io.rest(message.key);
+  io(message.key);
 }
 
-void data_fields(auto& io, MaybeConst<FetchReply> auto& message) {
-  io.fixed(message.id);
-  io.field(message.rounds);
+void fields(auto& io, Of<FetchReply> auto& message) {
+  io(message.id, message.rounds);
   io.choice(message.status, FetchStatus::kNoHint);
-  io.flags(message.has_record);
-  io.flags(message.is_undecided, message.has_hints);
-  io.fixed(message.digest);
+  io.flags(message.has_record, message.is_undecided, message.has_hints);
+  io(message.digest);
   if (message.has_record) {
-    io.payload(message.record);
+    io.rest(message.record);
   }
 }
 
-void data_fields(auto& io, MaybeConst<Forward> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<Forward> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
   io.flags(message.as_fallback, message.is_local);
-  io.field(message.operation);
+  pointee_field(io, message.operation);
 }
 
-void data_fields(auto& io, MaybeConst<ForwardReply> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<ForwardReply> auto& message) {
+  io(message.id);
   io.choice(message.status, ForwardStatus::kBehind);
   if (message.status == ForwardStatus::kDone) {
-    io.field(message.outcome);
+    costly_field(io, message.outcome);
+    io.check(message.outcome == nullptr || message.outcome->code != OutcomeCode::kKeyMigrating);
   }
 }
 
-void data_fields(auto& io, MaybeConst<FetchRange> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<FetchRange> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
-  io.partition(message.partition);
-  io.fixed(message.from_slot, message.from_hash, message.last_slot, message.last_hash);
-  io.fixed(message.entries_max, message.bytes_max);
+  partition_field(io, message.partition);
+  io(message.from_slot, message.from_hash, message.last_slot, message.last_hash);
+  io(message.entries_max, message.bytes_max);
   io.flags(message.values_wanted, message.is_local);
   io.rest(message.after_key);
   io.check(message.from_slot < kSlotCount && message.last_slot < kSlotCount);
 }
 
-void data_fields(auto& io, MaybeConst<FetchRangeReply> auto& message) {
-  io.fixed(message.id);
-  io.field(message.rounds);
+void fields(auto& io, Of<FetchRangeReply> auto& message) {
+  io(message.id, message.rounds);
   io.choice(message.status, FetchStatus::kNoHint);
-  io.partition(message.partition);
+  partition_field(io, message.partition);
   io.flags(message.done);
-  io.varint(message.log.term, message.log.index);
-  io.list(message.entries, {.count_max = kRangeEntriesMax, .element_bytes_min = 2},
-          [&io](auto& entry) {
-            io.key(entry.key);
-            io.sized_payload(entry.record);
-          });
+  io(message.log);
+  span_field(io, message.entries, peer::kRangeEntriesMax,
+             [&io](auto& entry) { io(entry.key, entry.record); });
 }
 
-void data_fields(auto& io, MaybeConst<TreeFetch> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<TreeFetch> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
-  io.partition(message.partition);
-  io.fixed(message.flush_stamp, message.level);
-  io.tree_nodes(message.nodes);
+  partition_field(io, message.partition);
+  io(message.flush_stamp, message.level);
+  // Each node is encoded as the number of nodes that were skipped since the previous one.
+  uint64_t next = 0;
+  span_field(io, message.nodes, peer::kTreeNodesMax, [&](auto& node) {
+    uint64_t skipped = node - next;
+    io.varint(skipped);
+    if constexpr (kIsReader<decltype(io)>) {
+      io.check(skipped < (uint64_t{1} << 32) - next);
+      node = static_cast<uint32_t>(next + skipped);
+    } else {
+      KINDRED_ASSERT(node >= next, "Merkle tree nodes are requested in ascending order.");
+    }
+    next += skipped + 1;
+  });
   io.flags(message.is_probe);
   io.check(message.level <= entropy::MerkleTree::kLevelMax &&
            (message.nodes.empty() || message.nodes.back() < uint64_t{1} << message.level));
 }
 
-void data_fields(auto& io, MaybeConst<TreeReply> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<TreeReply> auto& message) {
+  io(message.id);
   io.choice(message.status, FetchStatus::kNoHint);
-  io.fixed(message.leaf_level);
+  io(message.leaf_level);
   io.varint(message.keys);
-  io.list(message.hashes, {.count_max = kTreeNodesMax, .element_bytes_min = 8},
-          [&io](auto& hash) { io.fixed(hash); });
+  span_field(io, message.hashes, peer::kTreeNodesMax, [&io](auto& hash) { io(hash); });
   io.check(message.leaf_level <= entropy::MerkleTree::kLevelMax);
 }
 
-void data_fields(auto& io, MaybeConst<KeyDigestsFetch> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<KeyDigestsFetch> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
-  io.partition(message.partition);
-  io.fixed(message.flush_stamp, message.from_slot, message.from_hash);
-  io.fixed(message.last_slot, message.last_hash, message.entries_max);
+  partition_field(io, message.partition);
+  io(message.flush_stamp, message.from_slot, message.from_hash);
+  io(message.last_slot, message.last_hash, message.entries_max);
   io.rest(message.after_key);
   io.check(message.from_slot < kSlotCount && message.last_slot < kSlotCount);
 }
 
-void data_fields(auto& io, MaybeConst<KeyDigestsReply> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<KeyDigestsReply> auto& message) {
+  io(message.id);
   io.choice(message.status, FetchStatus::kNoHint);
   io.flags(message.done);
-  io.list(message.entries, {.count_max = kKeyDigestsMax, .element_bytes_min = 9},
-          [&io](auto& entry) {
-            io.key(entry.key);
-            io.fixed(entry.digest);
-          });
+  span_field(io, message.entries, peer::kKeyDigestsMax,
+             [&io](auto& entry) { io(entry.key, entry.digest); });
 }
 
-void data_fields(auto& io, MaybeConst<RoundCall> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<RoundCall> auto& message) {
+  io(message.id);
   io.choice(message.part, RoundStep::kAsk);
   io.varint(message.epoch, message.config_version);
-  io.partition(message.partition);
+  partition_field(io, message.partition);
   io.varint(message.round, message.base);
-  io.list(message.in_use, {.count_max = kRoundActorsMax, .element_bytes_min = 8},
-          [&io](auto& actor) { io.fixed(actor); });
-  io.list(message.items, {.count_max = kReapItemsMax, .element_bytes_min = 10}, [&](auto& item) {
-    io.key(item.key);
-    io.fixed(item.digest);
+  span_field(io, message.in_use, peer::kRoundActorsMax, [&io](auto& actor) { io(actor); });
+  span_field(io, message.items, peer::kReapItemsMax, [&](auto& item) {
+    io(item.key, item.digest);
     io.flags(item.is_drop);
-    io.check_slot(item.key, message.partition);
+    // Several partitions can share a slot, and which one holds the key depends on the cluster
+    // configuration. The handler checks that both nodes use the same one.
+    if constexpr (kIsReader<decltype(io)>) {
+      const KeyPartitions& partitions = io.stream.partitions;
+      io.check(partitions.first_layer(item.key.partition) ==
+               message.partition % partitions.slot_partitions());
+    }
   });
   io.check(std::ranges::is_sorted(message.in_use));
 }
 
-void data_fields(auto& io, MaybeConst<RoundReply> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<RoundReply> auto& message) {
+  io(message.id);
   io.choice(message.status, RoundStatus::kFailed);
-  io.field(message.rounds);
-  io.fixed(message.actor);
+  io(message.rounds, message.actor);
   io.rest(message.agreed);
-  io.check(message.agreed.size() <= kReapItemsMax);
+  io.check(message.agreed.size() <= peer::kReapItemsMax);
 }
 
-void data_fields(auto& io, MaybeConst<LeaderMessage> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<LeaderMessage> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
-  io.field(message.rounds);
-  io.partition(message.partition);
+  io(message.rounds);
+  partition_field(io, message.partition);
   bool is_relayed = message.route != nullptr;
   io.flags(is_relayed);
   if (is_relayed) {
-    io.field(message.route);
+    pointee_field(io, message.route);
   }
-  io.leader_body(message.body);
+  costly_field(io, message.body);
 }
 
-void data_fields(auto& io, MaybeConst<Await> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<Await> auto& message) {
+  io(message.id);
   io.choice(message.part, AwaitStatus::kEnd);
-  io.fixed(message.type);
+  io(message.type);
   io.flags(message.takes);
   io.varint(message.since, message.seen);
-  io.rest(message.key);
+  io(message.key);
 }
 
-void data_fields(auto& io, MaybeConst<AccessReport> auto& message) {
-  io.partition(message.partition);
-  io.list(message.uses, {.count_max = kReportedUsesMax, .element_bytes_min = 13}, [&io](auto& use) {
-    io.fixed(use.key_hash);
+void fields(auto& io, Of<AccessReport> auto& message) {
+  partition_field(io, message.partition);
+  span_field(io, message.uses, kReportedUsesMax, [&io](auto& use) {
+    io(use.key_hash);
     io.choice(use.kind, KeyUse::Kind::kSetFrequency);
-    io.fixed(use.amount);
+    io(use.amount);
   });
 }
 
-void data_fields(auto& io, MaybeConst<Wake> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<Wake> auto& message) {
+  io(message.id);
 }
 
-void data_fields(auto& io, MaybeConst<DifferenceFetch> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<DifferenceFetch> auto& message) {
+  io(message.id);
   io.varint(message.epoch);
   io.choice(message.part, DifferenceStep::kList);
-  io.fixed(message.page);
+  io(message.page);
   io.varint(message.dead_up_to);
-  io.key(message.key);
-  io.sized(message.known);
+  io(message.key, message.known);
   io.rest(message.query);
 }
 
-void data_fields(auto& io, MaybeConst<DifferenceReply> auto& message) {
-  io.fixed(message.id);
-  io.field(message.rounds);
+void fields(auto& io, Of<DifferenceReply> auto& message) {
+  io(message.id, message.rounds);
   io.choice(message.status, FetchStatus::kDamaged);
-  io.fixed(message.page, message.type, message.digest);
-  io.sized(message.verdicts);
-  io.payload(message.record);
+  io(message.page, message.type, message.digest, message.verdicts);
+  io.rest(message.record);
 }
 
-void data_fields(auto& io, MaybeConst<ScrubRequest> auto& message) {
-  io.fixed(message.id);
-  io.partition(message.partition);
+void fields(auto& io, Of<ScrubRequest> auto& message) {
+  io(message.id);
+  partition_field(io, message.partition);
 }
 
-void data_fields(auto& io, MaybeConst<ScrubReply> auto& message) {
-  io.fixed(message.id);
+void fields(auto& io, Of<ScrubReply> auto& message) {
+  io(message.id);
   io.flags(message.is_done, message.ok);
-  io.varint(message.keys_repaired);
-  io.varint(message.keys_damaged);
+  io.varint(message.keys_repaired, message.keys_damaged);
 }
 
-}  // namespace kindred::peer
+}  // namespace kindred::codec

@@ -2,13 +2,37 @@
 
 #include <span>
 
+#include "protocol/record/large_records.h"
+#include "replication/atomic/log/log_record.h"
 #include "replication/ports/leader_messages.h"
 #include "replication/ports/log_fields.h"
 
-// The fields of each LeaderMessageBody in the order of their encoding. Besides the calls that
-// log_fields.h describes, io.choice(value, last) visits an enumeration that ranges from 0 to
-// `last`.
-namespace kindred::log_fields {
+// The fields of each LeaderMessageBody. A decoded body stays valid after the input is released:
+// small values are copied, and large ones keep a reference to the buffer in which they arrived.
+namespace kindred::codec {
+
+/// Visits the bytes into which the leader has encoded an entry.
+void entry_field(auto& io, Of<SharedEntry> auto& entry) {
+  const auto visit = [&io](auto& encoded) {
+    io.stream.shared(encoded.fields);
+    io.list(encoded.large_values, kNoLimit, [&io](auto& value) {
+      io.stream.shared(value);
+      io.check(value.size() >= kLargeValueBytes);
+    });
+  };
+  if constexpr (kIsReader<decltype(io)>) {
+    EncodedEntry encoded;
+    visit(encoded);
+    entry = atomic::decode_entry(std::move(encoded));
+    io.check(entry != nullptr);
+  } else {
+    visit(entry->encoded);
+  }
+}
+
+void entries_field(auto& io, Of<std::vector<SharedEntry>> auto& entries) {
+  io.list(entries, kNoLimit, [&io](auto& entry) { entry_field(io, entry); });
+}
 
 /// Returns true if `entries` are consecutive log entries and the first directly follows the entry
 /// at `previous`.
@@ -22,129 +46,123 @@ inline bool continue_log(std::span<const SharedEntry> entries, LogPosition previ
   return true;
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, PartitionRounds>& rounds) {
-  io(rounds.partition, rounds.committed, rounds.clean);
+void fields(auto& io, Of<PartitionRounds> auto& rounds) {
+  io.varint(rounds.partition, rounds.committed, rounds.clean);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, Heartbeat>& heartbeat) {
+void fields(auto& io, Of<Heartbeat> auto& heartbeat) {
   io(heartbeat.is_reply);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, FindLeader>& request) {
-  io(request.failed_term, request.is_last_resort, request.is_transfer);
+void fields(auto& io, Of<FindLeader> auto& request) {
+  io.varint(request.failed_term);
+  io.flags(request.is_last_resort, request.is_transfer);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, FindLeaderReply>& reply) {
+void fields(auto& io, Of<FindLeaderReply> auto& reply) {
   io.choice(reply.status, FindLeaderReply::Status::kNoMajority);
-  io(reply.term, reply.committed);
-  io.wide(reply.leader, reply.relay);
+  io.varint(reply.term);
+  io(reply.committed, reply.leader, reply.relay);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, VoteRequest>& request) {
-  io(request.term, request.last);
+void fields(auto& io, Of<VoteRequest> auto& request) {
+  io.varint(request.term);
+  io(request.last);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, VoteReply>& reply) {
+void fields(auto& io, Of<VoteReply> auto& reply) {
   io.choice(reply.status, VoteReply::Status::kUnable);
-  io(reply.term, reply.is_recovering, reply.promise, reply.committed);
-  io(reply.base, reply.entries, reply.horizon, reply.replies, reply.observed_sets, reply.rounds);
+  io.varint(reply.term);
+  io(reply.is_recovering, reply.promise, reply.committed, reply.base);
+  io(reply.horizon, reply.replies, reply.observed_sets, reply.rounds);
+  entries_field(io, reply.entries);
   io.check([&] { return continue_log(reply.entries, reply.previous()); });
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, AppendRequest>& request) {
-  io(request.term, request.probe, request.base, request.inherited, request.previous);
-  io(request.committed, request.can_execute, request.has_released, request.rounds, request.entries);
+void fields(auto& io, Of<AppendRequest> auto& request) {
+  io.varint(request.term, request.probe, request.committed);
+  io.flags(request.can_execute, request.has_released);
+  io(request.base, request.inherited, request.previous, request.rounds);
+  entries_field(io, request.entries);
   io.check([&] { return continue_log(request.entries, request.previous); });
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, AppendReply>& reply) {
+void fields(auto& io, Of<AppendReply> auto& reply) {
   io.choice(reply.status, AppendReply::Status::kUnable);
-  io(reply.term, reply.is_recovering, reply.can_lead, reply.can_sync, reply.probe);
-  io(reply.received, reply.stored, reply.applied, reply.base, reply.awaits_commits);
+  io.flags(reply.is_recovering, reply.can_lead, reply.can_sync, reply.awaits_commits);
+  io.varint(reply.term, reply.probe, reply.received, reply.stored, reply.applied, reply.base);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, TransactionStep>& step) {
+void fields(auto& io, Of<TransactionStep> auto& step) {
   io.choice(step.kind, TransactionStep::Kind::kWound);
-  io.wide(step.incarnation, step.age.began);
-  io(step.age.home, step.transaction, step.number, step.now_ms, step.earliest_now_ms);
-  io(step.tag, step.keys, step.effects);
+  io.varint(step.number, step.now_ms, step.earliest_now_ms);
+  io(step.incarnation, step.age.began, step.age.home, step.transaction, step.tag);
+  io(step.keys, step.effects);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, LockedKey>& key) {
-  io(key.is_copied, key.fingerprint, key.expired_ms, key.context, key.above);
-  io.shared(key.record);
+void fields(auto& io, Of<LockedKey> auto& key) {
+  io.varint(key.fingerprint, key.expired_ms);
+  io(key.is_copied, key.context, key.above);
+  io.stream.shared(key.record);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, StepReply>& reply) {
+void fields(auto& io, Of<StepReply> auto& reply) {
   io.choice(reply.status, StepReply::Status::kCommitted);
-  io.wide(reply.incarnation);
-  io(reply.has_waited, reply.keys);
+  io(reply.incarnation, reply.has_waited, reply.keys);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, KeyVersion>& version) {
-  io(version.key, version.context);
-  io.wide(version.holder);
+void fields(auto& io, Of<ChangeSummary> auto& summary) {
+  io.varint(summary.node, summary.actor, summary.count);
+  io(summary.ages);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, ChangeSummary>& summary) {
-  io(summary.node, summary.actor, summary.count, summary.ages);
-}
-
-template <typename Io>
-void fields(Io& io, Of<Io, SiteView>& view) {
+void fields(auto& io, Of<SiteView> auto& view) {
   io(view.client.node, view.client.down, view.keys, view.changes);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, VersionQuery>& query) {
+void fields(auto& io, Of<VersionQuery> auto& query) {
   io.choice(query.kind, VersionQuery::Kind::kAwait);
-  io.wide(query.id);
-  io(query.home, query.keys);
+  io(query.id, query.home, query.keys);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, VersionReply>& reply) {
-  io.wide(reply.id);
-  io(reply.is_serving, reply.term, reply.contexts, reply.changes);
+void fields(auto& io, Of<VersionReply> auto& reply) {
+  io.varint(reply.term);
+  io(reply.id, reply.is_serving, reply.contexts, reply.changes);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, ExecuteRequest>& request) {
+void fields(auto& io, Of<ExecuteRequest> auto& request) {
   io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
-  io.wide(request.requester, request.leader, request.after, request.finished_below);
-  io(request.term, request.id, request.attempt, request.is_in_doubt, request.interruptions);
-  io(request.grouping, request.replicas, request.synced, request.dot, request.step, request.site);
-  /// The operation must be the last field, because its value extends to the end of the message.
-  io(request.operation);
-  io.check([&] {
-    return request.step == nullptr || request.step->kind != TransactionStep::Kind::kRun ||
-           request.operation != nullptr;
-  });
+  io.varint(request.term, request.attempt, request.grouping);
+  io(request.requester, request.leader, request.id, request.after, request.finished_below);
+  io(request.is_in_doubt, request.interruptions, request.replicas, request.synced, request.dot);
+  io(request.step, request.site);
+  if constexpr (kIsReader<decltype(io)>) {
+    std::optional<Operation> operation;
+    io(operation);
+    request.operation = operation ? std::make_shared<OwnedOperation>(*operation) : nullptr;
+  } else {
+    io.optional(request.operation, [&io](const OwnedOperation& owned) { io(owned.operation); });
+  }
+  io.check(request.step == nullptr || request.step->kind != TransactionStep::Kind::kRun ||
+           request.operation != nullptr);
 }
 
-template <typename Io>
-void fields(Io& io, Of<Io, ExecuteReply>& reply) {
+void fields(auto& io, Of<ExecuteReply> auto& reply) {
   io.choice(reply.status, ExecuteReply::Status::kInterrupted);
-  io.wide(reply.requester);
-  io(reply.id, reply.attempt, reply.interruptions, reply.step, reply.versions, reply.outcome);
-  io.check(
-      [&] { return (reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr); });
+  io.varint(reply.attempt);
+  io(reply.requester, reply.id, reply.interruptions, reply.step, reply.versions);
+  io.optional(reply.outcome, [&io](auto& outcome) {
+    io(outcome);
+    io.check(outcome.replicas.empty() && outcome.code != OutcomeCode::kKeyMigrating);
+    if constexpr (kIsReader<decltype(io)>) {
+      record::share_strings(&outcome.state);
+      outcome.state.own();
+      outcome.value.own();
+    }
+  });
+  io.check((reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr));
 }
 
-template <typename Io>
-void fields(Io& /*io*/, Of<Io, EpochMismatch>& /*message*/) {}
+void fields(auto& /*io*/, Of<EpochMismatch> auto& /*message*/) {}
 
-}  // namespace kindred::log_fields
+}  // namespace kindred::codec

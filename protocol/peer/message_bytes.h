@@ -40,27 +40,11 @@ inline constexpr size_t kMessageHeaderBytes = 5;
 /// Limits on the lists in a message, which bound the memory needed to decode it. Messages that
 /// exceed them cannot be sent.
 inline constexpr size_t kRangeEntriesMax = size_t{1} << 20;
-inline constexpr size_t kReplicaReportsMax = 256;
 inline constexpr size_t kTreeNodesMax = 4096;
 inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
 inline constexpr size_t kRelayTargetsMax = 256;
-
-/// The bits of the flag bytes in an encoded Outcome (the result of a request) and in each
-/// ReplicaReport that it contains.
-namespace outcome_flag {
-inline constexpr uint8_t kStrict = 1;
-inline constexpr uint8_t kHasValue = 2;
-inline constexpr uint8_t kApplied = 4;
-inline constexpr uint8_t kAnswered = 8;
-}  // namespace outcome_flag
-namespace report_flag {
-inline constexpr uint8_t kUp = 1;
-inline constexpr uint8_t kAnswered = 2;
-inline constexpr uint8_t kWhole = 4;
-inline constexpr uint8_t kAll = 7;
-}  // namespace report_flag
 
 /// Returns false if a list in the message has more elements than the wire format allows.
 [[nodiscard]] bool can_be_sent(const Message& message);

@@ -4,12 +4,9 @@
 #include <boost/mp11/algorithm.hpp>
 
 #include "protocol/peer/data_fields.h"
-#include "protocol/peer/leader_bytes.h"
 #include "protocol/peer/message_bytes.h"
-#include "protocol/peer/message_fields.h"
-#include "protocol/peer/operation_bytes.h"
-#include "protocol/record/client_context.h"
 #include "protocol/record/key.h"
+#include "protocol/record/state_bytes.h"
 
 namespace kindred::peer {
 
@@ -17,110 +14,30 @@ namespace {
 
 constexpr size_t kRetainedEntries = 4096;
 
-/// Decodes the fields of one message. Malformed input marks `reader` as failed. See data_fields.h.
-struct MessageDecoder {
-  void number(uint8_t& value) { value = reader.u8(); }
-  void number(uint16_t& value) { value = reader.u16(); }
-  void number(uint32_t& value) { value = reader.u32(); }
-  void number(uint64_t& value) { value = reader.u64(); }
-  void fixed(auto&... numbers) { (number(numbers), ...); }
-  void varint(auto&... numbers) { ((numbers = reader.varint()), ...); }
-  template <typename Enum>
-  void choice(Enum& value, Enum last) {
-    value = read_enum(reader, Enum{}, last);
-  }
-  void flags(auto&... values) {
-    unsigned bits = reader.u8();
-    ((values = (bits & 1) != 0, bits >>= 1), ...);
-    check(bits == 0);
-  }
-  /// Accepts an index that could exist in any cluster configuration. A keyspace with its own
-  /// replica count adds partitions, and the sender may learn of them before this node does.
-  void partition(uint16_t& index) {
-    fixed(index);
-    check(index < partitions.slot_partitions() * layers_max(partitions.slot_partitions()));
-  }
-  void sized(std::string_view& text) { text = reader.sized(); }
-  void key(KeyRef& ref, NodeId hint_for = 0) {
-    ref = record::make_key(reader.sized(), partitions);
-    ref.hint_for = hint_for;
-  }
-  void rest(std::string_view& text) { text = reader.rest(); }
-  void rest(KeyRef& ref) { ref = record::make_key(reader.rest(), partitions); }
-  void payload(std::string_view& text) { rest(text); }
-  void sized_payload(std::string_view& text) { sized(text); }
-  template <typename T>
-  void list(std::span<const T>& elements, ListShape shape, const auto& visit) {
-    auto& stored = std::get<std::vector<T>>(storage.lists);
-    stored.clear();
-    const size_t count = reader.count(shape.element_bytes_min, shape.count_max);
-    while (stored.size() < count && reader.ok()) {
-      visit(stored.emplace_back());
+/// The input of the codec::Reader for one message.
+struct MessageInput : ByteReader {
+  void shared(Value& value) { value = Value::kept(sized()); }
+  void field(KeyRef* key) { *key = record::make_key(sized(), partitions); }
+  void field(State* state) {
+    if (const std::string_view bytes = raw(u32()); bytes.empty()) {
+      *state = State{};
+    } else {
+      expect(record::load_state(bytes, state));
     }
-    elements = stored;
-  }
-  void tree_nodes(std::span<const uint32_t>& nodes) {
-    uint64_t next = 0;
-    list(nodes, {.count_max = kTreeNodesMax}, [&](uint32_t& node) {
-      const uint64_t skipped = reader.varint();
-      check(skipped < (uint64_t{1} << 32) - next);
-      node = static_cast<uint32_t>(next + skipped);
-      next += skipped + 1;
-    });
-  }
-  void field(Rounds& rounds) {
-    rounds.committed = reader.varint();
-    rounds.clean = rounds.committed + reader.varint();
-    check(rounds.clean >= rounds.committed);
-  }
-  void field(const RelayRoute*& route) {
-    route = &storage.route;
-    data_fields(*this, storage.route);
-  }
-  void field(Dot& dot) { dot = record::load_dot(reader); }
-  void field(const Operation*& operation) {
-    operation = &storage.operation;
-    check(load_operation(reader, partitions, &storage.operation));
-  }
-  void field(const Outcome*& outcome) {
-    outcome = &storage.outcome;
-    check(reader.ok() && load_outcome(reader, &storage.outcome));
-  }
-  void leader_body(const LeaderMessageBody*& body) {
-    body = &storage.leader_body;
-    check(reader.ok() && load_leader_body(reader, partitions, &storage.leader_body));
-  }
-  void check(bool holds) {
-    if (!holds) {
-      reader.fail();
-    }
-  }
-  /// Checks only that the key's hash slot belongs to the partition. Several partitions can share a
-  /// slot, and which one holds the key depends on the cluster configuration. The message handler
-  /// checks that both nodes use the same configuration.
-  void check_slot(const KeyRef& ref, uint16_t index) {
-    check(partitions.first_layer(ref.partition) == index % partitions.slot_partitions());
   }
 
-  record::ByteReader reader;
   const KeyPartitions& partitions;
   MessageStorage& storage;
-};
-
-/// Skips the parts of a message that are costly to decode, none of which affects its destination.
-struct DestinationDecoder : MessageDecoder {
-  using MessageDecoder::field;
-  void field(const Outcome*& /*outcome*/) { reader.rest(); }
-  void leader_body(const LeaderMessageBody*& /*body*/) { reader.rest(); }
+  bool is_skimming = false;
 };
 
 }  // namespace
 
 void MessageReader::start(const Frame& frame) {
-  payload_ = record::ByteReader(frame.payload);
+  payload_ = ByteReader(frame.payload);
   messages_left_ = frame.header.message_count;
   failed_ = false;
-  auto& entries = std::get<std::vector<RangeEntry>>(storage_.lists);
+  auto& entries = std::get<std::vector<RangeEntry>>(storage_);
   if (entries.capacity() > kRetainedEntries) {
     std::vector<RangeEntry>().swap(entries);
   }
@@ -162,7 +79,7 @@ std::string_view MessageReader::take_message() {
 
 const Message* MessageReader::next() {
   const std::string_view bytes = take_message();
-  return bytes.empty() ? nullptr : read_body<MessageDecoder>(bytes) ? &message_ : fail();
+  return bytes.empty() ? nullptr : read_body(bytes, /*is_skimming=*/false) ? &message_ : fail();
 }
 
 std::string_view MessageReader::skim(Destination* destination) {
@@ -170,7 +87,7 @@ std::string_view MessageReader::skim(Destination* destination) {
   if (bytes.empty()) {
     return {};
   }
-  if (!read_body<DestinationDecoder>(bytes)) {
+  if (!read_body(bytes, /*is_skimming=*/true)) {
     fail();
     return {};
   }
@@ -179,7 +96,7 @@ std::string_view MessageReader::skim(Destination* destination) {
 }
 
 void MessageReader::release() {
-  storage_.leader_body.emplace<Heartbeat>();
+  std::get<LeaderMessageBody>(storage_).emplace<Heartbeat>();
 }
 
 const Message* MessageReader::fail() {
@@ -189,19 +106,18 @@ const Message* MessageReader::fail() {
   return nullptr;
 }
 
-template <typename Decoder>
-bool MessageReader::read_body(std::string_view bytes) {
+bool MessageReader::read_body(std::string_view bytes, bool is_skimming) {
   const auto* const found =
       std::ranges::find(kMessageKinds, static_cast<MessageKind>(bytes.front()));
   if (found == std::end(kMessageKinds)) {
     return false;
   }
-  Decoder decoder{
-      MessageDecoder{record::ByteReader(bytes.substr(kMessageHeaderBytes)), partitions_, storage_}};
+  codec::Reader io{MessageInput{ByteReader(bytes.substr(kMessageHeaderBytes)), partitions_,
+                                storage_, is_skimming}};
   boost::mp11::mp_with_index<std::variant_size_v<Message>>(
       static_cast<size_t>(found - kMessageKinds),
-      [&](auto index) { data_fields(decoder, message_.emplace<decltype(index)::value>()); });
-  return decoder.reader.complete();
+      [&](auto index) { io(message_.emplace<decltype(index)::value>()); });
+  return io.stream.complete();
 }
 
 }  // namespace kindred::peer

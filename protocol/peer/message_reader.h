@@ -6,23 +6,18 @@
 #include <vector>
 
 #include "protocol/peer/framing/frame.h"
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 #include "replication/keyspace/key_partitions.h"
 #include "replication/ports/messages.h"
 
 namespace kindred::peer {
 
-/// The objects and lists that a decoded Message points to.
-struct MessageStorage {
-  Operation operation;
-  Outcome outcome;
-  LeaderMessageBody leader_body;
-  RelayRoute route;
-  /// There is one list for each element type, so a message cannot have two lists of the same type.
-  std::tuple<std::vector<RangeEntry>, std::vector<StateDigest>, std::vector<ReapItem>,
-             std::vector<uint32_t>, std::vector<uint64_t>, std::vector<KeyUse>>
-      lists;
-};
+/// The objects and lists that a decoded Message points to. There is one of each type, so a message
+/// cannot have two lists of the same type.
+using MessageStorage =
+    std::tuple<Operation, Outcome, LeaderMessageBody, RelayRoute, std::vector<RangeEntry>,
+               std::vector<StateDigest>, std::vector<ReapItem>, std::vector<uint32_t>,
+               std::vector<uint64_t>, std::vector<KeyUse>>;
 
 /// Tells which shard must handle a message.
 struct Destination {
@@ -64,11 +59,10 @@ class MessageReader {
  private:
   const Message* fail();
   std::string_view take_message();
-  template <typename Decoder>
-  bool read_body(std::string_view bytes);
+  bool read_body(std::string_view bytes, bool is_skimming);
 
   KeyPartitions partitions_;
-  record::ByteReader payload_{{}};
+  ByteReader payload_{{}};
   uint32_t messages_left_ = 0;
   bool failed_ = false;
 

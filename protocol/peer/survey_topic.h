@@ -13,6 +13,7 @@ enum class SurveyTopic : uint8_t {
   kSlowLog,     // RING SLOWLOG
   kLoad,        // RING HOTKEYS, RING HOTPARTITIONS and RING BIGKEYS
   kLibraries,   // The confirmation of FUNCTION LOAD, RESTORE, DELETE and FLUSH
+  kKeyCount,    // DBSIZE
 };
 
 }  // namespace kindred::peer

@@ -3,7 +3,7 @@
 #include <array>
 #include <cstddef>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::rdb {
 
@@ -41,7 +41,7 @@ constexpr Tables kTables = make_tables();
 
 uint64_t crc64(uint64_t crc, std::string_view bytes) {
   for (; bytes.size() >= kStride; bytes.remove_prefix(kStride)) {
-    crc ^= record::load_le<uint64_t>(bytes.data());
+    crc ^= load_le<uint64_t>(bytes.data());
     uint64_t next = 0;
     for (size_t i = 0; i < kStride; ++i) {
       next ^= kTables[kStride - 1 - i][(crc >> (8 * i)) & 0xff];

@@ -57,7 +57,7 @@ uint64_t FieldReader::count() {
 }
 
 std::string_view FieldReader::string() {
-  record::ByteReader ahead = reader_;
+  ByteReader ahead = reader_;
   const LengthHead head(ahead.u8());
   if (head.form != LengthHead::Form::kEncoded || !ahead.ok()) {
     return reader_.raw(length());

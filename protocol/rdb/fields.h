@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 // The length and string encodings of DUMP payloads and RDB files. Source: rdb.c of Redis 7.0.15.
 
@@ -54,13 +54,13 @@ class FieldReader {
   std::string take_string() { return std::move(buffer_); }
   void skip(size_t size) { reader_.raw(size); }
   void skip_string() { string(); }
-  record::ByteReader& bytes() { return reader_; }
+  ByteReader& bytes() { return reader_; }
 
  private:
   std::string_view encoded_string(StringEncoding encoding);
   std::string_view unpack();
 
-  record::ByteReader reader_;
+  ByteReader reader_;
   uint64_t unpacked_left_;
   std::string buffer_;  // The buffer for decompressed strings and formatted integers.
   DecodeError defect_ = DecodeError::kNone;
@@ -76,10 +76,10 @@ class FieldWriter {
     length(bytes.size());
     bytes_.raw(bytes);
   }
-  record::ByteWriter& bytes() { return bytes_; }
+  ByteWriter& bytes() { return bytes_; }
 
  private:
-  record::ByteWriter bytes_;
+  ByteWriter bytes_;
 };
 
 }  // namespace kindred::rdb

@@ -4,7 +4,7 @@
 
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/payload.h"
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::rdb {
 

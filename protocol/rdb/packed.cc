@@ -50,7 +50,7 @@ std::string_view PackedReader::text_of(int64_t number) {
 int64_t PackedReader::integer(size_t bytes) {
   const std::string_view raw = reader_.raw(bytes);
   uint64_t value = 0;
-  record::store_bytes(reinterpret_cast<char*>(&value), raw);
+  store_bytes(reinterpret_cast<char*>(&value), raw);
   const auto unused = static_cast<unsigned>(8 * (sizeof value - bytes));
   return static_cast<int64_t>(value << unused) >> unused;
 }
@@ -210,7 +210,7 @@ void ListpackWriter::end_item(size_t item_bytes) {
 
 void ListpackWriter::add(std::string_view text) {
   const size_t before = bytes_.size();
-  record::ByteWriter writer(&bytes_);
+  ByteWriter writer(&bytes_);
   if (text.size() < 1 << 6) {
     writer.u8(static_cast<uint8_t>(0x80 | text.size()));
   } else if (text.size() < 1 << 12) {

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 // Redis's compact encodings of small collections, which RDB files contain verbatim.
 // Sources: ziplist.c, listpack.c, zipmap.c and intset.c of Redis 7.0.15, and its RDB documentation.
@@ -38,7 +38,7 @@ class PackedReader {
     return std::nullopt;
   }
 
-  record::ByteReader reader_;
+  ByteReader reader_;
 
  private:
   std::array<char, 24> digits_{};

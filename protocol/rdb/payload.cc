@@ -5,8 +5,8 @@
 #include "protocol/rdb/value_reader.h"
 #include "protocol/rdb/value_type.h"
 #include "protocol/rdb/value_writer.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/dump.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::rdb {
 
@@ -37,7 +37,7 @@ std::string encode_payload(uint8_t type, std::string_view contents) {
 }
 
 void end_payload(uint16_t version, std::string* payload) {
-  record::ByteWriter writer(payload);
+  ByteWriter writer(payload);
   writer.u16(version);
   writer.u64(crc64(0, *payload));
 }
@@ -47,11 +47,11 @@ bool has_valid_footer(std::string_view payload) {
     return false;
   }
   const std::string_view summed = payload.substr(0, payload.size() - sizeof(uint64_t));
-  return record::load_le<uint64_t>(summed.data() + summed.size()) == crc64(0, summed);
+  return load_le<uint64_t>(summed.data() + summed.size()) == crc64(0, summed);
 }
 
 uint16_t version_of(std::string_view payload) {
-  return record::load_le<uint16_t>(payload.data() + payload.size() - kFooterBytes);
+  return load_le<uint16_t>(payload.data() + payload.size() - kFooterBytes);
 }
 
 bool is_payload(std::string_view bytes) {

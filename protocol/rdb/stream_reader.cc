@@ -41,7 +41,7 @@ class StreamDecoder {
       fields_.fail(DecodeError::kMalformed);
       return {};
     }
-    record::ByteReader reader(bytes);
+    ByteReader reader(bytes);
     return {__builtin_bswap64(reader.u64()), __builtin_bswap64(reader.u64())};
   }
   types::StreamId raw_id() { return id_of(fields_.bytes().raw(sizeof(types::StreamId))); }

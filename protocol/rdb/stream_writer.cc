@@ -20,7 +20,7 @@ constexpr size_t kNodeBytesMax = 4096;
 
 std::string raw_id(const types::StreamId& id) {
   std::string bytes;
-  record::ByteWriter writer(&bytes);
+  ByteWriter writer(&bytes);
   writer.u64(__builtin_bswap64(id.ms));
   writer.u64(__builtin_bswap64(id.sequence));
   return bytes;

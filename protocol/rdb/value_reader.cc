@@ -210,7 +210,7 @@ constexpr CollectionForm kCollectionForms[] = {
 };
 
 void read_string(FieldReader& fields, Budget budget, Contents* contents) {
-  record::ByteReader ahead = fields.bytes();
+  ByteReader ahead = fields.bytes();
   const std::string_view input = ahead.rest();
   const std::string_view string = fields.string();
   if (!budget.take_bytes(string.size(), fields)) {

@@ -2,7 +2,7 @@
 
 #include <cstddef>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 #include "replication/causal/write.h"
 
 namespace kindred::record {

@@ -1,7 +1,7 @@
 #include "protocol/record/dump.h"
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::record {
 

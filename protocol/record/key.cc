@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstring>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 #include "replication/ring/slot.h"
 
 namespace kindred::record {

@@ -35,7 +35,7 @@ struct CheckedRecord {
 void share_strings(State* state);
 
 /// Caches the large records that a worker handles in one event loop iteration, so that none is
-/// encoded or checksummed twice. Not thread-safe. See docs/design/large-values.md.
+/// encoded or checksummed twice. Not thread-safe. See docs/design/runtime.md.
 class LargeRecords {
  public:
   void add(CheckedRecord checked) { checked_.push_back(std::move(checked)); }

@@ -8,12 +8,6 @@
 
 namespace kindred::record {
 
-/// Size limits of a cluster configuration. decode_cluster() enforces them, but encode_cluster()
-/// does not.
-inline constexpr size_t kClusterMembersMax = 1024;
-inline constexpr size_t kClusterTagKeysMax = 8;
-inline constexpr size_t kClusterTextBytesMax = 255;  // The limit for node names, zones and hosts.
-
 /// Encodes the cluster configuration into `out`, for files and frames alike: magic, version, fields
 /// and checksum (see docs/design/formats.md). Thread-safe.
 void encode_cluster(const membership::ClusterConfig& cluster, std::string* out);
@@ -27,7 +21,8 @@ enum class ClusterBytes : uint8_t {
 };
 
 /// Decodes a cluster configuration, and converts one that Kindred 0.10 stored. `cluster` is
-/// unspecified unless the result is kValid. Thread-safe.
+/// unspecified unless the result is kValid, and must then still pass membership::is_valid().
+/// Thread-safe.
 [[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes,
                                           membership::ClusterConfig* cluster);
 

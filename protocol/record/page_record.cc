@@ -1,9 +1,8 @@
 #include "protocol/record/page_record.h"
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/record.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::record {
 namespace {
@@ -16,7 +15,7 @@ KeyRef row_checksum_key(std::string_view stored) {
 
 std::string file_prefix(StoredKind kind, pages::FileId file) {
   std::string prefix(1, static_cast<char>(kind));
-  pages::put_sortable(&prefix, file);
+  ByteWriter(&prefix).sortable(file);
   return prefix;
 }
 
@@ -24,7 +23,7 @@ std::string file_prefix(StoredKind kind, pages::FileId file) {
 
 std::string page_key(pages::FileId file, pages::PageNumber number) {
   std::string key = file_prefix(StoredKind::kPage, file);
-  pages::put_sortable(&key, number);
+  ByteWriter(&key).sortable(number);
   return key;
 }
 

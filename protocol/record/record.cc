@@ -2,10 +2,10 @@
 
 #include <thread>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/hash_stream.h"
 #include "protocol/record/state_bytes.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::record {
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/zero_copy_scope.h"
 #include "replication/base/assert.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::record {
 

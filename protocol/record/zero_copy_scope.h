@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 #include "replication/causal/value.h"
 
 namespace kindred::record {

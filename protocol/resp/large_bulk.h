@@ -11,7 +11,7 @@
 namespace kindred::resp {
 
 // Receives a large argument into its own block, which can later become the stored record without a
-// copy (see docs/design/large-values.md). Memory use grows with the bytes received, not with the
+// copy (see docs/design/runtime.md). Memory use grows with the bytes received, not with the
 // announced length.
 class LargeBulk {
  public:

@@ -8,8 +8,8 @@
 namespace kindred::atomic {
 
 /// Finds or elects the leaders of groups with distant replicas before any request needs them,
-/// because an election takes several round trips (docs/design/distance.md). This only saves time.
-/// A request still starts an election if there is no leader.
+/// because an election takes several round trips (docs/design/datacenters.md). This only saves
+/// time. A request still starts an election if there is no leader.
 class EarlyElections {
  public:
   /// The arguments must outlive the object.

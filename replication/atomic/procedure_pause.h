@@ -11,7 +11,7 @@
 namespace kindred::atomic {
 
 /// The state of a shard whose leaders start no procedures (scripts, transactions and multi-key
-/// commands), so that a backup contains no part of one. See docs/design/backups.md.
+/// commands), so that a backup contains no part of one. See docs/design/tools.md.
 class ProcedurePause {
  public:
   /// `nodes` are the nodes that pause together. `logs` must outlive this object.

@@ -12,14 +12,14 @@ namespace {
 /// No further split starts while this much is being split.
 constexpr size_t kSplittingBytesMax = size_t{8} << 20;
 
-bool is_partial_read(uint16_t flags) {
+bool is_partial_read(OpFlags flags) {
   return (flags & op_flag::kWithoutValues) != 0 ||
          (flags & (op_flag::kWantAnswer | op_flag::kWantContents)) == op_flag::kWantAnswer;
 }
 
 }  // namespace
 
-void StringSplitter::note_read(const KeyRef& key, uint16_t flags, const State& state) {
+void StringSplitter::note_read(const KeyRef& key, OpFlags flags, const State& state) {
   const types::PagingLimits& limits = core_.config.paging;
   if (state.siblings.empty() || state.siblings.front().value.size() < limits.chunk_bytes) {
     return;

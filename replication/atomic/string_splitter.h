@@ -12,7 +12,7 @@
 namespace kindred::atomic {
 
 /// Finds large strings that clients keep reading in part, and asks their leaders to store them in
-/// chunks (docs/design/large-strings.md). Use it only on the shard's thread.
+/// chunks (docs/design/types.md). Use it only on the shard's thread.
 class StringSplitter {
  public:
   /// A string is split after this many partial reads, which together cost about as much as a split.
@@ -23,7 +23,7 @@ class StringSplitter {
       : core_(core), forwarder_(forwarder) {}
 
   /// Counts a read that had to load `state`. `flags` and `query` are those of its Operation.
-  void note_read(const KeyRef& key, uint16_t flags, const State& state);
+  void note_read(const KeyRef& key, OpFlags flags, const State& state);
   /// Sends the requests that note_read() has prepared.
   void tick(Now now);
   bool needs_tick() const { return !due_.empty(); }

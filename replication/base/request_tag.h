@@ -7,7 +7,7 @@
 #include <string_view>
 
 // Records which request each thread is executing, so that a node that crashes can log it
-// (docs/design/secrets-and-logs.md). Nothing else may depend on this state.
+// (docs/design/runtime.md). Nothing else may depend on this state.
 namespace kindred {
 
 /// Identifies a request's command and user, but none of its arguments. The low bits hold the

@@ -19,7 +19,8 @@ namespace kindred::catalog {
 /// One node's replica of the cluster's loaded scripts and function libraries. Not thread-safe.
 ///
 /// Each section is a last-writer-wins map, and a flush removes all entries up to its timestamp.
-/// Nodes therefore converge even if updates arrive twice or out of order (docs/design/scripts.md).
+/// Nodes therefore converge even if updates arrive twice or out of order
+/// (docs/design/transactions.md).
 class Catalog {
  public:
   /// The limits for each section. Deleted libraries count as entries until the next flush.

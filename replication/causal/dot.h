@@ -7,7 +7,7 @@ namespace kindred {
 
 /// A random id that identifies a writer in version vectors. An actor is one replica of one
 /// partition; the replica takes a new id whenever it may have lost data. Zero means "no actor". See
-/// docs/design/versions.md.
+/// docs/design/requests.md.
 using ActorId = uint64_t;
 
 /// A hybrid logical timestamp: 48 bits of Unix milliseconds on the cluster clock, followed by a

@@ -11,7 +11,7 @@
 namespace kindred {
 
 // The TTL of a hash field is stored in a separate element of the hash, a *TTL record*, which
-// clients never see. See docs/design/field-ttls.md.
+// clients never see. See docs/design/types.md.
 
 /// The expiry time of a *retired* field: one whose expiry has been announced, but which is kept in
 /// case an unreachable replica has extended its TTL. All real expiry times are later.

@@ -24,10 +24,10 @@ inline constexpr uint8_t kTypeSortedSet = 3;
 inline constexpr uint8_t kTypeList = 4;
 inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
-/// A part of a large string (docs/design/large-strings.md).
+/// A part of a large string (docs/design/types.md).
 inline constexpr uint8_t kTypeChunk = 7;
 /// A version without a value that stands for data of which no readable copy is left. Commands
-/// on the key fail until it is overwritten or deleted (docs/design/disks.md).
+/// on the key fail until it is overwritten or deleted (docs/design/storage.md).
 inline constexpr uint8_t kTypeLost = 0xfc;
 /// The stored description of a large collection's pages (see StoredCollection). It never leaves its
 /// node.
@@ -72,7 +72,7 @@ struct State {
   Dot floor;
   /// Used only if the state is stored as a hint, and 0 otherwise. The hint is known to contain none
   /// of the deleted data whose tombstones were removed up to this cleanup round
-  /// (docs/design/reaping.md). merge() sets the field to 0, and includes() and digest() ignore it.
+  /// (docs/design/repair.md). merge() sets the field to 0, and includes() and digest() ignore it.
   uint64_t round = 0;
   Siblings siblings;
 
@@ -223,7 +223,7 @@ void resolve_key_conflicts(State& state);
 ///
 /// A version survives if both states have it, or if the state that lacks it has never seen that
 /// write. (A state that has seen it and lacks it has overwritten it.) Last-write-wins versions are
-/// also dropped if either state knows a newer last-write-wins write. See docs/design/versions.md.
+/// also dropped if either state knows a newer last-write-wins write. See docs/design/requests.md.
 ///
 /// A string gets the newest TTL that either state has for it, or for the value that it overwrites.
 /// That second case and resolve_key_conflicts() are the exceptions to associativity: a DEL that is

@@ -14,7 +14,7 @@
 
 namespace kindred {
 
-/// Values of at least this size are shared instead of copied (docs/design/large-values.md).
+/// Values of at least this size are shared instead of copied (docs/design/runtime.md).
 inline constexpr size_t kLargeValueBytes = size_t{256} << 10;
 /// Copying this many bytes would delay other requests, so a background thread does it.
 inline constexpr size_t kBackgroundBytesMin = size_t{4} << 20;

@@ -50,7 +50,7 @@ class AutoColocationPorts {
 };
 
 /// Decides which keys the cluster colocates by itself, and when it spreads them again
-/// (docs/design/colocation.md). Every node has an instance. This class is not thread-safe.
+/// (docs/design/transactions.md). Every node has an instance. This class is not thread-safe.
 class AutoColocation {
  public:
   static constexpr uint64_t kTickMs = 200;

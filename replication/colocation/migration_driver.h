@@ -41,7 +41,7 @@ class MigrationDriverPorts {
   virtual void log_notice(std::string_view text) = 0;
 };
 
-/// Drives a key migration through its phases (docs/design/colocation.md). Every node has an
+/// Drives a key migration through its phases (docs/design/transactions.md). Every node has an
 /// instance, so another node takes over if the initiator fails. This class is not thread-safe.
 class MigrationDriver {
  public:

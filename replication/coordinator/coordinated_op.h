@@ -357,7 +357,7 @@ struct CoordinatedOp {
   uint64_t arrival = 0;  // A sequence number that records the order of arrival.
   Origin origin;
   OpKind kind = OpKind::kRead;
-  uint16_t flags = 0;  // A copy of Operation::flags.
+  OpFlags flags = 0;  // A copy of Operation::flags.
   Stage stage = Stage::kForwarded;
   RequestTag tag = 0;
   KeyHolder key;

@@ -203,7 +203,7 @@ void Coordinator::route_returned(CoordinatedOp& op, Now now) {
 void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
-    op.read.time_ms = operation.forwarded_ms();
+    op.read.time_ms = operation.forwarded_ms;
     if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }

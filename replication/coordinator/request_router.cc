@@ -309,7 +309,7 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   op.stage = CoordinatedOp::Stage::kForwarded;
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
-    op.operation.set_forwarded_ms(now.cluster_ms);
+    op.operation.forwarded_ms = now.cluster_ms;
   } else if (op.kind == OpKind::kSet) {
     op.fence = as_fallback ? 0 : leader_.fence_for(op, to, now);
     op.operation.integer = static_cast<int64_t>(op.fence);

@@ -11,7 +11,7 @@ namespace kindred::core {
 
 /// Remembers when each node last reported that it is busy, which means that it has a backlog and is
 /// working through it. Each report restarts the timeouts of the waits for that node. A failed node
-/// sends no reports, so waits for it end on time. See docs/design/overload.md.
+/// sends no reports, so waits for it end on time. See docs/design/runtime.md.
 class BusyNodes {
  public:
   /// Reports prolong one wait by at most this much, because its message may have been lost.

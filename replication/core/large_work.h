@@ -8,7 +8,7 @@
 namespace kindred::core {
 
 /// Tracks slow work on large records, so that requests can wait for it instead of timing out
-/// (docs/design/large-values.md).
+/// (docs/design/runtime.md).
 class LargeWork {
  public:
   /// The longest time that a node should need to read or change one record. Ongoing work on a large

@@ -17,6 +17,7 @@
 #include "replication/core/store/key_store.h"
 #include "replication/core/store/key_updates.h"
 #include "replication/core/store/page_work.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/core/topology.h"
 #include "replication/core/unresponsive_peers.h"
 #include "replication/core/waiting/woken_retries.h"
@@ -93,6 +94,7 @@ struct ShardCore {
   std::set<std::pair<uint16_t, NodeId>> repaired_from;
   KeyStore store;
   PageWork page_work{config, ports, large, store};
+  ScannerReads scanner_reads;
   KeyLoads loads{*this};
   KeyUpdates updates{*this, loads};
 };

@@ -7,7 +7,7 @@
 
 namespace kindred::core {
 
-/// The progress and the findings of the search for damaged data (docs/design/disks.md).
+/// The progress and the findings of the search for damaged data (docs/design/storage.md).
 struct ScrubStatus {
   uint64_t replicas = 0;
   uint64_t verified = 0;      // The replicas that were verified within the last period.

@@ -17,7 +17,7 @@ namespace kindred::core {
 /// Sends a message to several nodes so that it crosses the WAN once for each remote site. One
 /// recipient in that site, the relay, passes it on to the others. The sender keeps the message
 /// until they confirm its arrival, and sends it to them directly if the relay fails. Like any
-/// message, it can still be lost or duplicated. See docs/design/wan-traffic.md.
+/// message, it can still be lost or duplicated. See docs/design/datacenters.md.
 class SiteRelay {
  public:
   SiteRelay(const ShardConfig& config, const Topology& topology, const BusyNodes& busy,

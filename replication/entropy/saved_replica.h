@@ -31,7 +31,7 @@ struct SavedKeyCounts {
 };
 
 /// The Merkle tree and key counts of a replica. They are saved at a clean shutdown so that the next
-/// start need not scan the records. See docs/design/anti-entropy.md.
+/// start need not scan the records. See docs/design/repair.md.
 struct SavedReplica {
   uint64_t keys = 0;  // The number of keys in the tree.
   /// The leaf hashes. Their number is a power of two, or 0 if there are no keys.

@@ -31,7 +31,7 @@ struct KeySpan {
 /// XOR of all leaves below it. Trees of different depths are therefore comparable down to the
 /// leaves of the shallower one. Inner nodes are computed on demand.
 ///
-/// Not thread-safe. See docs/design/anti-entropy.md.
+/// Not thread-safe. See docs/design/repair.md.
 class MerkleTree {
  public:
   static constexpr uint8_t kLevelMin = 6;

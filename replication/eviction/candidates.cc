@@ -8,7 +8,6 @@ namespace kindred::eviction {
 namespace {
 
 constexpr uint32_t kScanPageEntriesMax = 512;
-constexpr uint32_t kScanPageBytesMax = 1U << 20;
 constexpr int64_t kKeysWantedMax = 65'536;
 
 size_t indexed_bytes(const Candidate& candidate) {
@@ -86,7 +85,6 @@ void Candidates::want_more() {
 
 void Candidates::begin_pass(Now now) {
   has_omitted_ = false;
-  cursor_ = {};
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
     bool may_have_any = replica.sweep.has_value() || !replica.is_counted;
@@ -100,12 +98,19 @@ void Candidates::begin_pass(Now now) {
       std::swap(unscanned_.back(), unscanned_[random_.below(unscanned_.size())]);
     }
   }
+  start_partition();
+}
+
+void Candidates::start_partition() {
+  if (!unscanned_.empty()) {
+    scanner_.start(core_, unscanned_.back());
+  }
 }
 
 /// Writers may be waiting for evictions, so the background budget does not limit this scan.
 void Candidates::scan(Now now) {
   const bool needs_keys = is_filling_ || keys_wanted_ > 0 || bytes_ < bytes_max() / 2;
-  if (request_ != 0 || !needs_keys) {
+  if (scanner_.is_reading() || !needs_keys) {
     return;
   }
   if (unscanned_.empty() && has_omitted_) {
@@ -115,22 +120,14 @@ void Candidates::scan(Now now) {
     is_filling_ = false;
     return;
   }
-  request_ = core::counted_id(core_.config.shard_index, core::IdKind::kEviction, random_.next());
-  FetchRange range = cursor_.range(unscanned_.back(), request_);
-  range.entries_max = kScanPageEntriesMax;
-  range.bytes_max = kScanPageBytesMax;
-  range.values_wanted = false;
-  core_.ports.read_range(range, request_);
+  scanner_.read({.entries_max = kScanPageEntriesMax}, now,
+                std::bind_front(&Candidates::on_page, this));
 }
 
 /// The record may be outdated by now. That is harmless, because an eviction names its version.
-void Candidates::add_scanned(const RangeEntry& entry, Now now) {
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return;  // The next read of the key quarantines the corrupt record.
-  }
-  core_.topology.drop_flushed(entry.key, state);
-  const core::KeyStats stats = core::key_stats(entry, state);
+void Candidates::add_scanned(const core::VisitedKey& key, Now now) {
+  const RangeEntry& entry = key.entry;
+  const core::KeyStats stats = key.stats();
   if (!qualifies(entry.key, stats, now.cluster_ms)) {
     return;
   }
@@ -143,27 +140,21 @@ void Candidates::add_scanned(const RangeEntry& entry, Now now) {
     has_omitted_ = true;
     is_filling_ = false;
   }
-  put(entry.key, stats, stamp_unix_ms(state.highest_stamp()));
+  put(entry.key, stats, stamp_unix_ms(key.state.highest_stamp()));
 }
 
-void Candidates::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
-                               Now now) {
-  if (id != request_) {
-    return;
-  }
-  request_ = 0;
-  if (!ok) {
-    return;  // The next call to scan() retries the page.
-  }
-  for (const RangeEntry& entry : entries) {
-    cursor_.seek_after(entry.key);
-    add_scanned(entry, now);
-  }
-  if (done) {
+void Candidates::on_page(const core::ScannedPage& page, Now now) {
+  const bool has_ended = scanner_.visit(page, [&](const core::VisitedKey& key) {
+    add_scanned(key, now);
+    return true;
+  });
+  if (has_ended) {
     unscanned_.pop_back();
-    cursor_ = {};
+    start_partition();
   }
-  scan(now);
+  if (page.ok) {  // Otherwise the next call to scan() retries the page.
+    scan(now);
+  }
 }
 
 }  // namespace kindred::eviction

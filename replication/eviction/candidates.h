@@ -9,8 +9,8 @@
 
 #include "replication/colocation/key_layout.h"
 #include "replication/core/shard_core.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/eviction/random_sequence.h"
-#include "replication/ports/key_cursor.h"
 
 namespace kindred::eviction {
 
@@ -56,14 +56,15 @@ class Candidates {
 
   /// Continues the scan if more keys are needed.
   void scan(Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
  private:
   size_t bytes_max() const { return core_.config.eviction_bytes_max / core_.config.shard_count; }
   bool qualifies(const KeyRef& key, const core::KeyStats& stats, uint64_t now_ms) const;
   void put(const KeyRef& key, const core::KeyStats& stats, uint64_t written_ms);
   void begin_pass(Now now);
-  void add_scanned(const RangeEntry& entry, Now now);
+  void start_partition();
+  void on_page(const core::ScannedPage& page, Now now);
+  void add_scanned(const core::VisitedKey& key, Now now);
 
   core::ShardCore& core_;
   RandomSequence random_;
@@ -75,8 +76,7 @@ class Candidates {
   bool has_omitted_ = true;  // True if a key was left out since the scan's current pass began.
 
   std::vector<uint16_t> unscanned_;  // The pass's remaining partitions. The last is being read.
-  KeyCursor cursor_;
-  uint64_t request_ = 0;
+  core::PartitionScanner scanner_;
   int64_t keys_wanted_ = 0;  // How many keys the scan should still find. It may overshoot.
 };
 

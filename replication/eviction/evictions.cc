@@ -31,7 +31,7 @@ void Evictions::start(Candidate victim, Now now) {
   Operation eviction;
   eviction.kind = OpKind::kModify;
   eviction.modification = Modification::kEvict;
-  eviction.flags = victim.is_string ? op_flag::kMergeable : uint16_t{0};
+  eviction.flags = victim.is_string ? op_flag::kMergeable : OpFlags{0};
   eviction.integer = static_cast<int64_t>(victim.digest);
   running_[token].victim = std::move(victim);
   submit(token, std::move(eviction), now);

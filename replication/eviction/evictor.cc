@@ -54,13 +54,6 @@ void Evictor::on_report(const AccessReport& report, Now now) {
   }
 }
 
-void Evictor::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
-                            Now now) {
-  if (candidates_) {
-    candidates_->on_range_read(id, ok, entries, done, now);
-  }
-}
-
 void Evictor::on_key_changed(const KeyRef& key, const core::KeyStats& before,
                              const core::KeyStats& after, uint64_t now_ms) {
   if (before.digest == after.digest) {

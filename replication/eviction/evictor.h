@@ -10,7 +10,7 @@
 
 namespace kindred::eviction {
 
-/// A shard's part in keeping its node within `maxmemory` (docs/design/eviction.md). It tracks the
+/// A shard's part in keeping its node within `maxmemory` (docs/design/storage.md). It tracks the
 /// use of keys and evicts the coldest. Without a limit or a policy it allocates nothing. Use it
 /// only on the shard's thread.
 class Evictor final : private core::KeyObserver {
@@ -30,7 +30,6 @@ class Evictor final : private core::KeyObserver {
   /// Sends the recorded uses at once, so that they arrive before a request that asks about them.
   void flush_uses() { reporter_.flush(); }
   void on_report(const AccessReport& report, Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
   /// Starts evictions if the node is over its limit, and returns this shard's status. `others` is
   /// the sum of what the node's other shards last returned. Call it only after the startup's

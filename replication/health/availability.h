@@ -13,7 +13,7 @@ namespace kindred::health {
 /// The reports of the members that count towards quorums. An absent member counts as stopped.
 using Reports = std::map<NodeId, Report>;
 
-/// Computes which partitions have their quorums (docs/design/health.md). It has no side effects.
+/// Computes which partitions have their quorums (docs/design/tools.md). It has no side effects.
 class Availability {
  public:
   /// `cluster` and `reports` must outlive this object.

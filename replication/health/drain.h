@@ -8,7 +8,7 @@
 
 namespace kindred::health {
 
-/// Implements RING CANSTOP, RING DRAIN and RING UNDRAIN (docs/design/health.md). After each call,
+/// Implements RING CANSTOP, RING DRAIN and RING UNDRAIN (docs/design/tools.md). After each call,
 /// and after ClusterHealth::tick(), the owner must put lifecycle() in the node's report before it
 /// sends or answers a query. Times are monotonic microseconds. The class is not thread-safe.
 class Drain {

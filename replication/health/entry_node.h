@@ -19,7 +19,7 @@ struct EntryCandidate {
 };
 
 /// Chooses the node for clients that send all their commands to one node. Returns 0 if no candidate
-/// accepts commands. The order of the candidates does not matter. See docs/design/sentinel.md.
+/// accepts commands. The order of the candidates does not matter. See docs/design/tools.md.
 [[nodiscard]] NodeId choose_entry_node(std::span<const EntryCandidate> candidates);
 
 }  // namespace kindred::health

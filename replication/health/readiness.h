@@ -7,7 +7,7 @@
 
 namespace kindred::health {
 
-/// Decides whether this node should receive clients (docs/design/health.md). Times are monotonic
+/// Decides whether this node should receive clients (docs/design/tools.md). Times are monotonic
 /// microseconds. The class is not thread-safe.
 class Readiness {
  public:

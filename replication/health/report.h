@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -28,6 +29,12 @@ struct Report {
 
   bool is_healthy() const {
     return lifecycle == Lifecycle::kRunning && !refuses_writes && bootstrapping.empty();
+  }
+  static void fields(auto& io, auto& self) {
+    io.choice(self.lifecycle, Lifecycle::kStopping);
+    io(self.generation, self.epoch, self.refuses_writes, self.bootstrapping, self.unreachable);
+    io.check(std::ranges::is_sorted(self.bootstrapping) &&
+             std::ranges::is_sorted(self.unreachable));
   }
   friend bool operator==(const Report&, const Report&) = default;
 };

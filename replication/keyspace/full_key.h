@@ -13,7 +13,7 @@ namespace kindred {
 // Clients identify a key by database and name, and storage identifies it by its full key. The full
 // key is usually just the name. If the key is not in database 0, or is not in the slot that its
 // name hashes to, the name gets a prefix: a marker, the database id and a hash tag that selects the
-// slot. See docs/design/databases.md.
+// slot. See docs/design/membership.md.
 
 /// The permanent id of a database. Initially it equals the index that clients pass to SELECT.
 /// SWAPDB changes a database's index but not its id.

@@ -54,7 +54,7 @@ struct Member {
 };
 
 /// The phase of a partition's move from its old replicas to new ones. In both phases a write needs
-/// a quorum of each set. See docs/design/ring-changes.md.
+/// a quorum of each set. See docs/design/membership.md.
 enum class MovePhase : uint8_t {
   kReadOld = 1,  // The old replicas serve requests while the new ones copy the data.
   kReadNew = 2,  // The new replicas have copied all the data and serve requests.
@@ -146,7 +146,7 @@ struct Database {
 };
 
 /// A key migration: a keyspace change in progress that moves keys to different slots. See
-/// docs/design/colocation.md.
+/// docs/design/transactions.md.
 struct KeyMigration {
   enum class Phase : uint8_t {
     kNone = 0,
@@ -194,7 +194,7 @@ struct ClusterConfig {
   /// The key patterns that have their own set of partitions (a layer) because they set a
   /// replication factor. Patterns are unique, and there are at most layers_max() - 1. If a keyspace
   /// is deleted, its layer remains and uses the replication factor of the next more general
-  /// pattern. See docs/design/keyspaces.md.
+  /// pattern. See docs/design/membership.md.
   std::vector<Layer> layers;
   std::vector<CommittedUser> users;  // Sorted by name, without duplicates.
   /// The state of each database, indexed by DatabaseId. An empty vector means that each database's
@@ -207,7 +207,7 @@ struct ClusterConfig {
   ProtocolVersion protocol_version = kSupportedProtocols.newest;
   std::vector<CommittedSetting> settings = {};  // Sorted by name, without duplicates.
   /// The member that has stopped all log groups for a flush or SWAPDB, or 0. See
-  /// docs/design/databases.md.
+  /// docs/design/membership.md.
   NodeId barrier = 0;
   LogGroups log_groups = {};
   /// The rules of automatic colocation. `other_colocations` corresponds to KeyMigration::other,

@@ -11,7 +11,7 @@
 namespace kindred::membership {
 
 /// Assigns each partition to a log group, whose partitions share one replicated log and one leader
-/// (docs/design/log-groups.md). A group is named by the number of one of its partitions. All its
+/// (docs/design/leader.md). A group is named by the number of one of its partitions. All its
 /// partitions have the same replicas, move and epoch, so that number also tells who stores the log.
 struct LogGroups {
   /// The state of one partition, and of the log that bears its number.

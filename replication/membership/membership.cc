@@ -105,9 +105,7 @@ ConfigProposer::Callbacks Membership::proposer_callbacks() {
 void Membership::start(NodeRecord record, LocalTime now) {
   clock_sync_.restore(record.clock_offset_ms);
   store_.open(std::move(record));
-  if (!restore_.is_active()) {
-    discovery_.start(now);
-  }
+  discovery_.start(now);
 }
 
 void Membership::set_host(const std::string& host, LocalTime now) {
@@ -157,12 +155,6 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
     proposer_.receive(message, now);
   } else if constexpr (kIsOneOf<Message, JoinReply>) {
     discovery_.receive(message);
-  } else if constexpr (kIsOneOf<Message, RestoreHello>) {
-    // Only the cluster that was formed with the sender lists its new directory id.
-    if (self_.is_member()) {
-      const Member* listed = self_.config().find_member(message.sender.node);
-      sync_.offer_config(from, listed != nullptr && listed->directory == message.sender.directory);
-    }
   } else if (!is_from_member(message.sender)) {
     return;
   } else if constexpr (kIsOneOf<Message, Goodbye>) {
@@ -179,9 +171,6 @@ void Membership::on(const Address& from, const Message& message, LocalTime now) 
 }
 
 void Membership::receive(const Address& from, const MembershipMessage& message, LocalTime now) {
-  if (restore_.is_active()) {
-    return restore_.receive(from, message, now);
-  }
   if (!store_.is_running() || discovery_.is_storing_identity()) {
     return;
   }
@@ -279,9 +268,6 @@ void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime now) {
 }
 
 void Membership::tick(LocalTime now) {
-  if (restore_.is_active()) {
-    return restore_.tick(now);
-  }
   if (!store_.is_running()) {
     return;
   }
@@ -305,9 +291,6 @@ void Membership::tick(LocalTime now) {
 }
 
 uint64_t Membership::next_deadline_us() const {
-  if (restore_.is_active()) {
-    return restore_.next_deadline_us();
-  }
   if (discovery_.is_forming()) {
     return discovery_.next_deadline_us();
   }

@@ -21,7 +21,6 @@
 #include "replication/membership/consensus/voter_census.h"
 #include "replication/membership/flush/flush_coordinator.h"
 #include "replication/membership/formation/discovery.h"
-#include "replication/membership/formation/restore_formation.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
 #include "replication/membership/messages.h"
@@ -132,9 +131,7 @@ class Membership {
   /// Returns each member's latest report on the progress of its partition moves.
   const Progress& progress() const { return moves_.progress(); }
   /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
-  std::string_view waiting_reason() const {
-    return restore_.is_active() ? restore_.waiting_reason() : discovery_.waiting_reason();
-  }
+  std::string_view waiting_reason() const { return discovery_.waiting_reason(); }
   const MembershipMetrics& metrics() const { return metrics_; }
   SwimMetrics gossip_metrics() const { return liveness_.metrics(); }
   /// Returns this node's SWIM incarnation number.
@@ -194,7 +191,6 @@ class Membership {
   ProtocolUpgrade upgrade_{settings_.protocols, self_, liveness_};
   ClockSync clock_sync_;
   Discovery discovery_;
-  RestoreFormation restore_{settings_, store_, ports_, discovery_};
   ConfigProposer proposer_;
   ConfigSync sync_;
   ConfigVoter voter_;

@@ -174,7 +174,7 @@ struct Goodbye {
   Sender sender;
 };
 
-/// Carries the sender's address book. See docs/design/addresses.md.
+/// Carries the sender's address book. See docs/design/membership.md.
 struct AddressUpdate {
   Sender sender;
   ConfigNumber config;  // The sender's installed configuration.
@@ -187,22 +187,10 @@ struct AddressUpdate {
   Address running_at{};
 };
 
-/// Introduces a node that was restored from a backup to the other nodes of that backup. A member of
-/// a cluster answers with a ConfigOffer.
-struct RestoreHello {
-  Sender sender;
-  bool is_reply = false;
-  Address dialed;  // As in Hello.
-  Member member;
-  uint64_t backup = 0;           // The sender's NodeRecord::restored_backup.
-  ConfigNumber version;          // The version of the configuration in the sender's checkpoint.
-  std::vector<Member> accepted;  // The nodes with which the sender would form a cluster.
-};
-
 using MembershipMessage =
     std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery, StampAnswer, Prepare,
                  Prepared, Accept, Accepted, Refused, ProgressReport, JoinRequest, JoinReply,
-                 Goodbye, AddressUpdate, RestoreHello>;
+                 Goodbye, AddressUpdate>;
 
 struct MembershipMetrics {
   uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.

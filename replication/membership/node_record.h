@@ -42,10 +42,6 @@ struct NodeRecord {
   ClusterId former_cluster = 0;
   std::vector<Address> former_peers{};
   AddressBook addresses{};  // These override the addresses in `cluster_config`.
-  /// After a restore, and until the restored nodes have formed a new cluster, these hold the
-  /// configuration from the backup and a number that is the same on all those nodes.
-  std::shared_ptr<const ClusterConfig> restored_config{};
-  uint64_t restored_backup = 0;
 
   bool has_left() const { return former_cluster != 0; }
 };

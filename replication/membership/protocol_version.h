@@ -5,7 +5,7 @@
 
 namespace kindred::membership {
 
-/// A version of the protocol between nodes. See docs/design/upgrades.md.
+/// A version of the protocol between nodes. See docs/design/membership.md.
 using ProtocolVersion = uint16_t;
 
 /// No release that sends a lower version in its frame headers can share a cluster with this one.

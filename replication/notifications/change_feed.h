@@ -13,7 +13,7 @@ namespace kindred::notifications {
 
 /// Sends this node's key changes to the nodes that want them, and delivers their changes to local
 /// clients. If changes may have been lost, client-side caches are invalidated completely. This
-/// class is not thread-safe. See docs/design/notifications.md.
+/// class is not thread-safe. See docs/design/types.md.
 class ChangeFeed {
  public:
   /// A node with CLIENT TRACKING clients is sent a report at least this often, even if nothing has

@@ -16,6 +16,10 @@ struct KeyEvent {
   std::string key;
   std::string name;  // The event name, such as "set".
   uint32_t event_class = 0;
+
+  static void fields(auto& io, auto& self) {
+    io(self.database, self.key, self.name, self.event_class);
+  }
   friend bool operator==(const KeyEvent&, const KeyEvent&) = default;
 };
 

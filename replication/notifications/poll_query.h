@@ -53,6 +53,10 @@ struct PollQuery {
   bool is_about_scripts() const {
     return kind >= Kind::kKillScripts && kind <= Kind::kScriptVerdict;
   }
+  bool takes_one_word() const {
+    return kind == Kind::kReceivers || kind == Kind::kChannels || kind == Kind::kScriptRuns ||
+           kind == Kind::kScriptVerdict || kind == Kind::kSentinelName;
+  }
   bool is_announcement() const { return kind >= Kind::kScriptRuns; }
   std::string_view message() const {
     return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());

@@ -13,20 +13,20 @@ namespace {
 /// Stores the timestamp as a zigzag-encoded distance, and the actor XORed with the previous one.
 void put_dot(const Dot& dot, Dot* previous, std::string* out) {
   const uint64_t distance = dot.stamp - previous->stamp;
-  put_varint(out, (distance << 1) ^ (0 - (distance >> 63)));
-  put_varint(out, dot.actor ^ previous->actor);
+  ByteWriter(out).varint((distance << 1) ^ (0 - (distance >> 63)));
+  ByteWriter(out).varint(dot.actor ^ previous->actor);
   *previous = dot;
 }
 
-Dot take_dot(Dot* previous, VarintReader& reader) {
+Dot take_dot(Dot* previous, ByteReader& reader) {
   const uint64_t zigzag = reader.varint();
   previous->stamp += (zigzag >> 1) ^ (0 - (zigzag & 1));
   previous->actor ^= reader.varint();
   return *previous;
 }
 
-LeafEntry take_entry(VarintReader& reader) {
-  return {reader.sized(), {reader.fixed(), reader.fixed()}, reader.sized(), reader.varint()};
+LeafEntry take_entry(ByteReader& reader) {
+  return {reader.sized(), {reader.u64(), reader.u64()}, reader.sized(), reader.varint()};
 }
 
 Value concatenate(std::initializer_list<std::string_view> parts) {
@@ -46,19 +46,19 @@ Value concatenate(std::initializer_list<std::string_view> parts) {
 }  // namespace
 
 void Subtree::encode(Dot* previous, std::string* out) const {
-  put_sized(out, separator);
-  put_varint(out, count);
-  put_fixed(out, sum);
+  ByteWriter(out).sized(separator);
+  ByteWriter(out).varint(count);
+  ByteWriter(out).u64(sum);
   put_dot(oldest, previous, out);
   put_dot(newest, previous, out);
-  put_varint(out, number);
-  put_varint(out, saved_in);
+  ByteWriter(out).varint(number);
+  ByteWriter(out).varint(saved_in);
 }
 
-Subtree Subtree::decode(Dot* previous, VarintReader& reader) {
+Subtree Subtree::decode(Dot* previous, ByteReader& reader) {
   return {.separator = std::string(reader.sized()),
           .count = reader.varint(),
-          .sum = reader.fixed(),
+          .sum = reader.u64(),
           .oldest = take_dot(previous, reader),
           .newest = take_dot(previous, reader),
           .number = reader.varint(),
@@ -77,7 +77,7 @@ size_t Page::memory_bytes() const {
 }
 
 LeafEntry Page::entry(size_t index) const {
-  VarintReader reader(entries.bytes().substr(offsets[index]));
+  ByteReader reader(entries.bytes().substr(offsets[index]));
   return take_entry(reader);
 }
 
@@ -89,7 +89,7 @@ Value Page::value_of(const LeafEntry& entry) const {
 
 size_t Page::lower_bound(std::string_view key) const {
   const auto found = std::ranges::partition_point(offsets, [&](uint32_t start) {
-    return VarintReader(entries.bytes().substr(start)).sized() < key;
+    return ByteReader(entries.bytes().substr(start)).sized() < key;
   });
   return static_cast<size_t>(found - offsets.begin());
 }
@@ -106,12 +106,12 @@ void Page::insert_entry(size_t index, const LeafEntry& added) {
   charge_work(1, entries.size() + added.key.size() + added.value.size());
   std::string header;
   header.reserve(added.key.size() + kNumbersBytesMax);
-  put_sized(&header, added.key);
-  put_fixed(&header, added.dot.stamp);
-  put_fixed(&header, added.dot.actor);
-  put_varint(&header, added.value.size());
+  ByteWriter(&header).sized(added.key);
+  ByteWriter(&header).u64(added.dot.stamp);
+  ByteWriter(&header).u64(added.dot.actor);
+  ByteWriter(&header).varint(added.value.size());
   std::string trailer;
-  put_varint(&trailer, added.key_suffix);
+  ByteWriter(&trailer).varint(added.key_suffix);
   const size_t start = offset(index);
   entries = concatenate({entries.bytes().substr(0, start), header, added.value, trailer,
                          entries.bytes().substr(start)});
@@ -175,9 +175,9 @@ void Page::summarize(Subtree* subtree) const {
 Value Page::encode() const {
   std::string start;
   start.reserve(children.size() * sizeof(Subtree) / 2);
-  put_varint(&start, height);
-  put_varint(&start, saved_in);
-  put_varint(&start, size());
+  ByteWriter(&start).varint(height);
+  ByteWriter(&start).varint(saved_in);
+  ByteWriter(&start).varint(size());
   Dot previous;
   for (const Subtree& child : children) {
     child.encode(&previous, &start);
@@ -187,7 +187,7 @@ Value Page::encode() const {
 
 SharedPage Page::decode(const Value& bytes, const Subtree& subtree) {
   auto page = std::make_shared<Page>();
-  VarintReader reader(bytes.bytes());
+  ByteReader reader(bytes.bytes());
   page->number = subtree.number;
   page->height = static_cast<uint8_t>(reader.varint());
   page->saved_in = reader.varint();
@@ -196,10 +196,10 @@ SharedPage Page::decode(const Value& bytes, const Subtree& subtree) {
     return nullptr;
   }
   if (page->is_leaf()) {
-    page->entries = bytes.slice(reader.rest());
+    page->entries = bytes.slice(reader.unread());
     page->offsets.resize(size);
     for (uint32_t& start : page->offsets) {
-      start = static_cast<uint32_t>(page->entries.size() - reader.rest().size());
+      start = static_cast<uint32_t>(page->entries.size() - reader.unread().size());
       if (const LeafEntry entry = take_entry(reader); entry.key_suffix > entry.key.size()) {
         return nullptr;
       }

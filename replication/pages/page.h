@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/bytes.h"
 #include "replication/causal/state.h"
 #include "replication/pages/page_storage.h"
-#include "replication/pages/varints.h"
 
 namespace kindred::pages {
 
@@ -45,7 +45,7 @@ struct Subtree {
   /// These convert a saved subtree to and from bytes. Dots are stored relative to `*previous`,
   /// which is updated for the next subtree.
   void encode(Dot* previous, std::string* out) const;
-  [[nodiscard]] static Subtree decode(Dot* previous, VarintReader& reader);
+  [[nodiscard]] static Subtree decode(Dot* previous, ByteReader& reader);
 };
 
 /// An element and its sort key. The views point into a leaf.

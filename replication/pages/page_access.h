@@ -5,7 +5,7 @@
 
 // Any use of a large collection may need a page that is not in memory. Code that uses one therefore
 // runs inside try_without_blocking() or run_blocking(), which report whether it could finish. See
-// docs/design/large-collections.md.
+// docs/design/types.md.
 
 namespace kindred::pages {
 

@@ -22,7 +22,7 @@ inline constexpr size_t kRecordBytesMax = (size_t{1} << 30) - (size_t{1} << 20);
 inline constexpr size_t kLargeRecordBytes = size_t{1} << 20;
 
 /// The services that the server provides to a shard for large records
-/// (docs/design/large-values.md). The default implementation treats large records like small ones.
+/// (docs/design/runtime.md). The default implementation treats large records like small ones.
 /// All calls are made on the shard's thread.
 class LargeRecordPorts {
  public:

@@ -41,7 +41,7 @@ struct LoggedReply {
   /// The sender will not retry its requests on this log with lower sequence numbers, so their
   /// saved replies can be dropped.
   Stamp finished_below = 0;
-  Value outcome;  // The result of encode_outcome(), or empty if the reply was too large to keep.
+  Value outcome;  // From encode_logged_reply(), or empty if the reply was too large to keep.
 };
 
 /// The point up to which a replica may have forgotten its request history. It cannot tell whether a
@@ -78,6 +78,15 @@ struct KeyEffect {
   uint64_t versions = 0;
 };
 
+/// Whether the effects are sorted by key hash, with one effect for each key.
+inline bool are_sorted(const std::vector<KeyEffect>& effects) {
+  const auto is_misplaced = [](const KeyEffect& first, const KeyEffect& second) {
+    return first.key.hash() != second.key.hash() ? first.key.hash() > second.key.hash()
+                                                 : first.key.ref().key == second.key.ref().key;
+  };
+  return std::ranges::adjacent_find(effects, is_misplaced) == effects.end();
+}
+
 /// The approximate size of the effects in memory and on the wire.
 inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
   size_t total = 0;
@@ -88,7 +97,7 @@ inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
   return total;
 }
 
-/// Identifies one attempt of a cross-group transaction (docs/design/two-phase-commit.md).
+/// Identifies one attempt of a cross-group transaction (docs/design/transactions.md).
 struct TransactionId {
   uint16_t home = 0;    // The group whose leader coordinates the transaction.
   uint64_t number = 0;  // A counter that starts at a random value in each term.

@@ -28,7 +28,7 @@ enum class Durability : uint8_t {
 
 /// The version of the cluster configuration in which a partition's replicas, or the phase of its
 /// move, last changed. Each request carries its sender's epoch, and a receiver in a different epoch
-/// refuses it (docs/design/ring-changes.md).
+/// refuses it (docs/design/membership.md).
 using Epoch = uint64_t;
 
 /// Identifies a reap round, in which a partition's replicas agree to remove tombstones. Later
@@ -36,7 +36,7 @@ using Epoch = uint64_t;
 using Round = uint64_t;
 
 /// The tombstone cleanup rounds that a message's data is up to date with. Receivers check them so
-/// that deleted data cannot return after its tombstones are removed (docs/design/reaping.md).
+/// that deleted data cannot return after its tombstones are removed (docs/design/repair.md).
 struct Rounds {
   Round committed = 0;  // The last tombstone cleanup round that the sender knows to be committed.
   /// The message contains no deleted data whose tombstones were removed in this cleanup round or an
@@ -327,7 +327,7 @@ enum class RoundStep : uint8_t {
 };
 
 /// A request in a reap round, the protocol in which a partition's replicas agree to remove
-/// tombstones (docs/design/reaping.md).
+/// tombstones (docs/design/repair.md).
 struct RoundCall {
   MessageId id = 0;
   RoundStep part = RoundStep::kPrepare;
@@ -366,7 +366,7 @@ enum class AwaitStatus : uint8_t {
   kEnd,        // The client has stopped waiting.
 };
 
-/// Tells a replica that a client is blocked on a key (docs/design/waiting.md). The replica responds
+/// Tells a replica that a client is blocked on a key (docs/design/types.md). The replica responds
 /// with any number of Wake messages, each of which only means that the client should retry.
 struct Await {
   /// Identifies the wait on the client's node. The top byte is the index of the client's worker.
@@ -397,7 +397,7 @@ enum class DifferenceStep : uint8_t {
 };
 
 /// A request from a replica that is synchronising a large collection with the receiver
-/// (docs/design/large-collections.md).
+/// (docs/design/types.md).
 struct DifferenceFetch {
   MessageId id = 0;
   Epoch epoch = 0;
@@ -430,14 +430,14 @@ struct DifferenceReply {
 };
 
 /// Tells a replica which of a partition's keys the sender's clients have just used
-/// (docs/design/eviction.md). There is no reply.
+/// (docs/design/storage.md). There is no reply.
 struct AccessReport {
   MessageId id = 0;  // It is unused and never transmitted.
   uint16_t partition = 0;
   std::span<const KeyUse> uses = {};
 };
 
-/// Asks a replica to verify its stored data and repair any damage (docs/design/disks.md). The
+/// Asks a replica to verify its stored data and repair any damage (docs/design/storage.md). The
 /// sender repeats the request until the replica has finished.
 struct ScrubRequest {
   MessageId id = 0;

@@ -118,59 +118,59 @@ enum class Modification : uint8_t {
   kRemoveExpiredFields,
 };
 
+using OpFlags = uint32_t;
+
 /// Bits of Operation::flags.
 namespace op_flag {
-inline constexpr uint16_t kIfAbsent = 1;    // The NX option of SET.
-inline constexpr uint16_t kIfPresent = 2;   // The XX option of SET.
-inline constexpr uint16_t kReturnOld = 4;   // The GET option of SET, which returns the old value.
-inline constexpr uint16_t kKeepExpiry = 8;  // The KEEPTTL option of SET and DPUT.
-inline constexpr uint16_t kExpireIfNone = 16;      // EXPIRE NX
-inline constexpr uint16_t kExpireIfAny = 32;       // EXPIRE XX
-inline constexpr uint16_t kExpireIfLater = 64;     // EXPIRE GT
-inline constexpr uint16_t kExpireIfEarlier = 128;  // EXPIRE LT
+inline constexpr OpFlags kIfAbsent = 1U << 0;   // The NX option of SET.
+inline constexpr OpFlags kIfPresent = 1U << 1;  // The XX option of SET.
+inline constexpr OpFlags kReturnOld = 1U
+                                      << 2;  // The GET option of SET, which returns the old value.
+inline constexpr OpFlags kKeepExpiry = 1U << 3;       // The KEEPTTL option of SET and DPUT.
+inline constexpr OpFlags kExpireIfNone = 1U << 4;     // EXPIRE NX
+inline constexpr OpFlags kExpireIfAny = 1U << 5;      // EXPIRE XX
+inline constexpr OpFlags kExpireIfLater = 1U << 6;    // EXPIRE GT
+inline constexpr OpFlags kExpireIfEarlier = 1U << 7;  // EXPIRE LT
 // Makes a read return all concurrent versions of the key, as DGET does, without applying the
 // conflict resolver.
-inline constexpr uint16_t kWantState = 256;
+inline constexpr OpFlags kWantState = 1U << 8;
 // With kWantState, also returns the conflict resolver's result, if any, in Outcome::value. COPY
 // uses this.
-inline constexpr uint16_t kWantResolved = 512;
+inline constexpr OpFlags kWantResolved = 1U << 9;
 // Lets a read of a large collection return only a hash of the key's version, in Outcome::integer
-// with Outcome::is_answered set. WATCH uses it together with kWantState and kWithoutValues. It
-// shares a bit with kKeepExpiry, which applies only to writes.
-inline constexpr uint16_t kWantFingerprint = 8;
+// with Outcome::is_answered set. WATCH uses it together with kWantState and kWithoutValues.
+inline constexpr OpFlags kWantFingerprint = 1U << 10;
 // Makes a read run the types::Command in Operation::value, and return its
 // reply instead of the key's values.
-inline constexpr uint16_t kWantAnswer = 1024;
-// With kWantAnswer, says that the command returns the entire value. It shares a bit with kIfAbsent.
-inline constexpr uint16_t kWantContents = 1;
-// Makes kRemoveExpiredFields only announce the expiry, and keep the fields' versions. It shares a
-// bit with kIfAbsent.
-inline constexpr uint16_t kOnlyRetire = 1;
+inline constexpr OpFlags kWantAnswer = 1U << 11;
+// With kWantAnswer, says that the command returns the entire value.
+inline constexpr OpFlags kWantContents = 1U << 12;
+// Makes kRemoveExpiredFields only announce the expiry, and keep the fields' versions.
+inline constexpr OpFlags kOnlyRetire = 1U << 13;
 // Makes a read return the state without its values, which is enough for EXISTS and TTL.
-inline constexpr uint16_t kWithoutValues = 2048;
+inline constexpr OpFlags kWithoutValues = 1U << 14;
 // Makes a pop find nothing if other clients are already blocked on the key, so that it cannot
 // overtake them.
-inline constexpr uint16_t kBehindOthers = 4096;
+inline constexpr OpFlags kBehindOthers = 1U << 15;
 // Marks a command or procedure that consists of reads and mergeable writes of the operation's key,
-// so that it needs no leader. It shares a bit with kIfAbsent, which applies to neither.
-inline constexpr uint16_t kMergeable = 1;
+// so that it needs no leader.
+inline constexpr OpFlags kMergeable = 1U << 16;
 // Marks such an operation if it begins by adding data, so that it needs none of the key's existing
-// data. It shares a bit with kIfPresent.
-inline constexpr uint16_t kAddsFirst = 2;
-// Marks a pop that has types::Command::priority_keys. It shares a bit with kReturnOld.
-inline constexpr uint16_t kHasPriorityKeys = 4;
-// Makes WAIT cover all earlier writes of the key's partition. It shares a bit with kIfPresent.
-inline constexpr uint16_t kWholePartition = 2;
-// With kWholePartition, says that fewer than W replicas may hold those writes. It shares a bit with
-// kIfAbsent.
-inline constexpr uint16_t kAwaitsHints = 1;
+// data.
+inline constexpr OpFlags kAddsFirst = 1U << 17;
+// Marks a pop that has types::Command::priority_keys.
+inline constexpr OpFlags kHasPriorityKeys = 1U << 18;
+// Makes WAIT cover all earlier writes of the key's partition.
+inline constexpr OpFlags kWholePartition = 1U << 19;
+// With kWholePartition, says that fewer than W replicas may hold those writes.
+inline constexpr OpFlags kAwaitsHints = 1U << 20;
 // Makes a read return a packed KeyUsage in Outcome::integer, or 0 if accesses are not tracked.
-inline constexpr uint16_t kWantUsage = 8192;
+inline constexpr OpFlags kWantUsage = 1U << 21;
 // Marks a read, collection write or procedure that stands for DGET, DPUT or DDEL. See
 // Operation::is_versioned().
-inline constexpr uint16_t kVersioned = 16384;
+inline constexpr OpFlags kVersioned = 1U << 22;
 // Makes a write fill in Outcome::effects.
-inline constexpr uint16_t kWantEffects = 32768;
+inline constexpr OpFlags kWantEffects = 1U << 23;
 }  // namespace op_flag
 
 /// The bits of Outcome::effects. They report side effects that keyspace events need but the reply
@@ -179,8 +179,6 @@ namespace effect {
 inline constexpr uint8_t kCreated = 1;    // The write created the key.
 inline constexpr uint8_t kRemoved = 2;    // The write removed the key.
 inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
-/// How far the bits above are shifted left in the flags of an encoded Outcome.
-inline constexpr unsigned kShift = 4;
 }  // namespace effect
 
 /// The quorum that a request asks for. kAsConfigured selects the configured value, capped at the
@@ -207,7 +205,7 @@ struct QuorumSpec {
 struct Operation {
   OpKind kind = OpKind::kRead;
   Modification modification = Modification::kNone;
-  uint16_t flags = 0;
+  OpFlags flags = 0;
   RequestTag tag = current_request();
   KeyRef key;
   Value value;
@@ -216,11 +214,15 @@ struct Operation {
   /// An argument whose meaning depends on the operation. Prefer the accessors below and in
   /// types/string_change.h.
   int64_t integer = 0;
+  uint64_t forwarded_ms = 0;  // The cluster time at which a read was forwarded, or 0.
+  /// If this is a blocked client's retry, when the client first blocked (Await::since), which
+  /// determines its place in the queue. Otherwise 0.
+  uint64_t blocked_since = 0;
   QuorumSpec quorum;
   /// The versions that DPUT or DDEL replaces, or the versions whose replication WAIT waits for.
   ClientContext context;
 
-  bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
+  bool has_flag(OpFlags flag) const { return (flags & flag) != 0; }
 
   /// Returns true if the client deals with conflicts itself. Such a request is sloppy by default,
   /// and treats a key as missing if no reachable node has data for it.
@@ -232,23 +234,6 @@ struct Operation {
   /// Returns how many other replicas a WAIT operation waits for.
   int64_t replicas_wanted() const { return integer; }
   void set_replicas_wanted(int64_t replicas) { integer = replicas; }
-
-  /// Returns the cluster time at which a read was forwarded, or 0 if it was not. The value is
-  /// stored in `expire_at_ms`, which reads do not otherwise use.
-  uint64_t forwarded_ms() const { return expire_at_ms; }
-  void set_forwarded_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
-
-  /// If this is a blocked client's retry, returns when the client first blocked (Await::since),
-  /// which determines its place in the queue. Otherwise returns 0. The value is stored negated in
-  /// `integer`.
-  uint64_t blocked_since() const {
-    const bool may_take =
-        modification == Modification::kCommand || modification == Modification::kProcedure;
-    return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
-  }
-  void set_blocked_since(uint64_t blocked_since) {
-    integer = static_cast<int64_t>(0 - blocked_since);
-  }
 };
 
 /// The numbers are stored in the partitions' logs and must not change. The number 6 is unused.

@@ -8,7 +8,7 @@
 #include "replication/ports/log_entry.h"
 
 // The messages that keep atomic commands consistent with the local quorums of their client's site
-// (docs/design/site-consistency.md).
+// (docs/design/datacenters.md).
 namespace kindred {
 
 /// Names a set of writes to a key, without their values.

@@ -10,7 +10,7 @@
 #include "replication/ports/log_entry.h"
 
 // The messages between the leaders in a cross-group transaction
-// (docs/design/two-phase-commit.md). Keys include their database prefix, and their partitions are
+// (docs/design/transactions.md). Keys include their database prefix, and their partitions are
 // not sent.
 namespace kindred {
 

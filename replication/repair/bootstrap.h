@@ -15,8 +15,8 @@ namespace kindred::repair {
 /// Copies a partition's data to a replica that is new or has lost data, a few partitions at a time.
 /// It merges all keys, in batches (pages), from N-W+1 complete replicas, which together hold every
 /// acknowledged write. If there are not that many, it merges from all other replicas. A source
-/// counts only if it has the same configuration of the partition. See docs/design/ring-changes.md
-/// for the sources used during a move, and docs/design/site-repair.md for those in several sites.
+/// counts only if it has the same configuration of the partition. See docs/design/membership.md
+/// for the sources used during a move, and docs/design/datacenters.md for those in several sites.
 class ReplicaBootstrap {
  public:
   ReplicaBootstrap(core::ShardCore& core, replica::CatchUps& catch_ups)

@@ -13,7 +13,7 @@
 namespace kindred::repair {
 
 /// Repairs the keys in core::DamagedKeys with the help of the other replicas, one key at a time.
-/// See docs/design/disks.md.
+/// See docs/design/storage.md.
 class DamageRepair {
  public:
   DamageRepair(core::ShardCore& core, replica::CatchUps& catch_ups, atomic::Leadership& leadership,

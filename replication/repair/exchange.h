@@ -37,7 +37,7 @@ struct ExchangeResult {
 /// Runs the anti-entropy exchanges that this node initiates. An exchange compares the Merkle trees
 /// of two replicas, then the key digests in the ranges that differ, and then merges the differing
 /// keys in both directions. Many exchanges can compare roots at once, but only a few at a time go
-/// deeper. See docs/design/anti-entropy.md.
+/// deeper. See docs/design/repair.md.
 class Exchanges {
  public:
   Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups);

@@ -146,7 +146,7 @@ void FieldExpirer::submit(const Attempt& attempt, Now now) {
   removal.modification = Modification::kRemoveExpiredFields;
   removal.key = core_.topology.with_partition(attempt.key.ref());
   removal.expire_at_ms = attempt.until_ms;
-  removal.flags = attempt.may_remove ? uint16_t{0} : op_flag::kOnlyRetire;
+  removal.flags = attempt.may_remove ? OpFlags{0} : op_flag::kOnlyRetire;
   atomic::Forwarder::Submission submission;
   submission.group = core_.topology.log_group(removal.key.partition);
   submission.message.operation = std::make_shared<const OwnedOperation>(removal);

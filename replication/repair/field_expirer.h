@@ -13,7 +13,7 @@ namespace kindred::repair {
 
 /// Removes expired hash fields that no client accesses, and reports them in ReplicaNotifications.
 /// The removal is a write at the partition's leader, so each expiry is reported at most once. See
-/// docs/design/field-ttls.md. Use it only on the shard's thread.
+/// docs/design/types.md. Use it only on the shard's thread.
 class FieldExpirer {
  public:
   /// The arguments must outlive the object.

@@ -11,7 +11,6 @@ namespace {
 
 constexpr uint32_t kHintPageEntriesMax = 64;
 constexpr uint32_t kCacheHintPageEntriesMax = 512;
-constexpr uint32_t kHintPageBytesMax = 1U << 20;
 // The number of lanes is prime, so that the partitions of any shard spread over all of them.
 constexpr uint8_t kRemoteLanes = 13;
 constexpr uint32_t kRemotePageEntriesMax = 128;
@@ -35,8 +34,7 @@ bool is_urgent_target(const core::ShardCore& core, NodeId target) {
 HintedHandoff::HintedHandoff(core::ShardCore& core, replica::Replica& replica)
     : core_(core),
       replica_(replica),
-      items_(core.config.shard_index, core::IdKind::kHandoff, core.config.id_seed),
-      last_read_(core::first_id(core.config.shard_index, core::IdKind::kHandoffRead)) {}
+      items_(core.config.shard_index, core::IdKind::kHandoff, core.config.id_seed) {}
 
 bool HintedHandoff::active() const {
   const bool has_new_data =
@@ -184,7 +182,7 @@ bool HintedHandoff::choose_partition(NodeId target_id, Target& target, Now now) 
     if (partition != target.partition || target.is_at_begin) {
       target.partition = partition;
       target.is_at_begin = false;
-      target.cursor.seek_to_first(partition, core_.topology.partitions());
+      target.scanner.start(core_, partition, {}, target_id);
     }
     target.destination = destination;
     return true;
@@ -223,9 +221,9 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
 }
 
 bool HintedHandoff::is_being_read(const Target& target, Now now) const {
-  const uint64_t progress_us = target.request != 0 ? core_.large_work.page_progress_us(
-                                                         target.request, target.page_deadline_us)
-                                                   : 0;
+  const StoreToken id = target.scanner.read_id();
+  const uint64_t progress_us =
+      id != 0 ? core_.large_work.page_progress_us(id, target.page_deadline_us) : 0;
   return progress_us != 0 && now.mono_us < progress_us + page_timeout_us();
 }
 
@@ -251,52 +249,37 @@ bool HintedHandoff::is_transferring(NodeId target_id, const Target& target, Now 
 }
 
 void HintedHandoff::read_page(NodeId target_id, Target& target, Now now) {
-  FetchRange range = target.cursor.range(target.partition, ++last_read_);
-  range.hint_for = target_id;
-  range.entries_max = core_.config.cache.evicts() ? kCacheHintPageEntriesMax : kHintPageEntriesMax;
-  range.bytes_max = kHintPageBytesMax;
+  core::ScanOptions options{.values_wanted = true};
+  options.entries_max =
+      core_.config.cache.evicts() ? kCacheHintPageEntriesMax : kHintPageEntriesMax;
   if (!core_.topology.sites().is_local(target_id)) {
-    range.entries_max = kRemotePageEntriesMax;
-    range.bytes_max = kRemotePageBytesMax;
+    options.entries_max = kRemotePageEntriesMax;
+    options.bytes_max = kRemotePageBytesMax;
     remote_page_us_ = now.mono_us;
   }
-  target.request = range.id;
   target.has_page = true;
   target.has_failed = false;
   target.items_left = 0;
   target.page_deadline_us = now.mono_us + page_timeout_us();
-  core_.ports.read_range(range, range.id);
+  target.scanner.read(options, now,
+                      std::bind_front(&HintedHandoff::on_page, this, std::ref(target)));
 }
 
-void HintedHandoff::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
-                                  bool done, Now now) {
-  const auto it =
-      std::ranges::find(targets_, id, [](const auto& entry) { return entry.second.request; });
-  if (it == targets_.end()) {
-    return;
-  }
-  Target& target = it->second;
-  target.request = 0;
-  target.has_failed = !ok;
-  target.page_is_last = ok && done;
-  if (ok && !entries.empty()) {
-    target.cursor.seek_after(entries.back().key);
-  }
-  ++target.items_left;  // The extra count prevents completion during the loop.
-  for (const RangeEntry& entry : entries) {
-    deliver(target, entry, now);
-  }
+void HintedHandoff::on_page(Target& target, const core::ScannedPage& page, Now now) {
+  target.has_failed = !page.ok;
+  ++target.items_left;  // The extra count prevents completion during the visit.
+  target.page_is_last = target.scanner.visit(page, [&](core::VisitedKey& hint) {
+    deliver(target, hint, now);
+    return true;
+  });
   if (--target.items_left == 0) {
     finish_page(target, now);
   }
 }
 
-void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    core_.store.quarantine(entry.key);
-    return;
-  }
+void HintedHandoff::deliver(Target& target, core::VisitedKey& hint, Now now) {
+  const RangeEntry& entry = hint.entry;
+  State& state = hint.state;
   const core::HintMark mark = core::hint_mark(entry.key, state);
   if (!mark.exists) {
     return;  // The hint was deleted, but the engine has not applied the delete yet.
@@ -565,7 +548,7 @@ void HintedHandoff::drop_page(NodeId target_id, Target& target, Now now) {
       items_.free(*item);
     }
   }
-  target.request = 0;
+  target.scanner.cancel();
   target.items_left = 0;
   target.has_failed = true;
   finish_page(target, now);

@@ -8,7 +8,7 @@
 
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/ports/key_holder.h"
 #include "replication/replica/replica.h"
 
@@ -31,7 +31,6 @@ class HintedHandoff {
 
   void tick(Now now);
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_up(NodeId peer);
   /// Called when the node is being drained and stops keeping hints for targets that are down.
@@ -51,10 +50,9 @@ class HintedHandoff {
     uint64_t backoff_us = 0;
     uint64_t next_pass_us = 0;  // The earliest time to start again at the first partition.
     uint64_t page_deadline_us = 0;
-    uint64_t request = 0;  // The id of the pending range read, or 0.
     uint32_t items_left = 0;
     uint16_t partition = 0;
-    KeyCursor cursor;
+    core::PartitionScanner scanner;
     Destination destination = Destination::kNone;  // The destination of the current batch of hints.
     bool has_page = false;
     bool is_at_begin = true;    // Whether the partition's scan has yet to start.
@@ -97,7 +95,8 @@ class HintedHandoff {
   bool is_being_read(const Target& target, Now now) const;
   bool is_transferring(NodeId target_id, const Target& target, Now now);
   void read_page(NodeId target_id, Target& target, Now now);
-  void deliver(Target& target, const RangeEntry& entry, Now now);
+  void on_page(Target& target, const core::ScannedPage& page, Now now);
+  void deliver(Target& target, core::VisitedKey& hint, Now now);
   void store_here(const Replicate& message, Now now);
   void check_stored(const KeyRef& key, const core::LocalKeyState& local, const Value& record,
                     const ReplicateAck& refusal, Now now);
@@ -115,7 +114,6 @@ class HintedHandoff {
   core::OpTable<Item> items_;
   std::map<std::pair<NodeId, uint8_t>, Target> targets_;  // The key is the node and the lane.
   uint64_t remote_page_us_ = 0;  // When the last batch for another site was started.
-  uint64_t last_read_;
   /// The sum of the hints' and the configuration's change counters at the last tick. If it differs
   /// now, there may be new hints to deliver.
   uint64_t seen_version_ = 0;

@@ -12,8 +12,8 @@ namespace {
 
 // With a tick every 5 ms, these limits allow about 50,000 keys per second and shard.
 constexpr size_t kPartitionsMax = 2;
-constexpr uint32_t kHandoffPageEntriesMax = 128;
-constexpr uint32_t kHandoffPageBytesMax = 1U << 20;
+constexpr core::ScanOptions kHandoffScan{
+    .work = entropy::BackgroundWork::kTransfers, .entries_max = 128, .values_wanted = true};
 constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
 constexpr uint64_t kRetryUs = 50'000;
 
@@ -34,8 +34,7 @@ OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::CatchUps& cat
     : core_(core),
       catch_ups_(catch_ups),
       coordinator_(coordinator),
-      items_(core.config.shard_index, core::IdKind::kOwnershipHandoff, core.config.id_seed),
-      counter_(core.config.id_seed) {}
+      items_(core.config.shard_index, core::IdKind::kOwnershipHandoff, core.config.id_seed) {}
 
 const OwnershipHandoff::Progress* OwnershipHandoff::progress(uint16_t partition) const {
   auto it = handoffs_.find(partition);
@@ -129,7 +128,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
   }
   const bool may_continue =
       handoff.erases ? !coordinator_.is_writing(partition) : holders_are_up(partition);
-  if (may_continue && core_.budget.may_begin(entropy::BackgroundWork::kTransfers, now.mono_us)) {
+  if (may_continue) {
     read_page(partition, handoff, now);
   }
 }
@@ -146,7 +145,6 @@ void OwnershipHandoff::rewind(uint16_t partition, Handoff& handoff) {
   drop_items(partition);
   handoff = Handoff{};
   handoff.epoch = core_.topology.epoch(partition);
-  handoff.cursor.seek_to_first(partition, core_.topology.partitions());
 }
 
 bool OwnershipHandoff::holders_are_up(uint16_t partition) const {
@@ -156,46 +154,34 @@ bool OwnershipHandoff::holders_are_up(uint16_t partition) const {
 }
 
 void OwnershipHandoff::read_page(uint16_t partition, Handoff& handoff, Now now) {
-  const uint64_t id =
-      core::counted_id(core_.config.shard_index, core::IdKind::kOwnershipHandoffRead, ++counter_);
-  FetchRange range = handoff.cursor.range(partition, id);
-  range.entries_max = kHandoffPageEntriesMax;
-  range.bytes_max = kHandoffPageBytesMax;
-  handoff.request = range.id;
+  handoff.scanner.start(core_, partition, handoff.cursor);
+  if (!handoff.scanner.read(kHandoffScan, now,
+                            std::bind_front(&OwnershipHandoff::on_page, this, partition))) {
+    return;
+  }
   handoff.rounds = core_.round_marks.rounds(partition);
   handoff.has_page = true;
   handoff.items_left = 0;
   handoff.page_deadline_us = now.mono_us + kHandoffPageTimeoutUs;
-  core_.ports.read_range(range, range.id);
 }
 
-void OwnershipHandoff::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
-                                     bool done, Now now) {
-  const auto it =
-      std::ranges::find(handoffs_, id, [](const auto& entry) { return entry.second.request; });
-  if (it == handoffs_.end()) {
-    return;
-  }
-  auto& [partition, handoff] = *it;
-  handoff.request = 0;
-  if (!ok || (entries.empty() && !done) || handoff.epoch != core_.topology.epoch(partition)) {
+void OwnershipHandoff::on_page(uint16_t partition, const core::ScannedPage& page, Now now) {
+  Handoff& handoff = handoffs_.at(partition);
+  if (!page.ok || (page.entries.empty() && !page.is_last) ||
+      handoff.epoch != core_.topology.epoch(partition)) {
     handoff.page_failed = true;
     return;
   }
-  handoff.page_is_last = done;
-  handoff.page_end = handoff.cursor;
-  if (!entries.empty()) {
-    handoff.page_end.seek_after(entries.back().key);
-  }
-  for (const RangeEntry& entry : entries) {
-    core_.budget.spend(entropy::BackgroundWork::kTransfers,
-                       entropy::BackgroundBudget::kBytesPerKey);
-    if (!handoff.erases) {
-      hand_over(handoff, entry);
-    } else if (!erase(entry, now)) {
-      handoff.page_failed = true;
-      return;
+  handoff.page_is_last = handoff.scanner.visit(page, [&](const core::VisitedKey& key) {
+    if (handoff.erases) {
+      handoff.page_failed = !erase(key, now);
+    } else {
+      hand_over(handoff, key);
     }
+    return !handoff.page_failed;
+  });
+  if (handoff.page_failed) {
+    return;
   }
   if (handoff.items_left == 0) {
     page_done(partition, handoff);
@@ -203,19 +189,17 @@ void OwnershipHandoff::on_range_read(uint64_t id, bool ok, std::span<const Range
 }
 
 /// Asks every current replica for its digest of the key.
-void OwnershipHandoff::hand_over(Handoff& handoff, const RangeEntry& entry) {
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return;  // Skip the corrupt record. The storage integrity check quarantines such records.
-  }
-  const bool partly_flushed = core_.topology.drop_flushed(entry.key, state);
+void OwnershipHandoff::hand_over(Handoff& handoff, const core::VisitedKey& key) {
+  const RangeEntry& entry = key.entry;
+  const State& state = key.state;
   if (state.never_written()) {
     return;
   }
   Item& item = items_.make();
   item.partition = entry.key.partition;
   item.key.assign(entry.key);
-  item.record = Value::kept(partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
+  item.record =
+      Value::kept(key.was_partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
   item.digest = digest(state);
   if (entry.full_digest != 0) {
     item.record = Value::borrowed(kRecordOmitted);
@@ -316,13 +300,13 @@ void OwnershipHandoff::drop_items(uint16_t partition) {
   }
   if (auto it = handoffs_.find(partition); it != handoffs_.end()) {
     it->second.items_left = 0;
-    it->second.request = 0;
+    it->second.scanner.cancel();
   }
 }
 
 void OwnershipHandoff::page_done(uint16_t partition, Handoff& handoff) {
   handoff.has_page = false;
-  handoff.cursor = handoff.page_end;
+  handoff.cursor = handoff.scanner.cursor();
   if (!handoff.page_is_last) {
     return;  // The next tick reads the next batch of records.
   }
@@ -330,21 +314,15 @@ void OwnershipHandoff::page_done(uint16_t partition, Handoff& handoff) {
     return end(partition);
   }
   handoff.erases = true;
-  handoff.cursor.seek_to_first(partition, core_.topology.partitions());
+  handoff.cursor = {};
 }
 
 /// Erases a scanned record. It cannot have changed since the scan, because a replica being handed
 /// off accepts no writes. The delete need not be durable: after a crash, the record is handed off
 /// again.
-bool OwnershipHandoff::erase(const RangeEntry& entry, Now now) {
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return true;
-  }
-  core_.topology.drop_flushed(entry.key, state);
-  return core_.store.commit(entry.key, core::key_stats(entry, state), core::KeyStats{},
-                            std::string_view(), Durability::kMemory, 0,
-                            now) != StoreStatus::kFailed;
+bool OwnershipHandoff::erase(const core::VisitedKey& key, Now now) {
+  return core_.store.commit(key.entry.key, key.stats(), core::KeyStats{}, std::string_view(),
+                            Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 
 void OwnershipHandoff::end(uint16_t partition) {

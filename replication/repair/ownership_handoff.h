@@ -8,7 +8,7 @@
 #include "replication/coordinator/coordinator.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/ports/key_holder.h"
 #include "replication/replica/catch_ups.h"
 
@@ -35,7 +35,6 @@ class OwnershipHandoff {
   void tick(Now now);
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now);
   void on_ack(NodeId from, const ReplicateAck& ack);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_peer_down(NodeId peer);
   void on_new_cluster();
   /// Returns whether any handoff is pending, including those waiting for a replica to come up.
@@ -47,15 +46,14 @@ class OwnershipHandoff {
   /// The handoff state of one partition.
   struct Handoff {
     Epoch epoch = 0;
-    bool erases = false;   // Whether the transfer is complete and local records are being erased.
-    KeyCursor cursor;      // All keys up to this position are done.
-    uint64_t request = 0;  // The id of the pending range read.
+    bool erases = false;  // Whether the transfer is complete and local records are being erased.
+    KeyCursor cursor;     // All keys up to this position are done.
+    core::PartitionScanner scanner;
     Rounds rounds;  // The tombstone cleanup progress when the batch of records was requested.
     bool has_page = false;
     bool page_failed = false;
     bool page_is_last = false;
     size_t items_left = 0;  // The number of unconfirmed keys in the batch of records.
-    KeyCursor page_end;
     uint64_t next_page_us = 0;
     uint64_t page_deadline_us = 0;
     Progress progress;
@@ -80,8 +78,9 @@ class OwnershipHandoff {
   void start_pending_handoffs();
   void resume(uint16_t partition, Handoff& handoff, Now now);
   void read_page(uint16_t partition, Handoff& handoff, Now now);
-  void hand_over(Handoff& handoff, const RangeEntry& entry);
-  bool erase(const RangeEntry& entry, Now now);
+  void on_page(uint16_t partition, const core::ScannedPage& page, Now now);
+  void hand_over(Handoff& handoff, const core::VisitedKey& key);
+  bool erase(const core::VisitedKey& key, Now now);
   void confirm_key(Item& item, NodeId holder);
   void fail_page(uint16_t partition);
   void drop_items(uint16_t partition);
@@ -96,7 +95,6 @@ class OwnershipHandoff {
   const coordinator::Coordinator& coordinator_;
   core::OpTable<Item> items_;
   std::map<uint16_t, Handoff> handoffs_;
-  uint64_t counter_;
   bool pending_scan_ = false;
 };
 

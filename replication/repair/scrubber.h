@@ -12,7 +12,7 @@
 namespace kindred::repair {
 
 /// Searches the stored data of a shard's replicas for damage, periodically and on request
-/// (docs/design/disks.md). The TreeKeeper's scan reads the records. This class decides which
+/// (docs/design/storage.md). The TreeKeeper's scan reads the records. This class decides which
 /// replica it scans, and verifies the pages that the records refer to and the engine's files.
 class Scrubber {
  public:

@@ -15,7 +15,7 @@ namespace kindred::repair {
 
 /// Schedules anti-entropy between sites, and tracks what each remote site may lack until an
 /// exchange has shown that it has it. The replicas of a partition take turns, so that a difference
-/// crosses the WAN once and then spreads within each site. See docs/design/site-repair.md.
+/// crosses the WAN once and then spreads within each site. See docs/design/datacenters.md.
 class SiteRepair {
  public:
   /// Returns true if this node is still sending hints or large writes of a partition over the WAN.

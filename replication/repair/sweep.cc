@@ -6,14 +6,14 @@ namespace kindred::repair {
 
 namespace {
 
-constexpr uint32_t kSweepPageEntriesMax = 256;
-constexpr uint32_t kSweepPageBytesMax = 4U << 20;
+constexpr core::ScanOptions kSweepScan{
+    .work = entropy::BackgroundWork::kSweeps, .bytes_max = 4U << 20, .skips_corrupt = true};
 
 }  // namespace
 
 void Sweep::start(DatabaseSet databases, DatabaseSet flushed) {
   partitions_.clear();
-  request_ = 0;
+  scanner_.cancel();
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
     // Also restart any recount that an earlier sweep left unfinished.
@@ -39,7 +39,7 @@ void Sweep::recount_keys(uint16_t partition) {
   replica.count.reset();
   replica.sweep.reset();
   if (was_sweeping && partitions_.back() == partition) {
-    request_ = 0;
+    scanner_.cancel();
   }
   if (replica.state == core::ReplicaState::kNone) {
     if (was_sweeping) {
@@ -61,9 +61,12 @@ void Sweep::add(uint16_t partition) {
 }
 
 void Sweep::tick(Now now) {
-  if (!partitions_.empty() && request_ == 0) {
-    read(now);
+  if (partitions_.empty() || scanner_.is_reading()) {
+    return;
   }
+  const core::SweepProgress& progress = *core_.replicas.at(partitions_.back()).sweep;
+  scanner_.start(core_, partitions_.back(), {progress.slot, progress.hash, progress.key});
+  scanner_.read(kSweepScan, now, std::bind_front(&Sweep::on_page, this));
 }
 
 void Sweep::end_partition() {
@@ -71,44 +74,20 @@ void Sweep::end_partition() {
   partitions_.pop_back();
 }
 
-void Sweep::read(Now now) {
-  if (!core_.budget.may_begin(entropy::BackgroundWork::kSweeps, now.mono_us)) {
-    return;  // The next tick tries again.
-  }
-  const uint16_t partition = partitions_.back();
-  const core::SweepProgress& progress = *core_.replicas.at(partition).sweep;
-  FetchRange range;
-  range.id = core::counted_id(core_.config.shard_index, core::IdKind::kSweep, ++counter_);
-  range.partition = partition;
-  range.from_slot =
-      progress.has_begun ? progress.slot : core_.topology.partitions().slots_of(partition).first;
-  range.from_hash = progress.hash;
-  range.after_key = progress.key;
-  range.entries_max = kSweepPageEntriesMax;
-  range.bytes_max = kSweepPageBytesMax;
-  range.values_wanted = false;
-  request_ = range.id;
-  core_.ports.read_range(range, range.id);
-}
-
 /// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
-bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now) {
+bool Sweep::take(const core::VisitedKey& key, core::SweepProgress& progress, Now now) {
+  const RangeEntry& entry = key.entry;
   if (progress.written.contains(entry.key.hash)) {
     // Skip a key that was written after the sweep started. That write already updated the key
     // count, and `entry` may hold the record from before the write.
     return true;
   }
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return true;  // Leave the corrupt record to DamageRepair.
-  }
-  core_.topology.drop_flushed(entry.key, state);
-  if (!state.never_written()) {
+  if (!key.state.never_written()) {
     const DatabaseId database = database_of(entry.key.key);
     if (has_database(progress.recounted_databases, database)) {
       core_.replicas.at(entry.key.partition)
           .count.of(database)
-          .change(entry.key.key, core::KeyStats(), core::key_stats(entry, state), now.cluster_ms);
+          .change(entry.key.key, core::KeyStats(), key.stats(), now.cluster_ms);
     }
     return true;
   }
@@ -132,33 +111,30 @@ void Sweep::on_stored(StoreToken token, bool ok) {
   }
 }
 
-void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
-                          Now now) {
-  if (id != request_ || partitions_.empty()) {
-    return;
-  }
-  request_ = 0;
-  if (!ok) {
-    return;  // The next tick retries the read.
-  }
+/// After a failure, the next tick continues the scan.
+void Sweep::on_page(const core::ScannedPage& page, Now now) {
   core::LocalReplica& replica = core_.replicas.at(partitions_.back());
   core::SweepProgress& progress = *replica.sweep;
   if (replica.state == core::ReplicaState::kNone && progress.recounted_databases.any()) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }
-  for (const RangeEntry& entry : entries) {
-    core_.budget.spend(entropy::BackgroundWork::kSweeps,
-                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
-    if (!take(entry, progress, now)) {
-      return;  // The next tick retries from this record.
+  bool is_stuck = !page.ok;
+  const bool has_ended = scanner_.visit(page, [&](const core::VisitedKey& key) {
+    is_stuck = !take(key, progress, now);
+    if (!is_stuck) {
+      progress.advance_to(key.entry.key);
     }
-    progress.advance_to(entry.key);
-  }
-  if (done) {
+    return !is_stuck;
+  });
+  if (has_ended) {
     end_partition();
+  } else if (!is_stuck && !page.entries.empty()) {
+    progress.advance_to(page.entries.back().key);  // The last record may have been corrupt.
   }
-  tick(now);
+  if (!is_stuck) {
+    tick(now);
+  }
 }
 
 }  // namespace kindred::repair

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
+#include "replication/core/store/partition_scanner.h"
 
 namespace kindred::repair {
 
@@ -24,13 +25,12 @@ class Sweep {
   /// partition.
   void recount_keys(uint16_t partition);
   void tick(Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_stored(StoreToken token, bool ok);
   bool active() const { return !partitions_.empty() || !unsynced_.empty(); }
 
  private:
-  void read(Now now);
-  [[nodiscard]] bool take(const RangeEntry& entry, core::SweepProgress& progress, Now now);
+  void on_page(const core::ScannedPage& page, Now now);
+  [[nodiscard]] bool take(const core::VisitedKey& key, core::SweepProgress& progress, Now now);
   void end_partition();
 
   core::ShardCore& core_;
@@ -38,7 +38,7 @@ class Sweep {
   /// The partitions of the erasures that must become durable, and are not yet.
   std::map<StoreToken, uint16_t> unsynced_;
   uint64_t counter_ = 0;
-  uint64_t request_ = 0;
+  core::PartitionScanner scanner_;
 };
 
 }  // namespace kindred::repair

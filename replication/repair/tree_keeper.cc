@@ -9,10 +9,8 @@ namespace kindred::repair {
 
 namespace {
 
-constexpr uint32_t kBuildPageEntriesMax = 256;
 /// The first count after a startup reads one such page per tick, regardless of the budget.
 constexpr uint32_t kCountPageEntriesMax = 4096;
-constexpr uint32_t kBuildPageBytesMax = 1U << 20;
 /// After each batch of records, the verification of a Merkle tree pauses for this multiple of the
 /// time that the batch took, so it runs about 5 % of the time.
 constexpr uint64_t kCheckPauseFactor = 19;
@@ -51,7 +49,7 @@ void TreeKeeper::tick(Now now) {
       find_unchecked();
     }
   }
-  if (partition_ != kNone && request_ == 0 &&
+  if (partition_ != kNone && !scanner_.is_reading() &&
       (is_scrub_ ? !scrubber_.is_busy() : !is_check_ || now.mono_us >= paused_until_us_)) {
     read(now);
   }
@@ -88,8 +86,7 @@ void TreeKeeper::refill_size_ranking(Now now) {
 
 void TreeKeeper::begin(uint32_t partition) {
   partition_ = partition;
-  cursor_.seek_to_first(static_cast<uint16_t>(partition), core_.topology.partitions());
-  request_ = 0;
+  scanner_.start(core_, static_cast<uint16_t>(partition));
 }
 
 void TreeKeeper::find_unchecked() {
@@ -151,73 +148,65 @@ void TreeKeeper::read(Now now) {
   if (tree.building() == nullptr) {
     return abandon_scan();  // The tree was invalidated again, or the replica was removed.
   }
-  if (!is_counting_ && !core_.budget.may_begin(work(), now.mono_us)) {
-    return;  // The next tick tries again.
+  core::ScanOptions options{.values_wanted = is_counting_ || is_scrub_, .skips_corrupt = true};
+  if (is_counting_) {
+    options.entries_max = kCountPageEntriesMax;
+  } else {
+    options.work = work();
   }
-  const uint64_t id = core::counted_id(core_.config.shard_index, core::IdKind::kTree, ++counter_);
-  FetchRange range = cursor_.range(static_cast<uint16_t>(partition_), id);
-  range.entries_max = is_counting_ ? kCountPageEntriesMax : kBuildPageEntriesMax;
-  range.bytes_max = kBuildPageBytesMax;
-  range.values_wanted = is_counting_ || is_scrub_;  // The values then count towards `bytes_max`.
-  request_ = range.id;
-  requested_us_ = now.mono_us;
-  tree.building()->begin_page();
-  core_.ports.read_range(range, range.id);
+  if (scanner_.read(options, now, std::bind_front(&TreeKeeper::on_page, this))) {
+    requested_us_ = now.mono_us;
+    tree.building()->begin_page();
+  }
 }
 
-void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
-                               Now now) {
-  if (id != request_ || partition_ == kNone) {
-    return;
+void TreeKeeper::take(core::LocalReplica& replica, const core::VisitedKey& key, Now now) {
+  const RangeEntry& entry = key.entry;
+  const core::KeyStats stats = key.stats();
+  const entropy::KeyPosition position{entry.key.slot, entry.key.hash};
+  const bool is_replaced = replica.tree.building()->is_replaced(position);
+  if (!is_replaced) {
+    core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
+    if (has_lost_version(key.state)) {
+      core_.store.damage().set_lost(entry.key);
+    }
   }
-  request_ = 0;
+  if (is_scrub_) {
+    core_.budget.spend(work(), entry.record.size());
+    scrubber_.take(entry, is_replaced);
+  }
+  core_.field_expiries.note_change(entry.key, {}, stats, now.cluster_ms);
+  replica.tree.building()->add(position, stats.digest);
+  if (!replica.is_counted) {
+    count_key(replica, entry.key, stats, now);
+  }
+}
+
+void TreeKeeper::on_page(const core::ScannedPage& page, Now now) {
   core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(partition_));
   core::ReplicaTree& tree = replica.tree;
   if (tree.building() == nullptr) {
     return abandon_scan();
   }
-  if (!ok && is_scrub_ && scrubber_.note_failure()) {
+  if (!page.ok && is_scrub_ && scrubber_.note_failure()) {
     tree.abandon_build();
     partition_ = kNone;
     is_check_ = is_scrub_ = false;
     return scrubber_.end_scan(now);
   }
-  if (!ok) {
+  if (!page.ok) {
     return;  // The next tick retries the read.
   }
-  for (const RangeEntry& entry : entries) {
-    if (!is_counting_) {
-      core_.budget.spend(work(), entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
-    }
-    State state;
-    if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      continue;  // Leave the corrupt record to DamageRepair.
-    }
-    core_.topology.drop_flushed(entry.key, state);
-    const core::KeyStats stats = core::key_stats(entry, state);
-    const entropy::KeyPosition position{entry.key.slot, entry.key.hash};
-    if (!tree.building()->is_replaced(position)) {
-      core_.replicas.size_ranking().note(entry.key, stats, now.cluster_ms);
-      if (has_lost_version(state)) {
-        core_.store.damage().set_lost(entry.key);
-      }
-    }
-    if (is_scrub_) {
-      scrubber_.take(entry, tree.building()->is_replaced(position));
-    }
-    core_.field_expiries.note_change(entry.key, {}, stats, now.cluster_ms);
-    tree.building()->add(position, stats.digest);
-    if (!replica.is_counted) {
-      count_key(replica, entry.key, stats, now);
-    }
-  }
-  if (done) {
+  const bool has_ended = scanner_.visit(page, [&](const core::VisitedKey& key) {
+    take(replica, key, now);
+    return true;
+  });
+  if (has_ended) {
     tree.building()->end_last_page();
     return finish_scan(now);
   }
-  if (!entries.empty()) {
-    const KeyRef& last = entries.back().key;
-    cursor_.seek_after(last);
+  if (!page.entries.empty()) {
+    const KeyRef& last = page.entries.back().key;
     tree.building()->end_page({last.slot, last.hash});
   }
   if (is_check_ && !is_scrub_) {
@@ -228,6 +217,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
 }
 
 void TreeKeeper::abandon_scan() {
+  scanner_.cancel();
   partition_ = kNone;
   if (std::exchange(is_scrub_, false)) {
     scrubber_.abandon();

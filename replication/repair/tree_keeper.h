@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/repair/scrubber.h"
 #include "replication/repair/sweep.h"
 
@@ -18,7 +18,7 @@ namespace kindred::repair {
 /// A scrub is such a verification, which also passes the records to the Scrubber.
 ///
 /// It also counts the keys of the replicas that the startup did not read. Commands such as DBSIZE
-/// wait for those scans, so the budget does not limit them. See docs/design/startup.md.
+/// wait for those scans, so the budget does not limit them. See docs/design/storage.md.
 class TreeKeeper {
  public:
   TreeKeeper(core::ShardCore& core, Sweep& sweep, Scrubber& scrubber)
@@ -28,7 +28,6 @@ class TreeKeeper {
   void on_new_cluster();
   /// Call on every tick.
   void tick(Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
   /// Schedules a scan that builds the replica's tree and counts its keys. Call this only at
@@ -61,6 +60,8 @@ class TreeKeeper {
   void find_unchecked();
   void begin(uint32_t partition);
   void read(Now now);
+  void on_page(const core::ScannedPage& page, Now now);
+  void take(core::LocalReplica& replica, const core::VisitedKey& key, Now now);
   void finish_scan(Now now);
   void abandon_scan();
   void begin_rebuild(core::LocalReplica& replica);
@@ -72,9 +73,7 @@ class TreeKeeper {
   Scrubber& scrubber_;
   uint32_t partition_ = kNone;  // The partition being scanned.
   uint32_t next_ = 0;           // The partition at which the search for work resumes.
-  uint64_t counter_ = 0;
-  uint64_t request_ = 0;
-  KeyCursor cursor_;
+  core::PartitionScanner scanner_;
   bool has_unchecked_ = false;
   bool is_counting_ = false;
   std::vector<std::function<void()>> count_waiters_;

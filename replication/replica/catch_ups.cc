@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::replica {
@@ -45,8 +45,8 @@ void CatchUps::list(const KeyRef& key, NodeId peer, const pages::KeyInterval* ra
                     Callback then) {
   std::string query;
   if (range != nullptr) {
-    pages::put_sized(&query, range->first);
-    pages::put_sized(&query, range->end);
+    ByteWriter(&query).sized(range->first);
+    ByteWriter(&query).sized(range->end);
   }
   add(key, peer, Kind::kList, now, std::move(then), std::move(query));
 }

@@ -33,7 +33,7 @@ struct CaughtUp {
 };
 
 /// Runs catch-ups, which synchronise a large collection between two replicas by transferring only
-/// the differences (docs/design/large-collections.md). Requests that arrive during a catch-up for
+/// the differences (docs/design/types.md). Requests that arrive during a catch-up for
 /// the same key and peer share the next one.
 class CatchUps {
  public:

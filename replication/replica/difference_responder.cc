@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::replica {
 
@@ -126,7 +126,7 @@ void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& messa
 
 void DifferenceResponder::answer_list(NodeId from, const DifferenceFetch& message,
                                       const core::SharedCollection& all, DifferenceReply reply) {
-  pages::VarintReader reader(message.query);
+  ByteReader reader(message.query);
   const pages::KeyInterval range{std::string(reader.sized()), std::string(reader.sized())};
   if (!reader.ok()) {
     ++core_.metrics.damaged_records_received;

@@ -32,7 +32,7 @@ class Placement {
 /// Each preference list has distinct nodes, which are spread evenly over the data centres and then
 /// over as many zones as possible. Each node gets its weighted share of its data centre's replicas.
 /// Within those constraints, the fewest replicas move. First positions in the lists are also
-/// balanced by weight. See docs/design/claim.md.
+/// balanced by weight. See docs/design/membership.md.
 class BalancedClaim final : public Placement {
  public:
   Ring place(const Ring* previous, std::span<const ClaimMember> members,

@@ -361,11 +361,11 @@ void Shard::scrub_all(Now now) {
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
-  // A corrupt record can stay for as long as its peers are down, and must not stop local upkeep.
-  const core::IdKind kind = core::TableId::kind_of(token);
+  if (core::TableId::kind_of(token) == core::IdKind::kScanner) {
+    return core_.scanner_reads.on_range_read(core_, token, ok, entries, done, now);
+  }
   core::ScannedRecords::convert(
-      core_, entries,
-      /*passes_corrupt=*/kind == core::IdKind::kTree || kind == core::IdKind::kSweep, now,
+      core_, entries, /*passes_corrupt=*/false, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         pass_range(token, ok && are_readable, converted, done, later);
       });
@@ -378,22 +378,8 @@ void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> en
       return replica_.on_range_read(token, ok, entries, done);
     case core::IdKind::kScan:
       return scanner_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kSweep:
-      return sweep_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kEviction:
-      return evictor_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kExpiry:
-      return expiry_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kOwnershipHandoffRead:
-      return ownership_handoff_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kHandoffRead:
-      return hinted_handoff_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kTree:
-      return tree_keeper_.on_range_read(token, ok, entries, done, now);
     case core::IdKind::kTreeAnswer:
       return tree_responder_.on_range_read(token, ok, entries, done);
-    case core::IdKind::kReap:
-      return reaper_.on_range_read(token, ok, entries, done, now);
     case core::IdKind::kExchange:
       return anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
         exchanges.on_range_read(token, ok, entries, done, now);

@@ -114,7 +114,7 @@ class Shard {
   bool has_late_writes() const;
 
   /// Keeps this shard's leaders from starting scripts, transactions and multi-key commands, while
-  /// `nodes` take a backup (docs/design/backups.md). Returns true if none is still running. Call it
+  /// `nodes` take a backup (docs/design/tools.md). Returns true if none is still running. Call it
   /// again until it does.
   bool pause_procedures(const std::vector<NodeId>& nodes) {
     return leadership_.pause_procedures(nodes);

@@ -13,7 +13,7 @@ namespace kindred::snapshot {
 /// replicas may then have acknowledged writes that the backup lacks.
 bool is_partial(const membership::ClusterConfig& cluster, std::span<const NodeId> participants);
 
-/// Leads the members that are up through the steps of one backup (docs/design/backups.md). Times
+/// Leads the members that are up through the steps of one backup (docs/design/tools.md). Times
 /// are monotonic. This class is not thread-safe.
 class BackupCoordinator {
  public:

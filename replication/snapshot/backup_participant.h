@@ -6,7 +6,7 @@
 
 namespace kindred::snapshot {
 
-/// A node's side of the backup protocol (docs/design/backups.md). It takes part in one backup at a
+/// A node's side of the backup protocol (docs/design/tools.md). It takes part in one backup at a
 /// time, performs each step once, and gives up if the coordinator falls silent. Times are
 /// monotonic. This class is not thread-safe.
 class BackupParticipant {

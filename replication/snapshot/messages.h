@@ -7,7 +7,7 @@
 
 #include "replication/ring/ring.h"
 
-// The messages with which the nodes take a backup together (docs/design/backups.md). They may be
+// The messages with which the nodes take a backup together (docs/design/tools.md). They may be
 // lost, repeated or reordered.
 
 namespace kindred::snapshot {

@@ -26,7 +26,7 @@ void encode_command(const Command& command, std::string* bytes) {
 
 bool decode_command(std::string_view bytes, Command* command) {
   PackedDecoder decoder(bytes);
-  const auto count = decoder.take<uint32_t>();
+  const auto count = decoder.fixed<uint32_t>();
   decoder.read(&command->resp_version, &command->popped_type, &command->seed,
                &command->memory_bytes_max);
   command->name = decoder.take_bytes();
@@ -46,7 +46,7 @@ bool decode_command(std::string_view bytes, Command* command) {
 
 size_t argument_count(const Operation& operation) {
   return operation.modification == Modification::kCommand
-             ? PackedDecoder(operation.value.bytes()).take<uint32_t>()
+             ? PackedDecoder(operation.value.bytes()).fixed<uint32_t>()
              : 0;
 }
 

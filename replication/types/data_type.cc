@@ -4,7 +4,7 @@
 #include <array>
 
 #include "replication/base/assert.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/type_table.h"
 
 namespace kindred::types {
@@ -70,7 +70,7 @@ std::vector<Element> DataType::ordered_elements(const State& state, uint64_t now
 
 std::string DataType::name_key(std::string_view name) const {
   std::string key;
-  pages::put_sortable(&key, scan_hash(name));
+  ByteWriter(&key).sortable(scan_hash(name));
   return key;
 }
 

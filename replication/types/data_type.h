@@ -100,7 +100,7 @@ class DataType {
   /// Returns whether the items of a RESTORE payload form a valid collection of this type.
   virtual bool can_restore(std::span<const std::string_view> /*items*/) const { return false; }
 
-  // Large collections (docs/design/large-collections.md).
+  // Large collections (docs/design/types.md).
 
   /// Visits all elements in order, straight from the indexes. Returns false without visiting any if
   /// that needs the full state.

@@ -21,8 +21,8 @@ size_t ItemReader::count() const {
   PackedDecoder decoder(rest_);
   size_t count = 0;
   for (; !decoder.at_end(); ++count) {
-    if (const auto size = decoder.take<uint32_t>(); size != kMissing) {
-      decoder.take_bytes(size);
+    if (const auto size = decoder.fixed<uint32_t>(); size != kMissing) {
+      decoder.raw(size);
     }
   }
   return decoder.ok() ? count : 0;
@@ -30,9 +30,9 @@ size_t ItemReader::count() const {
 
 std::optional<std::string_view> ItemReader::next() {
   PackedDecoder decoder(rest_);
-  const auto size = decoder.take<uint32_t>();
-  const std::string_view item = size == kMissing ? std::string_view() : decoder.take_bytes(size);
-  rest_ = decoder.take_rest();
+  const auto size = decoder.fixed<uint32_t>();
+  const std::string_view item = size == kMissing ? std::string_view() : decoder.raw(size);
+  rest_ = decoder.rest();
   return size == kMissing ? std::nullopt : std::optional(item);
 }
 

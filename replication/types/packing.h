@@ -1,21 +1,18 @@
 #pragma once
 
-#include <bit>
 #include <cstdint>
-#include <cstring>
 #include <optional>
 #include <string>
 #include <string_view>
 
-// Helpers that serialize requests and replies into the `value` field of an Operation or Outcome.
+#include "replication/base/bytes.h"
 
-static_assert(std::endian::native == std::endian::little, "Numbers are copied without conversion.");
-
+// The fixed-width layout of stored elements, and of the arguments of internal commands.
 namespace kindred::types {
 
 template <typename T>
 void put(std::string* out, T value) {
-  out->append(reinterpret_cast<const char*>(&value), sizeof value);
+  ByteWriter(out).fixed(value);
 }
 
 /// Appends a presence byte, followed by the number or by 0.
@@ -42,61 +39,29 @@ inline void put_bytes(std::string* out, std::string_view bytes) {
   out->append(bytes);
 }
 
-/// Decodes values written by put() and put_bytes(). After reading past the end, ok() stays false.
-/// Returned views point into the input.
-class PackedDecoder {
+/// Decodes values written by put() and put_bytes().
+class PackedDecoder : public ByteReader {
  public:
-  explicit PackedDecoder(std::string_view bytes) : rest_(bytes) {}
-
-  template <typename T>
-  T take() {
-    T value{};
-    if (const std::string_view bytes = take_bytes(sizeof value); !bytes.empty()) {
-      std::memcpy(&value, bytes.data(), sizeof value);
-    }
-    return value;
-  }
+  using ByteReader::ByteReader;
 
   /// Decodes several fields in order.
   template <typename... T>
   void read(T*... fields) {
     (read_field(fields), ...);
   }
-  std::string_view take_bytes(size_t size) {
-    if (rest_.size() < size) {
-      ok_ = false;
-      rest_ = {};
-      return {};
-    }
-    const std::string_view bytes = rest_.substr(0, size);
-    rest_.remove_prefix(size);
-    return bytes;
-  }
-  std::string_view take_bytes() { return take_bytes(take<uint32_t>()); }
-  std::string_view take_rest() { return take_bytes(rest_.size()); }
-  /// Marks the input as malformed unless `holds` is true.
-  void expect(bool holds) { ok_ = ok_ && holds; }
-  bool ok() const { return ok_; }
-  bool at_end() const { return rest_.empty(); }
+  std::string_view take_bytes() { return raw(u32()); }
 
  private:
   template <typename T>
   void read_field(T* field) {
-    *field = take<T>();
+    *field = fixed<T>();
   }
-  void read_field(bool* field) {
-    const auto byte = take<uint8_t>();
-    expect(byte <= 1);
-    *field = byte == 1;
-  }
+  void read_field(bool* field) { *field = boolean(); }
   void read_field(std::optional<int64_t>* field) {
-    const bool is_present = take<uint8_t>() != 0;
-    const auto number = take<int64_t>();
+    const bool is_present = u8() != 0;
+    const auto number = fixed<int64_t>();
     *field = is_present ? std::optional(number) : std::nullopt;
   }
-
-  std::string_view rest_;
-  bool ok_ = true;
 };
 
 }  // namespace kindred::types

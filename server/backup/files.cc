@@ -42,18 +42,6 @@ std::string read_blocks(const Path& path,
   return error;
 }
 
-/// Returns 0 or an errno value.
-int write_block(const plugins::File& file, std::string_view block) {
-  while (!block.empty()) {
-    const ssize_t count = ::write(file.get(), block.data(), block.size());
-    if (count < 0 && errno != EINTR) {
-      return errno;
-    }
-    block.remove_prefix(count > 0 ? static_cast<size_t>(count) : 0);
-  }
-  return 0;
-}
-
 }  // namespace
 
 Path node_file(const Path& backup, uint64_t node, std::string_view suffix) {
@@ -110,16 +98,7 @@ std::string remove_tree(const Path& path) {
 }
 
 std::string publish_file(const Path& path, std::string_view content) {
-  const std::string temporary = path.string() + ".part";
-  int number = plugins::write_synced(temporary, content);
-  if (number == 0 && ::rename(temporary.c_str(), path.c_str()) != 0) {
-    number = errno;
-  }
-  if (number != 0) {
-    ::unlink(temporary.c_str());
-    return errno_error("write", path, number);
-  }
-  return sync_directory(path.parent_path());
+  return errno_error("write", path, plugins::replace_synced(path, content, 0600, ".part"));
 }
 
 std::string read_manifest(const Path& path, Manifest* manifest) {
@@ -149,7 +128,7 @@ std::string digest_file(const Path& source, const Path& copy, StoredFile* file,
     }
     checksum.add(block);
     file->bytes += block.size();
-    return errno_error("write", copy, output ? write_block(*output, block) : 0);
+    return errno_error("write", copy, output ? plugins::write_all(*output, block) : 0);
   });
   file->sha256 = checksum.finish();
   if (error.empty() && output && ::fsync(output->get()) != 0) {

@@ -88,7 +88,6 @@ struct Config {
   uint16_t announce_peer_port = 0;
   std::string dir = ".";
   bool salvage_only_copies = false;
-  std::string restore;     // The backup directory to restore from, or empty for none.
   std::string backup_dir;  // If empty, backups are stored inside `dir`.
   uint32_t backup_interval_s = 0;
   uint32_t backup_keep = 7;

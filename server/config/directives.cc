@@ -398,9 +398,6 @@ constexpr Directive kDirectives[] = {
     {"backup-keep", "COUNT", "7", kRuntime, kOnce,
      "Number of scheduled or unnamed backups to keep. Use 0 to keep all. Named backups are never removed.",
      kNumber<&Config::backup_keep, 0, UINT32_MAX>},
-    {"restore", "DIRECTORY", "", kStart, kOnce,
-     "Backup to copy into an empty dir at startup. Every node of the backup must be restored, and together they "
-     "form a new cluster.", kText<&Config::restore>},
     {"salvage-only-copies", "yes|no", "no", kStart, kOnce,
      "Whether to salvage corrupt engine files even if some keys have no other replica. Unreadable keys are then "
      "reported as missing.", kChoice<&Config::salvage_only_copies, kYesOrNo>},
@@ -660,7 +657,7 @@ kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
      "Maximum number of entries in ACL LOG.", kNumber<&Config::acllog_max_len, 0, 1'000'000>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
      "Running time after which a script can be stopped by SCRIPT KILL or FUNCTION KILL, and atomic commands on its "
-     "partition fail with BUSY. Use 0 for no limit.", kNumber<&Config::busy_reply_threshold_ms, 0, 2'000'000'000>},
+     "keys fail with BUSY. Use 0 for no limit.", kNumber<&Config::busy_reply_threshold_ms, 0, 2'000'000'000>},
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
      kNumber<&Config::busy_reply_threshold_ms, 0, 2'000'000'000>,
      "busy-reply-threshold"},
@@ -757,6 +754,10 @@ size_t edit_distance(std::string_view from, std::string_view to) {
 std::string unknown_directive_error(std::string_view name) {
   constexpr size_t kComparedBytesMax = 64;
   const std::string lower = resp::lower_case(name.substr(0, kComparedBytesMax));
+  if (lower == "restore") {
+    return "the directive 'restore' no longer exists: remove it, and use kindred-ctl restore to "
+           "load a backup";
+  }
   std::string advice = " (kindred-server --help lists them)";
   size_t nearest = 3 + lower.size() / 10;
   const auto compare = [&](const auto& directive) {

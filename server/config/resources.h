@@ -1,5 +1,5 @@
 // Divides memory, CPU cores and file descriptors among the parts of a node. See
-// docs/design/resources.md.
+// docs/design/runtime.md.
 #pragma once
 
 #include <cstdint>

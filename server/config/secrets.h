@@ -10,7 +10,7 @@
 namespace kindred::config {
 
 // Functions that return a string return an error message that contains no secret, or an empty
-// string on success. See docs/design/secrets-and-logs.md.
+// string on success. See docs/design/runtime.md.
 
 inline constexpr size_t kClusterSecretBytesMin = 16;
 

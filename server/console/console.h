@@ -33,7 +33,7 @@ class ConsolePorts {
   virtual void log_login(const admin::HttpRequest& request, const std::string& user) = 0;
 };
 
-/// Serves the files and the API of the web console (docs/design/console.md). It runs on worker 0's
+/// Serves the files and the API of the web console (docs/design/tools.md). It runs on worker 0's
 /// thread.
 class Console {
  public:

@@ -21,7 +21,7 @@ struct KeyTag {
 
 /// Counts one worker's recent requests and bytes, for each partition and for the busiest keys. Keys
 /// compete for a fixed table under the d-way Randomized Admission Policy (Ben Basat et al., INFOCOM
-/// 2017). See docs/design/hot-keys.md. Not thread-safe.
+/// 2017). See docs/design/tools.md. Not thread-safe.
 class HotKeys {
  public:
   /// The window consists of kSlices time slices, of which the newest is incomplete.

@@ -25,6 +25,12 @@ struct Query {
   /// Returns how many rows a worker or node contributes. That is more than `count`, because a key
   /// can be among the hottest of the cluster without being so on each node.
   size_t partial_count() const;
+
+  static void fields(auto& io, auto& self) {
+    io.choice(self.subject, Subject::kBigKeys);
+    io(self.by_bytes, self.count, self.user_rules);
+    io.check(self.count <= kCountMax);
+  }
 };
 
 struct Load {
@@ -36,6 +42,7 @@ struct Load {
     bytes += other.bytes;
     return *this;
   }
+  static void fields(auto& io, auto& self) { io.varint(self.requests, self.bytes); }
   friend bool operator==(const Load&, const Load&) = default;
 };
 
@@ -50,6 +57,10 @@ struct Row {
   uint8_t type = 0;  // The type and the number of elements are set only for big keys.
   uint64_t elements = 0;
 
+  static void fields(auto& io, auto& self) {
+    io(self.id, self.load, self.partition, self.database, self.name, self.type);
+    io.varint(self.name_length, self.elements);
+  }
   friend bool operator==(const Row&, const Row&) = default;
 };
 
@@ -60,17 +71,13 @@ struct Ranking {
 
   /// Sorts the rows, highest first, and keeps at most `count`.
   void keep_top(size_t count, bool by_bytes);
+
+  static void fields(auto& io, auto& self) { io(self.rows, self.total, self.span_ms); }
 };
 
 /// Returns the top `count` rows of all parts. Loads are added, whereas a big key has the size of
 /// its largest replica.
 [[nodiscard]] Ranking merge_rankings(std::span<const Ranking> parts, const Query& query,
                                      size_t count);
-
-[[nodiscard]] std::string encode_query(const Query& query);
-[[nodiscard]] std::string encode_ranking(const Ranking& ranking);
-/// These return nullopt if the bytes are malformed.
-[[nodiscard]] std::optional<Query> decode_query(std::string_view bytes);
-[[nodiscard]] std::optional<Ranking> decode_ranking(std::string_view bytes);
 
 }  // namespace kindred::load

@@ -6,7 +6,7 @@
 #include "server/config/config.h"
 
 // Logs the requests that a node was executing when it dies on a signal or a failed assertion. See
-// docs/design/secrets-and-logs.md.
+// docs/design/runtime.md.
 namespace kindred::logging {
 
 /// Installs the signal handlers. Call it once, before any thread starts.

@@ -100,11 +100,8 @@ void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
   for (auto& [name, entry] : wanted.listed.entries) {
     entry.source = nullptr;
   }
-  std::string request;
-  record::ByteWriter writer(&request);
-  scripts::write_catalog_message(writer, wanted);
   queries.survey(
-      peer::SurveyTopic::kLibraries, std::move(request),
+      peer::SurveyTopic::kLibraries, codec::encode(wanted),
       [this, reply = std::move(done)](const session::SurveyResult& result) {
         reply(confirmation_error(result));
       },
@@ -112,11 +109,8 @@ void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
 }
 
 void CatalogService::confirm_libraries(std::string_view request, Surveys::Respond respond) {
-  record::ByteReader reader(request);
-  const catalog::CatalogMessage message = scripts::read_catalog_message(reader);
-  const auto* wanted = std::get_if<catalog::CatalogInventory>(&message);
-  if (reader.complete() && wanted != nullptr &&
-      store_->with_lock([wanted](const catalog::Catalog& catalog) {
+  const auto wanted = codec::decode<catalog::CatalogInventory>(request);
+  if (wanted && store_->with_lock([&wanted](const catalog::Catalog& catalog) {
         return catalog::has_changes(catalog, wanted->listed);
       })) {
     save(catalog::CatalogKind::kLibraries, std::move(respond));

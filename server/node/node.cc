@@ -44,8 +44,7 @@ uint8_t workers_wanted(const config::Config& config, const plugins::EngineFactor
 }
 
 bool has_other_members(const membership::NodeRecord& record) {
-  const auto& cluster = record.restored_config ? record.restored_config : record.cluster_config;
-  return cluster != nullptr && cluster->members.size() > 1;
+  return record.cluster_config != nullptr && record.cluster_config->members.size() > 1;
 }
 
 std::string client_endpoints(const config::Config& config) {
@@ -134,7 +133,7 @@ int Node::run() {
 
 /// Applies the stored users. Returns an error if the node may not connect to the other members.
 std::string Node::start_users(const membership::NodeRecord& record) {
-  users_.start((record.restored_config ? record.restored_config : record.cluster_config).get());
+  users_.start(record.cluster_config.get());
   if (!has_other_members(record)) {
     return "";
   }
@@ -154,6 +153,10 @@ void Node::make_components() {
   Checkpoints::Sources sources;
   sources.after_pending_writes = [this](const std::function<void()>& done) {
     workers_.after_pending_writes(done);
+  };
+  sources.is_migrating_keys = [this] {
+    const auto& cluster = membership_.state().record().cluster_config;
+    return cluster != nullptr && cluster->key_migration.is_under_way();
   };
   sources.node_record = [this] {
     std::string record;

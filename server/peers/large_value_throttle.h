@@ -10,7 +10,7 @@ namespace kindred::peers {
 
 /// A node-wide throttle for the network and disk traffic of very large values. They move at full
 /// speed while the node serves nothing else, and otherwise at `large-value-rate`, because they
-/// compete with small requests for memory and CPU (docs/design/large-values.md). This class is
+/// compete with small requests for memory and CPU (docs/design/runtime.md). This class is
 /// thread-safe.
 class LargeValueThrottle {
  public:

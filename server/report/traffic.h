@@ -22,6 +22,23 @@ struct Traffic {
   uint64_t failures = 0;  // The errors that mean that the cluster could not serve a valid request.
   std::array<uint64_t, kBuckets> latencies{};
 
+  /// Only the range from the first to the last occupied bucket is encoded.
+  static void fields(auto& io, auto& self) {
+    size_t begin = 0;
+    size_t end = kBuckets;
+    while (end > 0 && self.latencies[end - 1] == 0) {
+      --end;
+    }
+    while (begin < end && self.latencies[begin] == 0) {
+      ++begin;
+    }
+    io.varint(self.requests, self.errors, self.failures, begin, end);
+    io.check(begin <= end && end <= kBuckets);
+    for (size_t i = begin; i < std::min(end, kBuckets); ++i) {
+      io.varint(self.latencies[i]);
+    }
+  }
+
   void count_request(uint64_t latency_us) {
     const auto shift = static_cast<uint64_t>(std::bit_width(latency_us >> (kSubBucketBits + 1)));
     ++latencies[std::min<uint64_t>((shift << kSubBucketBits) + (latency_us >> shift),

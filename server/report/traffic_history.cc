@@ -1,6 +1,6 @@
 #include "server/report/traffic_history.h"
 
-#include "server/report/field_codec.h"
+#include "replication/base/fields.h"
 
 namespace kindred::report {
 
@@ -9,10 +9,10 @@ void TrafficHistory::add(uint64_t time_ms, const Traffic& traffic) {
   Traffic sum = traffic;
   for (; !steps_.empty() && steps_.back().start_ms >= start_ms; steps_.pop_back()) {
     if (steps_.back().start_ms == start_ms) {
-      sum.add(decode<Traffic>(steps_.back().traffic).value());
+      sum.add(codec::decode<Traffic>(steps_.back().traffic).value());
     }
   }
-  steps_.push_back({start_ms, encode(sum)});
+  steps_.push_back({start_ms, codec::encode(sum)});
   steps_.back().traffic.shrink_to_fit();
   while (steps_.front().start_ms + kLengthMs < start_ms) {
     steps_.pop_front();
@@ -21,16 +21,16 @@ void TrafficHistory::add(uint64_t time_ms, const Traffic& traffic) {
 
 std::string TrafficHistory::encode_since(uint64_t since_ms) const {
   const auto first = std::ranges::lower_bound(steps_, since_ms, {}, &Step::start_ms);
-  return encode(std::vector<Step>(first, steps_.end()));
+  return codec::encode(std::vector<Step>(first, steps_.end()));
 }
 
 bool TrafficHistory::merge(std::string_view encoded, TrafficSeries* series) {
-  const auto steps = decode<std::vector<Step>>(encoded);
+  const auto steps = codec::decode<std::vector<Step>>(encoded);
   if (!steps || steps->size() > kLengthMs / kStepMs + 1) {
     return false;
   }
   for (const Step& step : *steps) {
-    const auto traffic = decode<Traffic>(step.traffic);
+    const auto traffic = codec::decode<Traffic>(step.traffic);
     if (!traffic) {
       return false;
     }

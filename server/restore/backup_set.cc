@@ -85,8 +85,8 @@ std::string BackupSet::check_complete(const Part& any_part) const {
            ": name the backup directories of all nodes, or restore another backup";
   }
   return config().key_migration.is_under_way()
-             ? "the checkpoints were taken while KEYSPACE TOGETHER was moving keys: restore them "
-               "with kindred-server --restore"
+             ? "the checkpoints were taken while KEYSPACE TOGETHER was moving keys: restore "
+               "another backup, or restore this one with Kindred 0.10 and then upgrade"
              : "";
 }
 

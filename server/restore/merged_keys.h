@@ -13,7 +13,7 @@
 namespace kindred::restore {
 
 /// Computes the state on which the replicas of a backup would converge, one key at a time. See
-/// docs/design/restore.md.
+/// docs/design/tools.md.
 class MergedKeys {
  public:
   /// Receives a full key with its state, which are valid only during the call. The state may be a

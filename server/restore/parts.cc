@@ -1,14 +1,12 @@
 #include "server/restore/parts.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 
+#include "plugins/api/files.h"
 #include "plugins/api/identity.h"
 #include "plugins/api/plugin_name.h"
 #include "protocol/peer/membership/node_record_codec.h"
@@ -114,12 +112,7 @@ std::string list_parts(const std::string& path, std::vector<Part>* parts) {
 }
 
 std::error_code sync_copy(const fs::path& path) {
-  const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  const int cause = file >= 0 && ::fsync(file) == 0 ? 0 : errno;
-  if (file >= 0) {
-    ::close(file);
-  }
-  return {cause, std::generic_category()};
+  return {plugins::sync_path(path), std::generic_category()};
 }
 
 /// Unlike fs::copy(), this syncs the copy, and makes it writable even if the original is not.

@@ -14,7 +14,7 @@ inline constexpr std::string_view kRequestTooLargeError =
 /// Counts the memory of one command, script or transaction against `request-memory-limit`. The
 /// largest single value is free, so that any key that can be stored can also be read and copied.
 /// Copies are independent: charge a copy for memory that is needed only temporarily. See
-/// docs/design/large-requests.md.
+/// docs/design/runtime.md.
 class RequestMemory {
  public:
   /// Counts bytes that are not one stored value, such as an index or a table.

@@ -9,7 +9,7 @@
 #include "replication/membership/cluster.h"
 
 // Saves each replica's Merkle tree and key counts on a clean shutdown, so that the next start can
-// skip scanning its records (see docs/design/anti-entropy.md). These functions block and need
+// skip scanning its records (see docs/design/repair.md). These functions block and need
 // exclusive use of the engine.
 
 namespace kindred::storage {

@@ -25,7 +25,7 @@ struct RestoreOptions {
   std::string work_directory;
 };
 
-/// Loads a backup into the running cluster of which `target` is a node (docs/design/restore.md).
+/// Loads a backup into the running cluster of which `target` is a node (docs/design/tools.md).
 /// Nothing is written until the whole backup has been verified. The call blocks and prints its
 /// progress to stderr. It returns an error message, or an empty string on success.
 [[nodiscard]] std::string restore_backup(const RestoreOptions& options,

@@ -1,5 +1,6 @@
 #include "server/worker/rankings.h"
 
+#include "replication/base/fields.h"
 #include "server/load/ranking.h"
 #include "server/session/scripting/worker_scripts.h"
 
@@ -58,12 +59,11 @@ load::Ranking ranking_of(Worker& worker, const load::Query& query) {
 
 void answer_load_query(WorkerPool& workers, std::string_view request,
                        const std::function<void(std::string)>& respond) {
-  if (const std::optional<load::Query> query = load::decode_query(request)) {
+  if (const std::optional<load::Query> query = codec::decode<load::Query>(request)) {
     workers.gather<load::Ranking>(
         [query](Worker& worker, const auto& answer) { answer(ranking_of(worker, *query)); },
         [query, respond](const std::vector<load::Ranking>& parts) {
-          respond(
-              load::encode_ranking(load::merge_rankings(parts, *query, query->partial_count())));
+          respond(codec::encode(load::merge_rankings(parts, *query, query->partial_count())));
         });
   }
 }

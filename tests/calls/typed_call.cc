@@ -19,7 +19,7 @@ using namespace types;
 
 namespace {
 
-uint16_t write_flags(const TypedCall& call) {
+OpFlags write_flags(const TypedCall& call) {
   switch (call.what) {
     case What::kPut:
     case What::kSetFields:
@@ -28,11 +28,11 @@ uint16_t write_flags(const TypedCall& call) {
     case What::kAddHashed:
       return op_flag::kMergeable | op_flag::kAddsFirst;
     case What::kRemove:  // ZREM needs a leader.
-      return call.type == kTypeSortedSet ? uint16_t{0} : op_flag::kMergeable;
+      return call.type == kTypeSortedSet ? OpFlags{0} : op_flag::kMergeable;
     case What::kExpireFields:
       return op_flag::kMergeable;
     default:
-      return call.priority_keys.empty() ? uint16_t{0} : op_flag::kHasPriorityKeys;
+      return call.priority_keys.empty() ? OpFlags{0} : op_flag::kHasPriorityKeys;
   }
 }
 

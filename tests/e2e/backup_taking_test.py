@@ -135,8 +135,6 @@ class BackupTakingTest(unittest.TestCase):
         acknowledged.update(self.back_up_during_transfers(cluster.nodes[:2], ["degraded"]))
         cluster.kill()
         self.assert_all_restore_balanced(acknowledged)
-        restored = self.start(3, {"storage-engine": engine, "restore": self.backups / "c"})
-        self.assert_balanced(restored.nodes[0], acknowledged["c"])
 
     def test_a_rocksdb_backup_under_load_holds_no_half_of_a_transfer(self):
         self.check_bank("rocksdb")

@@ -1,4 +1,4 @@
-"""RING BACKUP, SAVE and --restore."""
+"""RING BACKUP and SAVE."""
 
 import shutil
 import unittest
@@ -6,6 +6,7 @@ import unittest
 import redis
 from harness.cluster import Cluster, redis_cli
 from harness.known_collections import HUGE, LARGE, SMALL, KnownCollections
+from harness.restoring import restore
 from harness.wait import wait_until
 
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000}
@@ -66,17 +67,11 @@ class BackupTest(unittest.TestCase):
         client_of(nodes[0]).hset(f"hash:{HUGE}", "after", "the backup")
         with self.assertRaisesRegex(redis.ResponseError, "already"):
             self.backup(nodes[2], "first")
-        backup_paths = {row["node"]: row["directory"] for row in rows}
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
-        for node in nodes:
-            backup_copy = node.folder / "aside"
-            shutil.copytree(backup_paths[node.name], backup_copy)
-            shutil.rmtree(node.data)
-            node.command += ["--restore", str(backup_copy)]
+        nodes = self.start(3)
+        restore(nodes[0], *(row["directory"] for row in rows))
         for restart in range(2):
-            self.cluster.start()
             for node in nodes:
-                wait_until(lambda at=node: redis_cli(at.port, "RING", "TRANSFERS") == "", 30, "whole")
                 self.assertEqual(read(client_of(node), list(before)), before)
                 self.assertEqual(sorted(client_of(node).execute_command("DGET", "siblings")[1]),
                                  [b"one", b"two"])
@@ -90,6 +85,7 @@ class BackupTest(unittest.TestCase):
                 before["k0"] = b"since"
                 collections.change(nodes[2])
                 self.assertEqual(self.cluster.stop(), [0, 0, 0])
+                self.cluster.start()
 
     def test_a_disk_snapshot_from_before_a_keyspace_had_its_own_n(self):
         nodes = self.start(4)
@@ -144,11 +140,8 @@ class BackupTest(unittest.TestCase):
         wait_until(lambda: len(list(saves.iterdir())) == 1, 10, "the older one to go")
         write(client, {"k": b"since"})
         self.assertEqual(self.cluster.stop(), [0])
-        backup_copy = node.folder / "aside"
-        shutil.move(next(saves.iterdir()), backup_copy)
-        shutil.rmtree(node.data)
-        node.command += ["--restore", str(backup_copy)]
-        self.cluster.start()
+        node = self.start(1)[0]
+        restore(node, next(saves.iterdir()))
         self.assertEqual(read(client_of(node), ["k"]), {"k": b"second"})
 
     def test_invalid_names_and_unsupported_engines_are_rejected(self):
@@ -161,14 +154,6 @@ class BackupTest(unittest.TestCase):
         for name in ("", "a/b", "..", "x" * 65):
             with self.assertRaisesRegex(redis.ResponseError, "name"):
                 self.backup(node, name)
-
-    def test_a_directory_in_use_is_not_restored_into(self):
-        node = self.start(1)[0]
-        place = self.backup(node, "b")[0]["directory"]
-        self.assertEqual(node.stop(), 0)
-        node.start(extra=["--restore", place])
-        self.assertEqual(node.wait_for_exit(), 1)
-        self.assertIn("already", node.log())
 
 
 if __name__ == "__main__":

@@ -124,6 +124,24 @@ class ColocationTest(unittest.TestCase):
                     early += page
         self.assertLessEqual(names, set(early))
 
+    def test_save_is_refused_while_keys_migrate(self):
+        client = redis.Redis(port=self.enterContext(Cluster(1, {"storage-engine": "rocksdb"})).ports[0])
+        client.mset({f"k:{number}": 1 for number in range(5000)})
+        changes = itertools.cycle([["SET", "k:*", "TOGETHER", 0], ["DEL", "k:*"]])
+
+        def is_refused_during_next_change():
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                change = pool.submit(client.execute_command, "KEYSPACE", *next(changes))
+                while not change.done():
+                    try:
+                        client.save()
+                    except redis.ResponseError as error:
+                        self.assertIn("keys are being moved", str(error))
+                        return True
+            return False
+        wait_until(is_refused_during_next_change, 60, "SAVE meets a migration")
+        self.assertTrue(client.save())
+
     def test_counters_work_while_another_node_finishes_an_interrupted_migration(self):
         names = [f"k:{number}" for number in range(5000)]
         self.client.mset({name: name for name in names})

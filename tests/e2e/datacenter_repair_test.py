@@ -1,4 +1,4 @@
-"""Repair after a WAN outage, and how the backlog is reported (docs/design/site-repair.md)."""
+"""Repair after a WAN outage, and how the backlog is reported (docs/design/datacenters.md)."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""Partitions with the same replicas share one log, and behave like one Redis (docs/design/log-groups.md)."""
+"""Partitions with the same replicas share one log, and behave like one Redis (docs/design/leader.md)."""
 
 import concurrent.futures
 import itertools

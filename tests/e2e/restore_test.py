@@ -1,4 +1,4 @@
-"""kindred-ctl restore, --restore at new addresses, and the runbooks that use them."""
+"""kindred-ctl restore, and the runbooks that use it."""
 
 import pathlib
 import shutil
@@ -7,7 +7,7 @@ import sys
 import tempfile
 import unittest
 
-from harness.clients import connect, metric
+from harness.clients import connect
 from harness.cluster import ROOT, SECRET, Cluster, redis_cli
 from harness.known_collections import HUGE, KnownCollections
 from harness.placement import Placement
@@ -192,24 +192,20 @@ class TransferTest(RestoreCase):
 
 
 class DamageTest(RestoreCase):
-    def assert_refused(self, target, engine="rocksdb"):
+    def assert_refused(self, target):
         self.assertIn("nothing was restored", restore(target, self.backup, exit_code=1))
         self.assertEqual(connect(target).keys(), [])
-        node = self.unstarted(1, {"restore": self.backup, "storage-engine": engine}).nodes[0]
-        node.start()
-        self.assertEqual(node.wait_for_exit(), 1, node.log())
-        self.assertEqual([path.name for path in node.data.iterdir()], ["lock"])
 
-    def assert_damage_is_refused(self, files, engine="rocksdb"):
+    def assert_damage_is_refused(self, files):
         target = self.new_node()
         for path in files:
             intact = path.read_bytes()
             path.unlink()
             with self.subTest(missing=path.name):
-                self.assert_refused(target, engine)
+                self.assert_refused(target)
             path.write_bytes(intact[:len(intact) // 2])
             with self.subTest(truncated=path.name):
-                self.assert_refused(target, engine)
+                self.assert_refused(target)
             path.write_bytes(intact)
         restore(target, self.backup)
 
@@ -225,7 +221,7 @@ class DamageTest(RestoreCase):
 
     def test_a_damaged_lmdb_checkpoint_is_refused(self):
         saved = self.save(self.start_source(1, {"storage-engine": "lmdb"})[0])
-        self.assert_damage_is_refused([next(saved.rglob("data.mdb"))], "lmdb")
+        self.assert_damage_is_refused([next(saved.rglob("data.mdb"))])
 
     def test_an_incomplete_backup_is_refused(self):
         self.start_source()
@@ -238,51 +234,12 @@ class DamageTest(RestoreCase):
 
 
 class DisasterTest(RestoreCase):
-    def test_a_drill_affects_neither_production_nor_another_drill(self):
-        running = list(self.start_source(3))
-        self.back_up()
-        for _ in range(2):
-            drill = self.unstarted(3, {"restore": self.backup})
-            running += drill.nodes
-            for node in drill.nodes:
-                node.set_seeds(running)
-            drill.start()
-            wait_for_transfers(drill)
-            self.assert_restored(drill.nodes[0])
-        self.assertEqual(len({connect(node).info("kindred")["cluster_id"] for node in running}), 3)
-        others = running[:6]
-        epochs = metric(others, "ring_epoch")
-
-        survivor = drill.nodes[2]
-        connect(survivor).flushall()
-        for node in drill.nodes[:2]:
-            node.kill()
-        drill.wait_for_members(survivor, 1)
-        connect(survivor).execute_command("RING", "REMOVE", "node-1", "node-2", "FORCE")
-        self.assertEqual(survivor.stop(), 0)
-        survivor.start()
-        survivor.wait_ready()
-
-        for node in others:
-            self.assert_restored(node)
-            self.source.wait_for_members(node, 3)
-        self.assertEqual(metric(others, "ring_epoch"), epochs)
-
     def test_a_mistaken_flushall(self):
         nodes = self.start_source()
         self.back_up()
         self.client.flushall()
         self.client.set("key:1", "written since")
         self.expected[0, b"key:1"] = [b"written since"], -1
-
-        # The operator first tries to restore one node at a time, and follows the advice in the refusal.
-        nodes[2].stop()
-        shutil.rmtree(nodes[2].data)
-        nodes[2].start(extra=["--restore", str(self.backup)])
-        self.assertEqual(nodes[2].wait_for_exit(), 1)
-        self.assertIn("kindred-ctl restore --same-cluster", nodes[2].log())
-        shutil.rmtree(nodes[2].data)
-        self.source.start()
 
         with Runbook("A mistaken FLUSHALL", HOST="127.0.0.1", PORT=nodes[0].port, BACKUP=self.backup,
                      INTERVAL=3600, TMPDIR=nodes[0].folder) as steps:
@@ -296,18 +253,16 @@ class DisasterTest(RestoreCase):
         self.start_source()
         self.back_up()
         self.source.destroy()
-        with Runbook("Everything lost", BACKUP=self.backup) as steps:
+        cluster = self.unstarted(2)
+        nodes = cluster.nodes
+        with Runbook("Everything lost", HOST="127.0.0.1", PORT=nodes[0].port, BACKUP=self.backup, NODES=2,
+                     TMPDIR=nodes[0].folder) as steps:
             steps.run()
-        for title, size in (("Into a cluster of any size", 2), ("Node by node", 3)):
-            cluster = self.unstarted(size)
-            nodes = cluster.nodes
-            with Runbook(title, HOST="127.0.0.1", PORT=nodes[0].port, BACKUP=self.backup, NODES=size,
-                         TMPDIR=nodes[0].folder) as steps:
-                steps.start(nodes)
-                steps.run(*({"PORT": node.port} for node in nodes[:1 if size == 2 else size]))
-            cluster.settle()
-            self.assert_restored(nodes[-1])
-            self.assertEqual(connect(nodes[-1]).incr("key:7"), 8)
+            steps.start(nodes)
+            steps.run()
+        cluster.settle()
+        self.assert_restored(nodes[-1])
+        self.assertEqual(connect(nodes[-1]).incr("key:7"), 8)
 
     def test_a_backup_taken_while_a_member_was_down(self):
         nodes = self.start_source()
@@ -316,10 +271,6 @@ class DisasterTest(RestoreCase):
             self.source.wait_for_members(node, 2)
         self.client.incr("key:1")
         self.back_up()
-        node = self.unstarted(1, {"restore": self.backup}).nodes[0]
-        node.start()
-        self.assertEqual(node.wait_for_exit(), 1)
-        self.assertIn("use kindred-ctl restore", node.log())
         target = self.new_node()
         restore(target, self.backup)
         self.assert_restored(target)

@@ -1,4 +1,4 @@
-"""Tests the startup of nodes with much data (docs/design/startup.md) or many peers."""
+"""Tests the startup of nodes with much data (docs/design/storage.md) or many peers."""
 
 import unittest
 

@@ -125,9 +125,10 @@ class StoredDataTest(unittest.TestCase):
 
     def assert_backup_opens(self, engine):
         cluster = self.unpack(engine, 3, has_later_keys=False)
+        cluster.start()
+        restore(cluster.nodes[0], self.folder / "backup" / "fixture")
         for node in cluster.nodes:
-            node.set_option("restore", self.folder / "backup" / "fixture")
-        self.assert_nodes_open(cluster)
+            self.assert_contents(node)
 
     def assert_loads_into_one_node(self, engine, path):
         cluster = self.unpack(engine, 1, has_later_keys=path == "saved")
@@ -145,10 +146,10 @@ class StoredDataTest(unittest.TestCase):
     def test_lmdb_directories(self):
         self.assert_directories_open("lmdb")
 
-    def test_rocksdb_backup_node_by_node(self):
+    def test_rocksdb_backup_into_three_nodes(self):
         self.assert_backup_opens("rocksdb")
 
-    def test_lmdb_backup_node_by_node(self):
+    def test_lmdb_backup_into_three_nodes(self):
         self.assert_backup_opens("lmdb")
 
     def test_rocksdb_backup_into_one_node(self):
@@ -162,9 +163,8 @@ class StoredDataTest(unittest.TestCase):
         old_record = lzma.decompress((FIXTURES / "node-before-0.10.xz").read_bytes())
         checkpoint = self.folder / "saved" / "node-1"
         (checkpoint / "node").write_bytes(old_record)
-        node.start(["--restore", str(checkpoint)])
-        self.assertEqual(node.wait_for_exit(), 1)
-        self.assertIn("before 0.10", node.log())
+        with Cluster(1) as target:
+            self.assertIn("before 0.10", restore(target.nodes[0], checkpoint, exit_code=1))
 
         (node.data / "node").write_bytes(old_record)
         files = {path: path.read_bytes() for path in node.data.iterdir()}

@@ -1,5 +1,5 @@
 """Corrupts the write log of a stopped node. plugins/buffer/write_log.cc defines the format. Damage
-that is indistinguishable from a crash is excluded (docs/design/engines.md).
+that is indistinguishable from a crash is excluded (docs/design/storage.md).
 """
 
 import collections

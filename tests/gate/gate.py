@@ -1,6 +1,6 @@
 """Runs the tests in stages: ./kindred test [--all | --slow | --list | STAGE ...].
 
-docs/design/build.md describes the stages. The last line of output is 'N passed, N failed', and the exit status is
+docs/design/testing.md describes the stages. The last line of output is 'N passed, N failed', and the exit status is
 non-zero if anything failed.
 """
 

@@ -1,6 +1,6 @@
 /*
  * A model of one key while its partition is transferred between two log groups, for the Spin model
- * checker. docs/design/log-groups.md explains the protocol, and check.py runs the model.
+ * checker. docs/design/leader.md explains the protocol, and check.py runs the model.
  *
  * Three replicas store the key and both logs. An atomic command reads the key at the leader and
  * writes it through the log. A plain SET bypasses the log, and a GET reads a quorum. Any step may

@@ -145,17 +145,13 @@ class CatalogCluster {
 
   void send(NodeId from, NodeId to, const CatalogSync::Messages& messages) {
     for (const CatalogMessage& message : messages) {
-      std::string bytes;
-      record::ByteWriter writer(&bytes);
-      scripts::write_catalog_message(writer, message);
+      const std::string bytes = codec::encode(message);
       network_.send(from, to, [this, from, to, bytes] { receive(from, to, bytes); });
     }
   }
 
   void receive(NodeId sender, NodeId id, const std::string& bytes) {
-    record::ByteReader reader(bytes);
-    const CatalogMessage message = scripts::read_catalog_message(reader);
-    ASSERT_TRUE(reader.complete());
+    const CatalogMessage message = codec::decode<CatalogMessage>(bytes).value();
     CatalogNode& node = nodes_[id];
     if (const auto* update = std::get_if<CatalogUpdate>(&message)) {
       node.catalog.merge(*update);

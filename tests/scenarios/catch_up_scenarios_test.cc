@@ -1,4 +1,4 @@
-// Repair of a large collection whose replicas differ (docs/design/large-collections.md).
+// Repair of a large collection whose replicas differ (docs/design/types.md).
 #include <gtest/gtest.h>
 
 #include <string>
@@ -425,7 +425,7 @@ TEST_F(CatchUp, MissingPageIsRestoredFromTheOtherReplicas) {
   EXPECT_TRUE(stored(3) == stored(1));
 }
 
-/// Adds ways to damage the replicas of the set (docs/design/disks.md).
+/// Adds ways to damage the replicas of the set (docs/design/storage.md).
 class DamagedPages : public CatchUp {
  protected:
   sim::PageFile& pages_at(NodeId node) { return world_.peer(node).files[file_at(node)]; }

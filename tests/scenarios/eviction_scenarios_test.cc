@@ -1,4 +1,4 @@
-// Eviction on a cluster of real shards (docs/design/eviction.md).
+// Eviction on a cluster of real shards (docs/design/storage.md).
 
 #include "tests/scenarios/leader_cluster.h"
 

@@ -1,4 +1,4 @@
-// Tests cluster formation (docs/design/cluster-formation.md) with complete membership state
+// Tests cluster formation (docs/design/membership.md) with complete membership state
 // machines in virtual time.
 
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-// Transfers of partitions between log groups (docs/design/log-groups.md).
+// Transfers of partitions between log groups (docs/design/leader.md).
 #include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/move_progress.h"
 #include "tests/scenarios/transaction_cluster.h"

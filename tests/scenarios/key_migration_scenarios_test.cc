@@ -1,5 +1,5 @@
 // Randomised tests that increment counters while colocation changes migrate their keys
-// (docs/design/colocation.md).
+// (docs/design/transactions.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>

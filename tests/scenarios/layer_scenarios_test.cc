@@ -1,4 +1,4 @@
-// Changes a keyspace's N while its keys are written and read (docs/design/keyspaces.md).
+// Changes a keyspace's N while its keys are written and read (docs/design/membership.md).
 
 #include <gtest/gtest.h>
 

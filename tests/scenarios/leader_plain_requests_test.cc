@@ -409,7 +409,7 @@ TEST_F(PlainRequests, ForwardedSetThatWasReadIsNotRepeated) {
   EXPECT_EQ(read(2), "11");
 }
 
-/// Plain requests on a string that the leader stores in chunks (docs/design/large-strings.md).
+/// Plain requests on a string that the leader stores in chunks (docs/design/types.md).
 class SplitStrings : public LeaderCluster {
  protected:
   SplitStrings() {

@@ -1,4 +1,4 @@
-// Tests that reaping keeps up with a cache (docs/design/reaping.md).
+// Tests that reaping keeps up with a cache (docs/design/repair.md).
 
 #include <gtest/gtest.h>
 

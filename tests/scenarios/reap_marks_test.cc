@@ -1,4 +1,4 @@
-// Tests reap round marks with restarted replicas and restored hints (docs/design/reaping.md).
+// Tests reap round marks with restarted replicas and restored hints (docs/design/repair.md).
 
 #include <gtest/gtest.h>
 

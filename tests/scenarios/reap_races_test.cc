@@ -1,5 +1,5 @@
 // Races between reap rounds and late messages, restarts, network partitions, corrupt records and
-// clock skew (docs/design/reaping.md).
+// clock skew (docs/design/repair.md).
 
 #include <gtest/gtest.h>
 

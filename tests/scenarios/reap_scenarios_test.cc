@@ -1,5 +1,5 @@
 // Checks that deleted data does not reappear after its tombstone is reaped
-// (docs/design/reaping.md).
+// (docs/design/repair.md).
 
 #include <gtest/gtest.h>
 

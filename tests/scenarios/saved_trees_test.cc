@@ -1,5 +1,5 @@
 // A clean shutdown saves the Merkle trees and key counts, so that the next start need not read all
-// records (docs/design/anti-entropy.md).
+// records (docs/design/repair.md).
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-// Locking and expiry in transactions across partitions (docs/design/two-phase-commit.md).
+// Locking and expiry in transactions across partitions (docs/design/transactions.md).
 #include "tests/scenarios/transaction_cluster.h"
 
 namespace kindred::leader_test {

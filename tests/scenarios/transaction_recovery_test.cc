@@ -1,4 +1,4 @@
-// Failures during two-phase commit (docs/design/two-phase-commit.md).
+// Failures during two-phase commit (docs/design/transactions.md).
 #include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/transaction_cluster.h"

@@ -1,5 +1,5 @@
 // For each versioning rule, the shortest history that would lose an acknowledged write or return a
-// wrong one without it (docs/design/simulator.md).
+// wrong one without it (docs/design/testing.md).
 
 #include <gmock/gmock.h>
 

@@ -36,7 +36,7 @@ struct Options {
 };
 
 constexpr const char* kUsage =
-    "kindred-sim runs whole clusters under faults, one for each seed (docs/design/simulator.md).\n"
+    "kindred-sim runs whole clusters under faults, one for each seed (docs/design/testing.md).\n"
     "  --seeds 100 --first-seed 1  the number of seeds, and the first one\n"
     "  --seconds 30                simulated time per seed\n"
     "  --clients KIND[,...]        contention workloads, such as counters, bank or all\n"

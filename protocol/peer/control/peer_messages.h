@@ -4,7 +4,6 @@
 #include <string>
 #include <string_view>
 #include <variant>
-#include <vector>
 
 #include "protocol/peer/framing/frame.h"
 #include "protocol/peer/survey_topic.h"
@@ -26,20 +25,6 @@ struct LinkHello {
   NodeId recipient = 0;
   membership::ProtocolVersion newest_protocol = membership::kSupportedProtocols.newest;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
-};
-
-/// Asks a peer for the number of live keys in its replicas of `partitions`, for DBSIZE.
-struct CountKeys {
-  uint64_t id = 0;
-  std::vector<uint16_t> partitions;
-  DatabaseId database = 0;
-  friend bool operator==(const CountKeys&, const CountKeys&) = default;
-};
-struct CountKeysReply {
-  uint64_t id = 0;
-  uint64_t keys = 0;
-  bool is_counting = false;  // If true, the sender has restarted and does not know `keys` yet.
-  friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
 };
 
 /// Asks a peer for its part of a cluster-wide result. A peer ignores topics that it does not know.
@@ -70,8 +55,8 @@ struct MemoryNotice {
 
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
-    std::variant<CountKeys, CountKeysReply, SurveyRequest, SurveyReply, health::HealthMessage,
-                 snapshot::BackupMessage, ProgressNotice, catalog::CatalogMessage, MemoryNotice>;
+    std::variant<SurveyRequest, SurveyReply, health::HealthMessage, snapshot::BackupMessage,
+                 ProgressNotice, catalog::CatalogMessage, MemoryNotice>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders
 /// return false for malformed input.

@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "protocol/peer/framing/large_frame.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "replication/base/assert.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::peer {
 namespace {
@@ -45,7 +45,7 @@ void BatchWriter::add(std::string_view frame) {
   FrameHeader header;
   const FrameError error = read_frame_header(frame, kPartBytes, &header);
   KINDRED_ASSERT(error == FrameError::kNone, "Only valid, small frames are batched.");
-  record::ByteWriter writer(&plain_);
+  ByteWriter writer(&plain_);
   writer.u64(header.origin.cluster_id);
   writer.u32(header.origin.generation);
   writer.u8(static_cast<uint8_t>(header.kind));
@@ -69,15 +69,15 @@ void BatchWriter::write_batch(std::string_view plain, std::string* out) {
   ZSTD_outBuffer to{out->data() + begin + kBatchHeaderBytes, capacity, 0};
   const size_t unflushed = ZSTD_compressStream2(stream_.get(), &to, &from, ZSTD_e_flush);
   KINDRED_ASSERT(unflushed == 0 && to.pos <= UINT16_MAX, "A batch fits into zstd's size bound.");
-  record::store_le(record::store_le(out->data() + begin, static_cast<uint16_t>(to.pos)),
-                   batch_length_check(to.pos));
+  store_le(store_le(out->data() + begin, static_cast<uint16_t>(to.pos)),
+           batch_length_check(to.pos));
   out->resize(begin + kBatchHeaderBytes + to.pos);
   const std::string_view batch = std::string_view(*out).substr(begin);
   if (mac_) {
     const FrameMac::Tag tag = mac_->next_tag(batch);
     out->append(tag.data(), tag.size());
   } else {
-    record::ByteWriter(out).u32(batch_checksum(batch, sequence_++));
+    ByteWriter(out).u32(batch_checksum(batch, sequence_++));
   }
 }
 
@@ -96,7 +96,7 @@ std::optional<Frame> BatchReader::next(std::string_view* input) {
 }
 
 std::optional<Frame> BatchReader::take_frame() {
-  record::ByteReader reader({plain_.data() + begin_, end_ - begin_});
+  ByteReader reader({plain_.data() + begin_, end_ - begin_});
   Frame frame;
   frame.header.origin.cluster_id = reader.u64();
   frame.header.origin.generation = reader.u32();
@@ -120,7 +120,7 @@ std::optional<Frame> BatchReader::take_frame() {
 }
 
 bool BatchReader::read_batch(std::string_view* input) {
-  record::ByteReader reader(*input);
+  ByteReader reader(*input);
   const size_t length = reader.u16();
   if (reader.u8() != batch_length_check(length) && reader.ok()) {
     return fail(FrameError::kBadHeader);
@@ -134,7 +134,7 @@ bool BatchReader::read_batch(std::string_view* input) {
   if (mac_ && !mac_->accepts_next(batch, seal)) {
     return fail(FrameError::kBadTag);
   }
-  if (!mac_ && record::load_le<uint32_t>(seal.data()) != batch_checksum(batch, sequence_++)) {
+  if (!mac_ && load_le<uint32_t>(seal.data()) != batch_checksum(batch, sequence_++)) {
     return fail(FrameError::kBadChecksum);
   }
   input->remove_prefix(batch.size() + seal.size());

@@ -1,7 +1,7 @@
 #include "protocol/peer/framing/frame.h"
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::peer {
 
@@ -26,26 +26,26 @@ uint64_t header_check(const char* frame) {
 }  // namespace
 
 void store_frame_header(const FrameHeader& header, char* frame) {
-  char* at = record::store_le(frame + kFrameSummedFrom, header.version);
-  at = record::store_le(at, static_cast<uint8_t>(header.kind));
-  at = record::store_le(at, header.flags);
-  at = record::store_le(at, header.payload_bytes);
-  at = record::store_le(at, header.origin.cluster_id);
-  at = record::store_le(at, header_check(frame));
-  at = record::store_le(at, header.origin.generation);
-  record::store_le(at, header.message_count);
-  record::store_le(frame, kMagic);
+  char* at = store_le(frame + kFrameSummedFrom, header.version);
+  at = store_le(at, static_cast<uint8_t>(header.kind));
+  at = store_le(at, header.flags);
+  at = store_le(at, header.payload_bytes);
+  at = store_le(at, header.origin.cluster_id);
+  at = store_le(at, header_check(frame));
+  at = store_le(at, header.origin.generation);
+  store_le(at, header.message_count);
+  store_le(frame, kMagic);
   store_frame_checksum(0, frame);
 }
 
 void seal_frame(const FrameHeader& header, char* frame) {
   store_frame_header(header, frame);
   const size_t summed = kFrameHeaderBytes - kFrameSummedFrom + size_t{header.payload_bytes};
-  record::store_le(frame + kChecksumAt, record::hash64({frame + kFrameSummedFrom, summed}));
+  store_le(frame + kChecksumAt, record::hash64({frame + kFrameSummedFrom, summed}));
 }
 
 void store_frame_checksum(uint64_t checksum, char* frame) {
-  record::store_le(frame + kChecksumAt, checksum);
+  store_le(frame + kChecksumAt, checksum);
 }
 
 void encode_frame(FrameKind kind, const FrameOrigin& origin, std::string_view payload,
@@ -97,32 +97,32 @@ std::string version_mismatch_text(membership::ProtocolVersion version) {
 FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
                              FrameHeader* header) {
   const char* const at = bytes.data();
-  if (record::load_le<uint64_t>(at) != kMagic) {
+  if (load_le<uint64_t>(at) != kMagic) {
     return FrameError::kBadMagic;
   }
-  if (record::load_le<uint64_t>(at + kHeaderCheckAt) != header_check(at)) {
+  if (load_le<uint64_t>(at + kHeaderCheckAt) != header_check(at)) {
     return FrameError::kBadHeader;
   }
-  header->version = record::load_le<uint8_t>(at + 16);
+  header->version = load_le<uint8_t>(at + 16);
   if (header->version < membership::kFirstProtocolVersion ||
       header->version > membership::kSupportedProtocols.newest) {
     return FrameError::kBadVersion;
   }
-  header->kind = static_cast<FrameKind>(record::load_le<uint8_t>(at + 17));
+  header->kind = static_cast<FrameKind>(load_le<uint8_t>(at + 17));
   if (!is_known(header->kind)) {
     return FrameError::kBadKind;
   }
-  header->flags = record::load_le<uint16_t>(at + 18);
+  header->flags = load_le<uint16_t>(at + 18);
   if (header->flags != 0) {
     return FrameError::kBadFlags;
   }
-  header->payload_bytes = record::load_le<uint32_t>(at + 20);
+  header->payload_bytes = load_le<uint32_t>(at + 20);
   if (header->payload_bytes > payload_bytes_max) {
     return FrameError::kTooLong;
   }
-  header->origin.cluster_id = record::load_le<uint64_t>(at + 24);
-  header->origin.generation = record::load_le<uint32_t>(at + 40);
-  header->message_count = record::load_le<uint32_t>(at + 44);
+  header->origin.cluster_id = load_le<uint64_t>(at + 24);
+  header->origin.generation = load_le<uint32_t>(at + 40);
+  header->message_count = load_le<uint32_t>(at + 44);
   return FrameError::kNone;
 }
 
@@ -131,7 +131,7 @@ bool is_frame_checksum_valid(std::string_view frame) {
 }
 
 uint64_t frame_checksum(std::string_view header_bytes) {
-  return record::load_le<uint64_t>(header_bytes.data() + kChecksumAt);
+  return load_le<uint64_t>(header_bytes.data() + kChecksumAt);
 }
 
 bool is_foreign(const FrameHeader& header, membership::ClusterId cluster_id) {

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "protocol/peer/message_bytes.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/zero_copy_scope.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::peer {
 
@@ -28,14 +28,14 @@ std::string_view LargeFrame::from(size_t at) const {
 void encode_resume_offset(FrameKind kind, const FrameOrigin& origin, const ResumeOffset& offset,
                           std::string* out) {
   std::string payload;
-  record::ByteWriter writer(&payload);
+  ByteWriter writer(&payload);
   writer.u64(offset.checksum);
   writer.u64(offset.bytes);
   encode_frame(kind, origin, payload, out);
 }
 
 bool decode_resume_offset(std::string_view payload, ResumeOffset* offset) {
-  record::ByteReader reader(payload);
+  ByteReader reader(payload);
   offset->checksum = reader.u64();
   offset->bytes = reader.u64();
   return reader.complete();
@@ -99,7 +99,7 @@ MessageId first_message_id(std::string_view begin) {
       begin.size() >= kIdAt + sizeof(MessageId) &&
       read_frame_header(begin, kFramePayloadBytesMax, &header) == FrameError::kNone &&
       header.kind == FrameKind::kData;
-  return is_data ? record::load_le<MessageId>(begin.data() + kIdAt) : 0;
+  return is_data ? load_le<MessageId>(begin.data() + kIdAt) : 0;
 }
 
 }  // namespace kindred::peer

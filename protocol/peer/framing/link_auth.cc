@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::peer {
 
@@ -27,7 +27,7 @@ std::string_view view(const std::array<char, 32>& nonce) {
 
 FrameMac::Tag FrameMac::next_tag(std::string_view frame) {
   char sequence[sizeof sequence_];
-  record::store_le(sequence, sequence_++);
+  store_le(sequence, sequence_++);
   const hmac::Hmac::Digest full_digest = hmac_.digest({{sequence, sizeof sequence}, frame});
   Tag tag;
   std::memcpy(tag.data(), full_digest.data(), tag.size());

@@ -8,8 +8,8 @@
 
 namespace kindred::peer {
 
-/// Encodes `message` into `out` as the payload of a kMembership frame: version, kind, sender and
-/// fields. The frame provides the checksum. Thread-safe.
+/// Encodes `message` into `out` as the payload of a kMembership frame: version, kind, fields and
+/// sender. The frame provides the checksum. Thread-safe.
 void encode_membership(const membership::MembershipMessage& message, std::string* out);
 
 /// Decodes a membership message, or returns nullopt if it is malformed or has another version.

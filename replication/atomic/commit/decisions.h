@@ -10,7 +10,7 @@
 namespace kindred::atomic {
 
 /// Tracks the cross-group transactions that this leader, as their coordinator, has decided to
-/// commit, until all their participants have committed too (docs/design/two-phase-commit.md).
+/// commit, until all their participants have committed too (docs/design/transactions.md).
 class Decisions {
  public:
   explicit Decisions(TermState& term) : term_(term) {}

@@ -22,7 +22,7 @@ struct StepResult {
 };
 
 /// This group's state in a transaction that another group's leader coordinates
-/// (docs/design/two-phase-commit.md). The destructor releases the transaction's locks.
+/// (docs/design/transactions.md). The destructor releases the transaction's locks.
 class Participant {
  public:
   /// Joins a new transaction. `step` is the coordinator's first lock request.

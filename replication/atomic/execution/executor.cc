@@ -7,7 +7,6 @@
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
-#include "replication/ports/log_fields.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/outcome_bytes.h"
 
@@ -131,10 +130,10 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
     request.site_writes = term_.site_writes_for(message);
   }
 
-  if (operation.blocked_since() != 0) {
+  if (operation.blocked_since != 0 && operation.kind == OpKind::kModify) {
     const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.group());
     held_.emplace(ticket, message.id);
-    core.woken_retries.hold(operation.key.hash, operation.blocked_since(), ticket);
+    core.woken_retries.hold(operation.key.hash, operation.blocked_since, ticket);
   } else {
     queue_.push_back(&request);
   }
@@ -746,7 +745,7 @@ Executor::Batch Executor::seal(Now now) {
   entry.resolved = std::move(batch.resolved);
   entry.decisions = std::move(batch.decisions);
   entry.must_sync = batch.must_sync;
-  KINDRED_ASSERT(log_fields::are_sorted(entry.effects), "An entry has one effect for each key.");
+  KINDRED_ASSERT(are_sorted(entry.effects), "An entry has one effect for each key.");
   if (is_logged) {
     entry.fragment = term_.fragments.next();
     entry.replies = std::exchange(unlogged_, {}).replies();

@@ -27,7 +27,7 @@ struct ProcedureAge {
 
 /// The key locks of one request or transaction in one group. Deadlocks are prevented by
 /// wound-wait: an older waiter marks a younger holder as wounded, and a wounded holder restarts
-/// rather than wait for another lock (docs/design/two-phase-commit.md).
+/// rather than wait for another lock (docs/design/transactions.md).
 ///
 /// An owner waits for at most one lock at a time. Its group is scheduled to run when it gets
 /// that lock or is wounded. The destructor releases all its locks.

@@ -15,7 +15,7 @@ namespace kindred::atomic {
 
 /// One attempt to execute a procedure (a script, transaction or multi-key command) at the leader
 /// that coordinates it. It locks the keys, runs the procedure, collects the votes of any other
-/// groups and adds the result to the current batch (docs/design/two-phase-commit.md).
+/// groups and adds the result to the current batch (docs/design/transactions.md).
 /// Destroying an unfinished attempt aborts it.
 class ProcedureAttempt final : private ProcedureKeys {
  public:

@@ -54,7 +54,7 @@ class GroupLog {
   /// Returns the tombstone cleanup progress to send along with `entries`.
   std::vector<PartitionRounds> rounds_for(std::span<const SharedEntry> entries) const;
 
-  // Transfers of partitions between groups (docs/design/log-groups.md).
+  // Transfers of partitions between groups (docs/design/leader.md).
   const membership::LogGroups::Entry& config() const {
     return context_.core.topology.log_groups().log(group_);
   }

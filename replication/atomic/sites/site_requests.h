@@ -8,7 +8,7 @@
 namespace kindred::atomic {
 
 /// Sends clients' requests to the leaders, and keeps them consistent with the local quorums of the
-/// client's site (docs/design/site-consistency.md). A request names the writes that the site has
+/// client's site (docs/design/datacenters.md). A request names the writes that the site has
 /// acknowledged, and its result is returned only when the site stores what the request has seen.
 class SiteRequests {
  public:

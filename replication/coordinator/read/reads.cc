@@ -682,7 +682,7 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   return plan;
 }
 
-// Reads of paged collections (docs/design/large-collections.md).
+// Reads of paged collections (docs/design/types.md).
 
 /// Keeps a snapshot of the collection and compares only its digest with the other replicas. No page
 /// is read until they agree.

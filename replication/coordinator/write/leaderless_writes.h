@@ -17,7 +17,7 @@ namespace kindred::coordinator {
 /// Runs mergeable writes if their quorum scope is local or their partition has no leader: most
 /// collection inserts, HDEL, SREM, DEL, EXPIRE and PERSIST. They are available whenever SET is, but
 /// two sites or both sides of a network partition may report removing the same element. Commands
-/// such as INCR and LPOP always need the leader. See docs/design/leaderless-writes.md.
+/// such as INCR and LPOP always need the leader. See docs/design/requests.md.
 class LeaderlessWrites {
  public:
   /// The components that this class uses. They must outlive it.

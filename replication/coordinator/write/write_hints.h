@@ -19,7 +19,7 @@ namespace kindred::coordinator {
 /// the write, or stays on this node if there is none.
 ///
 /// A write with a local quorum leaves at most one hint for each remote site, on this node. Where a
-/// hint would be expensive, SiteRepair delivers the write instead (docs/design/site-repair.md).
+/// hint would be expensive, SiteRepair delivers the write instead (docs/design/datacenters.md).
 class WriteHints {
  public:
   /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.

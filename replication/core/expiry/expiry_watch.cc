@@ -9,8 +9,6 @@ namespace kindred::core {
 
 namespace {
 
-constexpr uint32_t kSearchPageEntriesMax = 256;
-constexpr uint32_t kSearchPageBytesMax = 1U << 20;
 constexpr size_t kKeysPerPollMax = 8192;
 constexpr uint64_t kBehindMsMax = 1000;
 
@@ -23,7 +21,7 @@ void ExpiryWatch::set_enabled(bool is_on, Now now) {
   core_.expiries.set_enabled(is_on);
   partitions_.clear();
   next_from_.reset();
-  request_ = 0;
+  scanner_.cancel();
   if (is_on) {
     begin_search({now.cluster_ms - kGraceMs, 0}, now);
   }
@@ -50,8 +48,7 @@ void ExpiryWatch::begin_search(ExpiryIndex::Moment from, Now now) {
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }
-  cursor_ = {};
-  request_ = 0;
+  start_partition();
   core_.expiries.end_page();
   read(now);
 }
@@ -75,47 +72,35 @@ void ExpiryWatch::poll(Now now) {
   read(now);
 }
 
-void ExpiryWatch::read(Now now) {
-  if (partitions_.empty() || request_ != 0 ||
-      !core_.budget.may_begin(entropy::BackgroundWork::kSweeps, now.mono_us)) {
-    return;
+void ExpiryWatch::start_partition() {
+  if (!partitions_.empty()) {
+    scanner_.start(core_, partitions_.back());
   }
-  request_ = counted_id(core_.config.shard_index, IdKind::kExpiry, ++counter_);
-  FetchRange range = cursor_.range(partitions_.back(), request_);
-  range.entries_max = kSearchPageEntriesMax;
-  range.bytes_max = kSearchPageBytesMax;
-  range.values_wanted = false;
-  core_.expiries.begin_page();
-  core_.ports.read_range(range, request_);
 }
 
-void ExpiryWatch::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
-                                bool done, Now now) {
-  if (id != request_) {
-    return;
+void ExpiryWatch::read(Now now) {
+  if (!partitions_.empty() && scanner_.read({.work = entropy::BackgroundWork::kSweeps}, now,
+                                            std::bind_front(&ExpiryWatch::on_page, this))) {
+    core_.expiries.begin_page();
   }
-  request_ = 0;
-  if (!ok) {
-    return core_.expiries.end_page();  // The next call to poll() retries the page.
-  }
-  for (const RangeEntry& entry : entries) {
-    core_.budget.spend(entropy::BackgroundWork::kSweeps,
-                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
-    cursor_.seek_after(entry.key);
-    if (State state; core_.ports.decode(entry.key, entry.record, &state)) {
-      core_.topology.drop_flushed(entry.key, state);
-      const KeyStats stats = key_stats(state);
-      if (stats.live && ExpiryIndex::Moment(stats.expiry_time_ms, entry.key.hash) >= from_) {
-        core_.expiries.add_found(entry.key, stats.expiry_time_ms);
-      }
+}
+
+void ExpiryWatch::on_page(const ScannedPage& page, Now now) {
+  const bool has_ended = scanner_.visit(page, [this](const VisitedKey& key) {
+    const KeyStats stats = key_stats(key.state);
+    if (stats.live && ExpiryIndex::Moment(stats.expiry_time_ms, key.entry.key.hash) >= from_) {
+      core_.expiries.add_found(key.entry.key, stats.expiry_time_ms);
     }
-  }
+    return true;
+  });
   core_.expiries.end_page();
-  if (done) {
+  if (has_ended) {
     partitions_.pop_back();
-    cursor_ = {};
+    start_partition();
   }
-  read(now);
+  if (page.ok) {  // Otherwise the next call to poll() retries the page.
+    read(now);
+  }
 }
 
 void ExpiryWatch::report_replaced() {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 
 namespace kindred::core {
 
@@ -30,11 +30,12 @@ class ExpiryWatch {
   /// Reports the keys that expired and were overwritten before poll() found them. Call it before
   /// publishing the events of those writes, so that the expiry comes first.
   void report_replaced();
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
  private:
   void begin_search(ExpiryIndex::Moment from, Now now);
+  void start_partition();
   void read(Now now);
+  void on_page(const ScannedPage& page, Now now);
   void report(std::vector<ExpiryIndex::Entry> dead);
 
   ShardCore& core_;
@@ -45,9 +46,7 @@ class ExpiryWatch {
   /// If another scan is scheduled, the earliest expiry time that it must look for.
   std::optional<ExpiryIndex::Moment> next_from_;
   uint64_t reported_lag_ms_ = 0;
-  KeyCursor cursor_;
-  uint64_t counter_ = 0;
-  uint64_t request_ = 0;
+  PartitionScanner scanner_;
 };
 
 }  // namespace kindred::core

@@ -62,7 +62,7 @@ struct SweepProgress {
 };
 
 /// This node's progress in a partition's reap rounds, in which the replicas agree to remove
-/// tombstones (docs/design/reaping.md). Data is "clean for" a round if it contains no deleted
+/// tombstones (docs/design/repair.md). Data is "clean for" a round if it contains no deleted
 /// version whose tombstone was removed in that round or earlier. This struct is stored with the
 /// records, and its numbers only increase unless the replica loses data.
 struct RoundMark {

@@ -12,7 +12,7 @@ namespace kindred::core {
 RoundMark stored_round_mark(const State& state, const KeyPartitions& partitions, uint32_t layer);
 
 /// Tracks and persists each replica's progress (its RoundMark) in the cleanup rounds that remove
-/// tombstones (docs/design/reaping.md).
+/// tombstones (docs/design/repair.md).
 class RoundMarks {
  public:
   /// The components that this class uses. They must outlive it.

@@ -17,7 +17,7 @@ namespace kindred::core {
 class KeyStore;
 
 /// Runs work that reads the pages of collections: on the event loop if it is short and needs no
-/// disk access, and otherwise on a background thread (docs/design/large-collections.md).
+/// disk access, and otherwise on a background thread (docs/design/types.md).
 ///
 /// The work may be interrupted and repeated, so it must be a pure function of snapshots that it
 /// owns, and assign its result only at the end. The only ports that it may call are resolve() and

@@ -12,7 +12,7 @@
 
 namespace kindred::core {
 
-/// Ranks the largest keys of a shard for RING BIGKEYS (docs/design/hot-keys.md). Keys are
+/// Ranks the largest keys of a shard for RING BIGKEYS (docs/design/tools.md). Keys are
 /// identified by hash.
 class SizeRanking {
  public:

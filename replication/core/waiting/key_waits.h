@@ -14,7 +14,7 @@
 
 namespace kindred::core {
 
-/// Manages clients that are blocked on keys, for example by BLPOP (docs/design/waiting.md). It
+/// Manages clients that are blocked on keys, for example by BLPOP (docs/design/types.md). It
 /// registers local clients with the key's first reachable replica. On that replica, it queues the
 /// clients of all nodes and wakes them in order. A woken client simply retries its command, so a
 /// spurious wake-up is harmless.

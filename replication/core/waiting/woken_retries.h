@@ -9,7 +9,7 @@
 
 namespace kindred::core {
 
-/// Serves blocked clients in the order in which they blocked (docs/design/waiting.md). Clients that
+/// Serves blocked clients in the order in which they blocked (docs/design/types.md). Clients that
 /// are woken together retry from different nodes, so their retries can arrive in any order. The
 /// parameter `blocked_since` identifies a client by the time at which it blocked (Await::since).
 /// Other times are microseconds on the caller's clock.

@@ -20,7 +20,7 @@ struct MemberAddress {
 };
 
 /// The latest known addresses of the members that have moved. They override the addresses in the
-/// cluster configuration. See docs/design/addresses.md.
+/// cluster configuration. See docs/design/membership.md.
 struct AddressBook {
   std::vector<MemberAddress> entries;  // There is at most one entry for each member.
 

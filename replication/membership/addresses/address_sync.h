@@ -14,7 +14,7 @@ namespace kindred::membership {
 
 /// Announces this member's addresses, learns those of the other members, and stops a process that
 /// duplicates a running member. None of this needs a majority. The node must be a member. Not
-/// thread-safe. See docs/design/addresses.md.
+/// thread-safe. See docs/design/membership.md.
 class AddressSync {
  public:
   /// Called when the installed configuration shows new addresses for the given members.

@@ -5,7 +5,7 @@
 
 #include "replication/membership/cluster.h"
 
-// These functions decide which member a process is. See docs/design/addresses.md. Each `config`
+// These functions decide which member a process is. See docs/design/membership.md. Each `config`
 // must hold the members' current addresses.
 
 namespace kindred::membership {

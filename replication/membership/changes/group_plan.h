@@ -5,7 +5,7 @@
 #include "replication/membership/cluster.h"
 
 // Deterministic functions that keep the log groups in step with the ring. As in ring_plan.h, the
-// configuration's epoch must have been incremented. See docs/design/log-groups.md.
+// configuration's epoch must have been incremented. See docs/design/leader.md.
 namespace kindred::membership {
 
 /// Creates the groups of a new cluster, in which no log has any entries yet.

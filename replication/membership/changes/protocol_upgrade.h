@@ -13,7 +13,7 @@ namespace kindred::membership {
 /// can.
 std::string protocol_error(const ClusterConfig& config, ProtocolRange supported);
 
-/// Decides when to raise the cluster's protocol version. See docs/design/upgrades.md.
+/// Decides when to raise the cluster's protocol version. See docs/design/membership.md.
 class ProtocolUpgrade {
  public:
   ProtocolUpgrade(ProtocolRange supported, LocalMember self, const Liveness& liveness)

@@ -10,7 +10,7 @@
 
 // Deterministic functions that plan ring changes. Before calling one that modifies a configuration,
 // increment the configuration's epoch (version number) with next_config(). Each changed partition
-// is marked with that epoch. See docs/design/ring-changes.md.
+// is marked with that epoch. See docs/design/membership.md.
 
 namespace kindred::membership {
 

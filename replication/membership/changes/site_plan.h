@@ -8,7 +8,7 @@
 #include "replication/membership/cluster.h"
 
 // The parts of ring planning that concern data centres (sites). The conventions of ring_plan.h
-// apply. See docs/design/ring-changes.md.
+// apply. See docs/design/membership.md.
 
 namespace kindred::membership {
 

@@ -83,7 +83,7 @@ class ClusterClock {
   int64_t offset_ms() const { return setting_.offset_ms; }
   /// Returns an estimate of how far another member's cluster time may be from this node's, as of
   /// the last heartbeat. The times can differ because each member takes the median of only the
-  /// clocks that it can reach. See docs/design/cluster-formation.md.
+  /// clocks that it can reach. See docs/design/membership.md.
   uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
 
  private:

@@ -14,7 +14,7 @@
 namespace kindred::membership {
 
 /// Runs this node's Paxos proposals for the next cluster configuration, including resends, backoff
-/// and recovery from a failed proposer. See docs/design/ring-changes.md.
+/// and recovery from a failed proposer. See docs/design/membership.md.
 class ConfigProposer {
  public:
   struct Callbacks {

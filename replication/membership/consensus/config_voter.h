@@ -7,7 +7,7 @@
 namespace kindred::membership {
 
 /// The Paxos acceptor role: votes on the cluster configurations that other members propose. Each
-/// vote is synced to disk before it is sent. See docs/design/ring-changes.md.
+/// vote is synced to disk before it is sent. See docs/design/membership.md.
 class ConfigVoter {
  public:
   /// The references must outlive this object.

@@ -12,7 +12,7 @@ namespace kindred::membership {
 
 /// Tracks which members can vote on the next cluster configuration, and explains to the operator
 /// how to regain a majority. A member cannot vote if it is down, or if its data directory has been
-/// replaced. The node must be a member. See docs/design/ring-changes.md.
+/// replaced. The node must be a member. See docs/design/membership.md.
 class VoterCensus {
  public:
   /// `liveness` must outlive this object.

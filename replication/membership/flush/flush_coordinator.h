@@ -22,7 +22,7 @@
 namespace kindred::membership {
 
 /// Runs FLUSHALL, FLUSHDB and SWAPDB behind a barrier that stops all log groups, and takes part in
-/// those of other members (docs/design/databases.md). This class is not thread-safe.
+/// those of other members (docs/design/membership.md). This class is not thread-safe.
 class FlushCoordinator {
  public:
   using SubmitChange = std::function<void(PendingConfigChange, LocalTime)>;

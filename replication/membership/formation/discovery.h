@@ -22,7 +22,7 @@ TagKey random_tag_key(MembershipPorts& ports);
 /// Finds this node's cluster at startup. It resumes the stored membership, or exchanges Hello
 /// messages with the seeds until it can form or join a cluster. Formation makes the decisions, and
 /// this class performs the disk writes and sends the messages. See
-/// docs/design/cluster-formation.md.
+/// docs/design/membership.md.
 class Discovery {
  public:
   /// Receives the node's first cluster configuration once that is on disk.

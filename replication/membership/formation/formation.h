@@ -46,7 +46,7 @@ enum class PromiseBinding : uint8_t {
 
 /// Decides how a node that has no cluster yet takes part in cluster formation. It tracks the seed
 /// closure: the node's seeds, their seeds, and so on. The class does no I/O and is not thread-safe.
-/// See docs/design/cluster-formation.md.
+/// See docs/design/membership.md.
 class Formation {
  public:
   /// The number of addresses that one round greets. A larger closure takes several rounds.

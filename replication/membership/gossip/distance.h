@@ -12,7 +12,7 @@ inline constexpr uint64_t kRoundTripsPerRequest = 8;
 
 /// Estimates the network's round-trip time to one peer from the response times of probes. Load and
 /// pauses can only delay a response, so the estimate follows the fastest ones
-/// (docs/design/distance.md).
+/// (docs/design/datacenters.md).
 class DistanceEstimator {
  public:
   /// Sets whether the peer is configured to be in another data centre. It takes less evidence to

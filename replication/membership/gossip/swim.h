@@ -129,7 +129,7 @@ struct SwimPeer {
 ///
 /// This is a deterministic state machine without I/O. If it is called well after its deadline, it
 /// assumes that this node was paused and does not count that time against peers. Not thread-safe.
-/// See docs/design/gossip.md.
+/// See docs/design/membership.md.
 class Swim {
  public:
   static constexpr uint64_t kNever = UINT64_MAX;

@@ -16,7 +16,7 @@ namespace {
 // is small so that cleanup does not delay client requests.
 constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
-constexpr uint32_t kPageBytesMax = 1U << 20;
+constexpr uint32_t kCacheItemBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
 constexpr uint64_t kResendCommitUs = 200'000;
 constexpr uint64_t kIdleMsMax = 24ULL * 3600 * 1000;
@@ -129,7 +129,7 @@ void Reaper::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  eraser_.tick();
+  eraser_.tick(now);
   lookup_.tick(now);
   if (is_cache() && now.mono_us >= cycle_began_us_ + kCacheCycleUs) {
     queue_due_partitions(now);
@@ -141,12 +141,8 @@ void Reaper::tick(Now now) {
 }
 
 void Reaper::advance(ActiveRound& batch, Now now) {
-  if (batch.phase == Phase::kScanning && batch.request == 0) {
-    if (is_cache() || core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
-      read_page(batch, now);
-    } else {
-      batch.deadline_us = now.mono_us + kAnswerWithinUs;
-    }
+  if (batch.phase == Phase::kScanning && !batch.scanner.is_reading()) {
+    read_page(batch, now);
   }
   if (batch.phase == Phase::kAnnouncing) {
     resend_commit(batch, now);
@@ -210,9 +206,8 @@ void Reaper::begin(ActiveRound& batch, uint16_t partition, Now now) {
     pass = Pass{};
     pass.is_begun = true;
     pass.scanned_us = now.mono_us;
-    pass.cursor.seek_to_first(partition, core_.topology.partitions());
   }
-  batch.cursor = pass.cursor;
+  batch.scanner.start(core_, partition, pass.cursor);
 }
 
 /// Returns whether the configuration and the local replica are unchanged since the cleanup of this
@@ -225,51 +220,33 @@ bool Reaper::is_round_current(const ActiveRound& batch) const {
 }
 
 void Reaper::read_page(ActiveRound& batch, Now now) {
-  FetchRange range = batch.cursor.range(batch.partition, next_id());
-  range.entries_max = is_cache()                          ? kCacheItemsMax
-                      : passes_[batch.partition].is_dense ? kItemsMax
-                                                          : kPageEntriesMax;
-  range.bytes_max = kPageBytesMax;
-  range.values_wanted = false;
-  batch.request = range.id;
-  batch.deadline_us = now.mono_us + kAnswerWithinUs;
-  core_.ports.read_range(range, range.id);
-}
-
-void Reaper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
-                           Now now) {
-  if (eraser_.awaits_range(id)) {
-    eraser_.on_range_read(ok, entries, done, now);
-  } else if (ActiveRound* batch = find_round(id);
-             batch != nullptr && batch->phase == Phase::kScanning) {
-    batch->request = 0;
-    take_page(*batch, ok, entries, done, now);
-    resume(now);
+  core::ScanOptions options{.entries_max = kCacheItemsMax};
+  if (!is_cache()) {
+    options.work = entropy::BackgroundWork::kReaping;
+    options.entries_max = passes_[batch.partition].is_dense ? kItemsMax : kPageEntriesMax;
   }
+  batch.deadline_us = now.mono_us + kAnswerWithinUs;
+  batch.scanner.read(options, now, [this, &batch](const core::ScannedPage& page, Now later) {
+    take_page(batch, page, later);
+    resume(later);
+  });
 }
 
-void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> entries, bool done,
-                       Now now) {
-  if (!ok || (entries.empty() && !done) || !is_round_current(batch)) {
+void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now now) {
+  if (!page.ok || (page.entries.empty() && !page.is_last) || !is_round_current(batch)) {
     return give_up(batch, core_.self);
   }
-  if (!is_cache()) {
-    core_.budget.spend(entropy::BackgroundWork::kReaping,
-                       entries.size() * entropy::BackgroundBudget::kBytesPerKey);
-  }
-  size_t taken = 0;
-  while (taken < entries.size() && !is_full(batch)) {
-    if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
+  batch.is_last = batch.scanner.visit(page, [&](const core::VisitedKey& key) {
+    if (is_full(batch)) {
+      return false;
+    }
+    if (std::optional<Item> item = reap_candidate(key, now); item) {
       batch.item_bytes += item->bytes;
       batch.items.push_back(std::move(*item));
     }
-    ++taken;
-  }
-  if (taken != 0) {
-    batch.cursor.seek_after(entries[taken - 1].key);
-  }
+    return true;
+  });
   passes_[batch.partition].is_dense = !batch.items.empty();
-  batch.is_last = done && taken == entries.size();
   if (!batch.is_last && !is_full(batch)) {
     return;  // The next tick continues the scan.
   }
@@ -280,7 +257,7 @@ void Reaper::take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> 
 }
 
 bool Reaper::is_full(const ActiveRound& batch) const {
-  return is_cache() ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kPageBytesMax
+  return is_cache() ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kCacheItemBytesMax
                     : batch.items.size() >= kItemsMax;
 }
 
@@ -296,13 +273,10 @@ uint64_t Reaper::grace_ms(const KeyRef& key, const State& state) const {
 
 /// Returns an item if the key needs cleanup: it has been deleted or expired for the grace period,
 /// or its version vector has too many obsolete entries.
-std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now now) {
-  State state;
-  if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return std::nullopt;  // Skip the corrupt record. The next read of the key quarantines it.
-  }
-  core_.topology.drop_flushed(entry.key, state);
-  const core::KeyStats mark = core::key_stats(entry, state);
+std::optional<Reaper::Item> Reaper::reap_candidate(const core::VisitedKey& key, Now now) {
+  const RangeEntry& entry = key.entry;
+  const State& state = key.state;
+  const core::KeyStats mark = key.stats();
   if (!mark.written) {
     return std::nullopt;
   }
@@ -514,14 +488,14 @@ void Reaper::give_up(ActiveRound& batch, NodeId because_of) {
   pass.next_due_ms = 0;  // The next scan of the partition retries these keys.
   pass.is_begun = !batch.is_last;
   // Continue after those keys, so that they do not block the rest of the partition.
-  pass.cursor = batch.cursor;
+  pass.cursor = batch.scanner.cursor();
   batch = ActiveRound{};
 }
 
 void Reaper::finish_round(ActiveRound& batch, Now now) {
   Pass& pass = passes_[batch.partition];
   pass.is_begun = !batch.is_last;
-  pass.cursor = batch.cursor;
+  pass.cursor = batch.scanner.cursor();
   const bool all_agreed = std::ranges::all_of(batch.items, &Item::is_agreed);
   pass.next_due_ms = all_agreed ? pass.next_due_ms : 0;
   if (batch.is_last) {

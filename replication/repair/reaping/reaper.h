@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 #include "replication/repair/reaping/round_lookup.h"
 #include "replication/repair/reaping/round_voter.h"
 #include "replication/repair/reaping/stale_replica_eraser.h"
@@ -24,7 +24,7 @@ namespace kindred::repair {
 ///
 /// In each round, the coordinator scans for candidates, the replicas vote on them, all members
 /// confirm that they hold no hints for the partition, and the coordinator commits and announces the
-/// result. See docs/design/reaping.md.
+/// result. See docs/design/repair.md.
 class Reaper {
  public:
   explicit Reaper(core::ShardCore& core)
@@ -46,7 +46,6 @@ class Reaper {
   void on_call(NodeId from, const RoundCall& call, Now now);
   void on_reply(NodeId from, const RoundReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
-  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
  private:
   enum class Phase : uint8_t {
@@ -74,13 +73,13 @@ class Reaper {
     ActorId actor = 0;
     Round base = 0;
     Round round = 0;
-    KeyCursor cursor;
+    core::PartitionScanner scanner;
     bool is_last = false;  // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
     uint64_t item_bytes = 0;
     std::vector<ActorId> in_use;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
-    uint64_t request = 0;         // The id of the outstanding request or range read, or 0.
+    uint64_t request = 0;         // The id of the outstanding request, or 0.
     uint64_t resend_at_us = 0;
     uint64_t deadline_us = 0;  // The deadline of the current phase.
   };
@@ -100,9 +99,8 @@ class Reaper {
   bool is_full(const ActiveRound& batch) const;
   uint64_t grace_ms(const KeyRef& key, const State& state) const;
   void read_page(ActiveRound& batch, Now now);
-  void take_page(ActiveRound& batch, bool ok, std::span<const RangeEntry> entries, bool done,
-                 Now now);
-  std::optional<Item> reap_candidate(const RangeEntry& entry, Now now);
+  void take_page(ActiveRound& batch, const core::ScannedPage& page, Now now);
+  std::optional<Item> reap_candidate(const core::VisitedKey& key, Now now);
   void prepare(ActiveRound& batch, Now now);
   void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
   void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);

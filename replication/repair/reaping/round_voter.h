@@ -15,7 +15,7 @@ namespace kindred::repair {
 /// The participant side of tombstone cleanup, in which the replicas agree to remove one batch of
 /// keys per round. The coordinator (see Reaper) takes part too. A replica votes on the keys and
 /// removes them after the commit. Every member confirms that it holds no hints for the partition.
-/// See docs/design/reaping.md.
+/// See docs/design/repair.md.
 class RoundVoter {
  public:
   /// `after_load` is called when a load has completed, after which take_own_replies() may have

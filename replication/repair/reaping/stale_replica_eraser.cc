@@ -3,30 +3,28 @@
 #include "replication/base/assert.h"
 
 namespace kindred::repair {
-namespace {
+bool StaleReplicaEraser::is_stale(uint16_t partition) const {
+  const core::LocalReplica& replica = core_.replicas.at(partition);
+  return replica.missed_round != 0 && replica.state != core::ReplicaState::kHandingOff &&
+         replica.state != core::ReplicaState::kNone;
+}
 
-constexpr uint32_t kErasedAtOnce = 256;
-constexpr uint32_t kErasedBytesMax = 1U << 20;
-
-}  // namespace
-
-void StaleReplicaEraser::tick() {
-  const bool is_read_pending_or_done = request_ != 0 || (is_scan_done_ && !must_restart_);
+void StaleReplicaEraser::tick(Now now) {
+  const bool is_read_pending_or_done = scanner_.is_reading() || (is_scan_done_ && !must_restart_);
   if ((core_.replicas.has_replica_to_empty && !partition_) ||
       (partition_ && !is_read_pending_or_done && pending_deletes_.empty())) {
-    read_page();
+    read_page(now);
   } else if (partition_ && is_scan_done_ && pending_deletes_.empty()) {
     finish();
   }
 }
 
 /// Reads the next batch of the replica being emptied, or starts on the next stale replica.
-void StaleReplicaEraser::read_page() {
+void StaleReplicaEraser::read_page(Now now) {
   if (!partition_) {
     core_.replicas.has_replica_to_empty = false;
     for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-      const core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
-      if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff) {
+      if (!is_stale(static_cast<uint16_t>(p))) {
         continue;
       }
       core_.replicas.has_replica_to_empty =
@@ -39,55 +37,38 @@ void StaleReplicaEraser::read_page() {
     must_restart_ = true;
   }
   if (must_restart_) {
-    cursor_.seek_to_first(*partition_, core_.topology.partitions());
+    scanner_.start(core_, *partition_);
     must_restart_ = false;
     is_scan_done_ = false;
   }
-  FetchRange range = cursor_.range(*partition_, next_id_());
-  range.entries_max = kErasedAtOnce;
-  range.bytes_max = kErasedBytesMax;
-  range.values_wanted = false;
-  request_ = range.id;
-  core_.ports.read_range(range, range.id);
+  scanner_.read({}, now, std::bind_front(&StaleReplicaEraser::on_page, this));
 }
 
 /// Erases a batch of stale records. The replica accepts no other writes, so the batch is current.
-void StaleReplicaEraser::on_range_read(bool ok, std::span<const RangeEntry> entries, bool done,
-                                       Now now) {
-  request_ = 0;
+/// After a failure, the next tick continues the scan.
+void StaleReplicaEraser::on_page(const core::ScannedPage& page, Now now) {
   const uint16_t partition = *partition_;
-  core::LocalReplica& replica = core_.replicas.at(partition);
-  if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff ||
-      replica.state == core::ReplicaState::kNone) {
+  if (!is_stale(partition)) {
     is_scan_done_ = true;
     return;
   }
-  if (!ok || !core_.round_marks.store_loss(partition)) {
-    return;  // The next tick retries the read.
+  if (!page.ok || !core_.round_marks.store_loss(partition)) {
+    return;
   }
-  for (const RangeEntry& entry : entries) {
-    State state;
-    if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      return core_.store.quarantine(entry.key);
-    }
-    core_.topology.drop_flushed(entry.key, state);
-    if (state.is_newer_than(replica.missed_round)) {
-      cursor_.seek_after(entry.key);
-      continue;
+  const Round missed_round = core_.replicas.at(partition).missed_round;
+  is_scan_done_ = scanner_.visit(page, [&](const core::VisitedKey& key) {
+    if (key.state.is_newer_than(missed_round)) {
+      return true;
     }
     const uint64_t id = next_id_();
     const StoreStatus status =
-        core_.store.commit(entry.key, core::key_stats(entry, state), core::KeyStats{},
-                           std::string_view(), core_.config.durability, id, now);
-    if (status == StoreStatus::kFailed) {
-      return;  // The next tick retries from this record.
-    }
+        core_.store.commit(key.entry.key, key.stats(), core::KeyStats{}, std::string_view(),
+                           core_.config.durability, id, now);
     if (status == StoreStatus::kPending) {
       pending_deletes_.insert(id);
     }
-    cursor_.seek_after(entry.key);
-  }
-  is_scan_done_ = done;
+    return status != StoreStatus::kFailed;
+  });
 }
 
 void StaleReplicaEraser::on_stored(uint64_t id, bool ok) {
@@ -106,8 +87,7 @@ void StaleReplicaEraser::finish() {
                  "A stale replica returns to use only after all its deletes have completed.");
   partition_.reset();
   is_scan_done_ = false;
-  if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff ||
-      replica.state == core::ReplicaState::kNone) {
+  if (!is_stale(partition)) {
     return;
   }
   replica.mark.round = replica.missed_round;

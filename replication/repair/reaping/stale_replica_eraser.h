@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_cursor.h"
+#include "replication/core/store/partition_scanner.h"
 
 namespace kindred::repair {
 
@@ -21,21 +21,20 @@ class StaleReplicaEraser {
   StaleReplicaEraser(core::ShardCore& core, std::function<uint64_t()> next_id)
       : core_(core), next_id_(std::move(next_id)) {}
 
-  void tick();
+  void tick(Now now);
   bool active() const { return core_.replicas.has_replica_to_empty || partition_.has_value(); }
-  bool awaits_range(uint64_t id) const { return id == request_; }
-  void on_range_read(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void on_stored(uint64_t id, bool ok);
 
  private:
-  void read_page();
+  bool is_stale(uint16_t partition) const;
+  void read_page(Now now);
+  void on_page(const core::ScannedPage& page, Now now);
   void finish();
 
   core::ShardCore& core_;
   std::function<uint64_t()> next_id_;
   std::optional<uint16_t> partition_;  // The partition whose replica is being erased.
-  KeyCursor cursor_;
-  uint64_t request_ = 0;  // The id of the pending range read, or 0.
+  core::PartitionScanner scanner_;
   bool is_scan_done_ = false;
   bool must_restart_ = false;
   std::set<uint64_t> pending_deletes_;

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/string/chunks.h"
 
 namespace kindred::types {
@@ -343,7 +343,7 @@ std::vector<Sibling> Collection::find_removed(const State& change,
   };
   std::ranges::for_each(expiry_markers_, take_if_wanted);
   if (locators.starts_with(kLocatorsFormat)) {
-    pages::VarintReader reader(locators.substr(1));
+    ByteReader reader(locators.substr(1));
     while (!wanted.empty() && !reader.at_end()) {
       primary_.visit_key(reader.sized(), take_if_wanted);
     }
@@ -379,7 +379,7 @@ std::string locators_of(std::span<const Sibling> removed) {
   std::string locators(1, kLocatorsFormat);
   for (const Sibling& sibling : removed) {
     if (sibling.type != kTypeExpiryMarker) {
-      pages::put_sized(&locators, data_type(sibling.type).primary_key(sibling));
+      ByteWriter(&locators).sized(data_type(sibling.type).primary_key(sibling));
     }
   }
   return locators;

@@ -26,13 +26,13 @@ struct PagingLimits {
   size_t elements_min = 256;
   size_t bytes_min = 4096;
   pages::PageLimits pages = {};
-  /// The size of the parts into which a large string is split (docs/design/large-strings.md).
+  /// The size of the parts into which a large string is split (docs/design/types.md).
   uint32_t chunk_bytes = 8192;
 };
 
 /// A large hash, set, sorted set, list or stream. It holds the same information as a State, but
 /// keeps the elements in pages that are read on demand. Copying it takes O(1) and gives an
-/// independent snapshot that another thread may use. See docs/design/large-collections.md.
+/// independent snapshot that another thread may use. See docs/design/types.md.
 class Collection {
  public:
   /// Returns whether a state is a collection of one type that is large enough to be paged.

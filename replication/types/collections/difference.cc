@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::types {
 
@@ -194,10 +194,10 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
   Siblings& listed = page.listed.siblings;
   size_t bytes = 0;
   std::string previous_end;
-  pages::VarintReader reader(query);
+  ByteReader reader(query);
   do {
     const KeyInterval range{std::string(reader.sized()), std::string(reader.sized())};
-    const uint64_t sum = reader.fixed();
+    const uint64_t sum = reader.u64();
     const bool wants_list = reader.varint() != 0;
     if (!reader.ok() || range.first < previous_end ||
         (range.end.empty() ? !reader.at_end() : range.end <= range.first)) {
@@ -232,10 +232,10 @@ std::string DifferenceWalk::query() const {
   std::string bytes;
   for (size_t i = 0; i < std::min(open_.size(), limits_.ranges_max); ++i) {
     const Slice slice(own_, open_[i]);
-    pages::put_sized(&bytes, open_[i].first);
-    pages::put_sized(&bytes, open_[i].end);
-    pages::put_fixed(&bytes, slice.sum());
-    pages::put_varint(&bytes, slice.is_short(limits_.listed_max) ? 1 : 0);
+    ByteWriter(&bytes).sized(open_[i].first);
+    ByteWriter(&bytes).sized(open_[i].end);
+    ByteWriter(&bytes).u64(slice.sum());
+    ByteWriter(&bytes).varint(slice.is_short(limits_.listed_max) ? 1 : 0);
   }
   return bytes;
 }

@@ -10,7 +10,7 @@
 // Merges two replicas of a large collection at a cost proportional to their difference, by
 // range-based set reconciliation (Meyer 2023). Elements are grouped into ranges by primary key.
 // The replicas compare a checksum of each range, and split the ranges that differ until they are
-// small enough to send. See docs/design/large-collections.md.
+// small enough to send. See docs/design/types.md.
 
 namespace kindred::types {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/ports/large_ports.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
@@ -128,7 +128,7 @@ uint64_t scan_page(const std::vector<Element>& all, uint64_t cursor, size_t coun
 uint64_t scan_indexed(const Collection& all, uint64_t now_ms, uint64_t cursor, size_t count,
                       ElementVisitor visit) {
   std::string start;
-  pages::put_sortable(&start, cursor);
+  ByteWriter(&start).sortable(cursor);
   State page;
   uint64_t next_cursor = 0;
   std::optional<uint64_t> last_hash;

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::types {
 
@@ -20,20 +20,20 @@ constexpr uint64_t FieldExpiryIndex::*kStoredFieldTotals[] = {
     &FieldExpiryIndex::first_ms, &FieldExpiryIndex::last_ms};
 
 void put_marker(std::string* bytes, const Sibling& marker) {
-  pages::put_fixed(bytes, marker.dot.stamp);
-  pages::put_fixed(bytes, marker.dot.actor);
-  pages::put_fixed(bytes, std::min(marker.expire_at_ms, kMarkerHasTtlStamp - 1) |
-                              (marker.ttl_stamp != 0 ? kMarkerHasTtlStamp : 0));
+  ByteWriter(bytes).u64(marker.dot.stamp);
+  ByteWriter(bytes).u64(marker.dot.actor);
+  ByteWriter(bytes).u64(std::min(marker.expire_at_ms, kMarkerHasTtlStamp - 1) |
+                        (marker.ttl_stamp != 0 ? kMarkerHasTtlStamp : 0));
   if (marker.ttl_stamp != 0) {
-    pages::put_fixed(bytes, marker.ttl_stamp);
+    ByteWriter(bytes).u64(marker.ttl_stamp);
   }
 }
 
-Sibling take_marker(pages::VarintReader& reader) {
-  const Dot dot{reader.fixed(), reader.fixed()};
-  const uint64_t expiry = reader.fixed();
+Sibling take_marker(ByteReader& reader) {
+  const Dot dot{reader.u64(), reader.u64()};
+  const uint64_t expiry = reader.u64();
   Sibling marker{dot, expiry & ~kMarkerHasTtlStamp, {}, kTypeExpiryMarker, /*is_register=*/true};
-  marker.ttl_stamp = (expiry & kMarkerHasTtlStamp) != 0 ? reader.fixed() : 0;
+  marker.ttl_stamp = (expiry & kMarkerHasTtlStamp) != 0 ? reader.u64() : 0;
   return marker;
 }
 
@@ -58,31 +58,31 @@ std::vector<pages::PageWrites::Write> writes_of(const pages::PageSave& save) {
 }  // namespace
 
 pages::FileId StoredCollection::file_of(const State& state) {
-  return is_head(state) ? pages::VarintReader(state.siblings.front().value.bytes()).fixed() : 0;
+  return is_head(state) ? ByteReader(state.siblings.front().value.bytes()).u64() : 0;
 }
 
 std::string StoredCollection::describe(const Collection& all) {
   std::string bytes;
-  pages::put_fixed(&bytes, all.file());
+  ByteWriter(&bytes).u64(all.file());
   const uint64_t type = all.type() | (all.has_field_ttls() ? kHeadHasFieldTtls : 0);
   for (const uint64_t number :
        {all.snapshot_->save(), type, all.last_page_, all.value_bytes_, all.count_, all.hidden_}) {
-    pages::put_varint(&bytes, number);
+    ByteWriter(&bytes).varint(number);
   }
   Dot previous;
   all.primary_.root().encode(&previous, &bytes);
   all.secondary_.root().encode(&previous, &bytes);
-  pages::put_varint(&bytes, all.writers_.size());
+  ByteWriter(&bytes).varint(all.writers_.size());
   for (const auto& [actor, elements] : all.writers_) {
-    pages::put_fixed(&bytes, actor);
-    pages::put_varint(&bytes, elements);
+    ByteWriter(&bytes).u64(actor);
+    ByteWriter(&bytes).varint(elements);
   }
   if (all.type() == kTypeChunk) {
-    pages::put_sized(&bytes, all.chunk_header_.bytes());
+    ByteWriter(&bytes).sized(all.chunk_header_.bytes());
   }
   if (all.has_field_ttls()) {
     for (const auto total : kStoredFieldTotals) {
-      pages::put_varint(&bytes, all.field_expiries_.*total);
+      ByteWriter(&bytes).varint(all.field_expiries_.*total);
     }
   }
   for (const Sibling& marker : all.expiry_markers_) {
@@ -96,8 +96,8 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
   if (!is_head(head)) {
     return std::nullopt;
   }
-  pages::VarintReader reader(head.siblings.front().value.bytes());
-  const pages::FileId file = reader.fixed();
+  ByteReader reader(head.siblings.front().value.bytes());
+  const pages::FileId file = reader.u64();
   const pages::SaveNumber save = reader.varint();
   const uint64_t type = reader.varint();
   Collection all(static_cast<uint8_t>(type), limits);
@@ -111,7 +111,7 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
   all.primary_.open(all.snapshot_, pages::Subtree::decode(&previous, reader));
   all.secondary_.open(all.snapshot_, pages::Subtree::decode(&previous, reader));
   for (uint64_t left = reader.varint(); left > 0 && reader.ok(); --left) {
-    const ActorId actor = reader.fixed();
+    const ActorId actor = reader.u64();
     all.writers_.emplace_back(actor, reader.varint());
   }
   if (all.type() == kTypeChunk) {

@@ -192,7 +192,7 @@ class LargeStringWrite {
 
 /// Returns whether a read must receive the stored elements. Key migration needs them, and so does
 /// DGET if the version vector alone cannot serve as the client's context.
-bool needs_stored_chunks(const State& head, uint16_t flags, std::string_view query) {
+bool needs_stored_chunks(const State& head, OpFlags flags, std::string_view query) {
   return (flags & op_flag::kWantState) != 0 &&
          (query.empty() || !head.context.dots().empty() ||
           head.context.vector().size() > kClientContextEntriesMax);
@@ -217,7 +217,7 @@ std::optional<Outcome> write_large_string(const Operation& operation, const Stag
   return LargeStringWrite(operation, context, key).run();
 }
 
-std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
+std::optional<Outcome> read_large_string(const Collection& chunks, OpFlags flags,
                                          std::string_view query, uint64_t now_ms) {
   if (needs_stored_chunks(chunks.head(), flags, query)) {
     return std::nullopt;

@@ -9,7 +9,7 @@
 namespace kindred::types {
 
 // Executes operations on strings that are stored in chunks, and decides when to split a string. See
-// docs/design/large-strings.md. Reads and writes may throw pages::PageFault, and then change
+// docs/design/types.md. Reads and writes may throw pages::PageFault, and then change
 // nothing.
 
 /// Returns the version that Modification::kSplitString would split, or null if there is none.
@@ -24,7 +24,7 @@ namespace kindred::types {
 
 /// Answers a read without a command on a collection of type kTypeChunk. The outcome's state holds
 /// an ordinary string.
-[[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, uint16_t flags,
+[[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, OpFlags flags,
                                                        std::string_view query, uint64_t now_ms);
 
 /// An overwrite discards concurrent edits of a chunked string, even later ones. Keys therefore have

@@ -18,7 +18,7 @@ class Collection;
 /// The parameters needed to build a read's reply from the key's state. It owns none of the data.
 struct ReadQuery {
   OpKind kind = OpKind::kRead;
-  uint16_t flags = 0;
+  OpFlags flags = 0;
   KeyRef key;
   std::string_view bytes;  // Operation::value.
   const Keyspace* keyspace = nullptr;

@@ -19,14 +19,14 @@ enum class ReadConflict : uint8_t {
 
 /// Returns true if `build_read_reply()` can be skipped, as for a plain GET of a single string
 /// version.
-inline bool needs_no_reply_processing(uint16_t flags, const State& state) {
+inline bool needs_no_reply_processing(OpFlags flags, const State& state) {
   return (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) == 0 &&
          (state.siblings.empty() ||
           (state.siblings.size() == 1 && state.siblings.front().type == kTypeString));
 }
 
 /// Returns true if a read with these flags must fail with kDamaged. Reads such as EXISTS need not.
-inline bool needs_lost_value(uint16_t flags, const State& state) {
+inline bool needs_lost_value(OpFlags flags, const State& state) {
   return (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) != op_flag::kWithoutValues &&
          has_lost_version(state);
 }

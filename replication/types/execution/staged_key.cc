@@ -48,7 +48,7 @@ Outcome read_staged_state(const Operation& operation, const State& state,
 
 Outcome read_staged_collection(const Operation& operation, const Collection& all,
                                const StagingContext& context) {
-  constexpr uint16_t kWatch =
+  constexpr OpFlags kWatch =
       op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
   if ((operation.flags & kWatch) == kWatch) {
     Outcome outcome;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 
 namespace kindred::types {
 
@@ -19,13 +19,13 @@ uint64_t indexed_ms(const ResolvedField& field) {
 std::string expiry_key(uint64_t at_ms, const Dot& record) {
   std::string key;
   for (const uint64_t number : {at_ms, record.stamp, record.actor}) {
-    pages::put_sortable(&key, number);
+    ByteWriter(&key).sortable(number);
   }
   return key;
 }
 
 uint64_t expiry_at_rank(const pages::ElementTree& tree, size_t rank) {
-  return __builtin_bswap64(pages::VarintReader(tree.key_at(rank)).fixed());
+  return __builtin_bswap64(ByteReader(tree.key_at(rank)).u64());
 }
 
 void count_inserted(uint64_t at_ms, FieldExpiryIndex* index) {

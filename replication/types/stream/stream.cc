@@ -4,7 +4,7 @@
 #include <numeric>
 #include <utility>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/data_type.h"
 #include "replication/types/integers.h"
 #include "replication/types/packing.h"
@@ -37,8 +37,8 @@ std::string name_in_group(Kind kind, std::string_view group) {
 }
 
 std::string with_sortable_id(std::string key, const StreamId& id) {
-  pages::put_sortable(&key, id.ms);
-  pages::put_sortable(&key, id.sequence);
+  ByteWriter(&key).sortable(id.ms);
+  ByteWriter(&key).sortable(id.sequence);
   return key;
 }
 
@@ -59,8 +59,8 @@ void put_in_order(std::vector<Part>& parts) {
 
 std::optional<StreamId> entry_id(const Element& element) {
   PackedDecoder name(element.name);
-  const bool is_entry = name.take<uint8_t>() == static_cast<uint8_t>(Kind::kEntry);
-  const auto id = name.take<StreamId>();
+  const bool is_entry = name.fixed<uint8_t>() == static_cast<uint8_t>(Kind::kEntry);
+  const auto id = name.fixed<StreamId>();
   return is_entry && name.ok() && name.at_end() ? std::optional(id) : std::nullopt;
 }
 
@@ -86,13 +86,13 @@ std::string pending_name(std::string_view group, const StreamId& id) {
 
 std::string stream_key(std::string_view name) {
   PackedDecoder decoder(name);
-  const auto kind = static_cast<Kind>(decoder.take<uint8_t>());
+  const auto kind = static_cast<Kind>(decoder.fixed<uint8_t>());
   if (kind == Kind::kMetadata || kind == Kind::kGroup || kind == Kind::kConsumer) {
     return std::string(name);
   }
   std::string prefix =
       kind == Kind::kPending ? name_in_group(kind, decoder.take_bytes()) : std::string(1, '\0');
-  const auto id = decoder.take<StreamId>();
+  const auto id = decoder.fixed<StreamId>();
   const bool is_valid =
       (kind == Kind::kEntry || kind == Kind::kPending) && decoder.ok() && decoder.at_end();
   return is_valid ? with_sortable_id(std::move(prefix), id) : std::string(1, '\xff').append(name);
@@ -106,7 +106,7 @@ std::string owned_key(std::string_view group, std::string_view consumer, const S
 
 std::optional<PendingEntry> pending_of(const Element& element, std::string_view* group) {
   PackedDecoder name(element.name);
-  if (static_cast<Kind>(name.take<uint8_t>()) != Kind::kPending) {
+  if (static_cast<Kind>(name.fixed<uint8_t>()) != Kind::kPending) {
     return std::nullopt;
   }
   const std::string_view its_group = name.take_bytes();
@@ -115,14 +115,14 @@ std::optional<PendingEntry> pending_of(const Element& element, std::string_view*
   }
   PackedDecoder value(element.value);
   PendingEntry pending;
-  pending.id = name.take<StreamId>();
+  pending.id = name.fixed<StreamId>();
   value.read(&pending.delivered_ms, &pending.deliveries);
-  pending.consumer = value.take_rest();
+  pending.consumer = value.rest();
   return name.ok() && name.at_end() && value.ok() ? std::optional(pending) : std::nullopt;
 }
 
 StreamId last_delivered(const Element& group) {
-  return PackedDecoder(group.value).take<StreamId>();
+  return PackedDecoder(group.value).fixed<StreamId>();
 }
 
 std::optional<StreamId> id_after(const StreamId& id) {
@@ -150,7 +150,7 @@ std::string_view bytes_of(const StreamId& id) {
 
 std::optional<StreamId> id_from(std::string_view bytes) {
   PackedDecoder decoder(bytes);
-  return bytes.size() == sizeof(StreamId) ? std::optional(decoder.take<StreamId>()) : std::nullopt;
+  return bytes.size() == sizeof(StreamId) ? std::optional(decoder.fixed<StreamId>()) : std::nullopt;
 }
 
 const PendingEntry* StreamGroup::find_pending(const StreamId& id) const {
@@ -222,9 +222,9 @@ StreamGroup& StreamReader::group_of(std::string_view name) {
 bool StreamReader::add(const Element& element) {
   PackedDecoder name(element.name);
   PackedDecoder value(element.value);
-  const auto kind = static_cast<Kind>(name.take<uint8_t>());
+  const auto kind = static_cast<Kind>(name.fixed<uint8_t>());
   if (kind == Kind::kEntry) [[likely]] {
-    const StreamId id = name.take<StreamId>();
+    const StreamId id = name.fixed<StreamId>();
     if (!name.ok() || !name.at_end()) {
       return false;
     }
@@ -235,9 +235,9 @@ bool StreamReader::add(const Element& element) {
     // If the metadata has concurrent versions, take the maximum of each field, so that XADD never
     // reuses an entry id.
     StreamMetadata& metadata = stream_.metadata;
-    metadata.last_id = std::max(metadata.last_id, value.take<StreamId>());
-    metadata.entries_added = std::max(metadata.entries_added, value.take<uint64_t>());
-    metadata.max_deleted_id = std::max(metadata.max_deleted_id, value.take<StreamId>());
+    metadata.last_id = std::max(metadata.last_id, value.fixed<StreamId>());
+    metadata.entries_added = std::max(metadata.entries_added, value.fixed<uint64_t>());
+    metadata.max_deleted_id = std::max(metadata.max_deleted_id, value.fixed<StreamId>());
     stream_.exists = true;
     return name.at_end() && value.ok() && value.at_end();
   }
@@ -248,18 +248,18 @@ bool StreamReader::add(const Element& element) {
     return true;
   }
   if (kind == Kind::kGroup) {
-    StreamGroup& group = group_of(name.take_rest());
+    StreamGroup& group = group_of(name.rest());
     group.exists = true;
     value.read(&group.last_id, &group.entries_read);
     return value.ok() && value.at_end();
   }
   const std::string_view its_group = name.take_bytes();
   if (kind == Kind::kConsumer) {
-    const std::string_view consumer = name.take_rest();
+    const std::string_view consumer = name.rest();
     if (name.ok()) {
-      const auto seen_ms = value.take<uint64_t>();
-      group_of(its_group).consumers[consumer] = {seen_ms,
-                                                 value.at_end() ? seen_ms : value.take<uint64_t>()};
+      const auto seen_ms = value.fixed<uint64_t>();
+      group_of(its_group).consumers[consumer] = {
+          seen_ms, value.at_end() ? seen_ms : value.fixed<uint64_t>()};
     }
     return name.ok() && value.ok() && value.at_end();
   }
@@ -373,12 +373,12 @@ ItemWriter StreamChange::items() const {
 
 bool StreamChange::is_removed(const Element& element) const {
   PackedDecoder name(element.name);
-  const auto kind = static_cast<Kind>(name.take<uint8_t>());
-  if (kind == Kind::kEntry && (keeps_no_entries_ || name.take<StreamId>() < lowest_kept_)) {
+  const auto kind = static_cast<Kind>(name.fixed<uint8_t>());
+  if (kind == Kind::kEntry && (keeps_no_entries_ || name.fixed<StreamId>() < lowest_kept_)) {
     return true;
   }
   if (removed_group_ && kind >= Kind::kGroup) {
-    const std::string_view group = kind == Kind::kGroup ? name.take_rest() : name.take_bytes();
+    const std::string_view group = kind == Kind::kGroup ? name.rest() : name.take_bytes();
     if (group == *removed_group_) {
       return true;
     }

@@ -12,7 +12,7 @@ namespace kindred::types {
 
 /// Reads and writes ranges of a large string, on its own snapshot of the string's chunks. Any
 /// method may throw pages::PageFault, after which the object must be discarded. See
-/// docs/design/large-strings.md.
+/// docs/design/types.md.
 class ChunkedString {
  public:
   /// Returns the string in a collection of type kTypeChunk, even if it has expired. Returns nullopt

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "replication/base/bytes.h"
 #include "replication/pages/page_access.h"
-#include "replication/pages/varints.h"
 #include "replication/types/data_type.h"
 #include "replication/types/packing.h"
 #include "replication/types/type_table.h"
@@ -15,8 +15,8 @@ namespace {
 /// Position 0 is the header, and a chunk's position is its offset plus one.
 std::string chunk_key(Stamp generation, uint64_t position) {
   std::string key;
-  pages::put_sortable(&key, generation);
-  pages::put_sortable(&key, position);
+  ByteWriter(&key).sortable(generation);
+  ByteWriter(&key).sortable(position);
   return key;
 }
 
@@ -82,7 +82,7 @@ bool ChunkHeader::is_header(const Sibling& element) {
 ChunkHeader ChunkHeader::decode(const Sibling& element) {
   ChunkHeader header{.generation = element.dot.stamp};
   PackedDecoder decoder(element.value.bytes());
-  decoder.take_bytes(kChunkKeyBytes);
+  decoder.raw(kChunkKeyBytes);
   decoder.read(&header.chunk_bytes, &header.origin, &header.split_through);
   header.chunk_bytes = std::max(header.chunk_bytes, 1U);
   return header;
@@ -99,9 +99,9 @@ std::string ChunkHeader::key_of(uint64_t offset) const {
 std::optional<Chunk> ChunkHeader::chunk_in(const Sibling& element) const {
   PackedDecoder decoder(element.value.bytes());
   decoder.expect(element.type == kTypeChunk);
-  decoder.expect(__builtin_bswap64(decoder.take<uint64_t>()) == generation);
-  const uint64_t position = __builtin_bswap64(decoder.take<uint64_t>());
-  const Chunk chunk{position - 1, decoder.take_rest()};
+  decoder.expect(__builtin_bswap64(decoder.fixed<uint64_t>()) == generation);
+  const uint64_t position = __builtin_bswap64(decoder.fixed<uint64_t>());
+  const Chunk chunk{position - 1, decoder.rest()};
   decoder.expect(position != 0 && position <= kChunkedBytesMax && chunk.end() <= kChunkedBytesMax);
   return decoder.ok() ? std::optional(chunk) : std::nullopt;
 }

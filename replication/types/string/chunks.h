@@ -13,7 +13,7 @@
 namespace kindred::types {
 
 // The elements in which a large string is stored: one header, and a chunk for each part that has
-// been written. See docs/design/large-strings.md. Decoding tolerates any bytes.
+// been written. See docs/design/types.md. Decoding tolerates any bytes.
 
 /// Every element starts with its sort key, which has this size.
 inline constexpr size_t kChunkKeyBytes = 16;

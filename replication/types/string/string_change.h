@@ -137,7 +137,7 @@ class Packing {
     operation_.kind = OpKind::kModify;
     operation_.modification = modification;
   }
-  void flag(uint16_t bit, bool is_set) const {
+  void flag(OpFlags bit, bool is_set) const {
     if (is_set) {
       operation_.flags |= bit;
     }
@@ -161,7 +161,7 @@ void pack_change(Change change, Operation* operation) {
 template <typename Visitor>
 auto visit_change(const Operation& operation, const Visitor& visitor) {
   using namespace string_change;
-  const auto has = [&operation](uint16_t bit) { return operation.has_flag(bit); };
+  const auto has = [&operation](OpFlags bit) { return operation.has_flag(bit); };
   switch (operation.modification) {
     case Modification::kSet:
       return visitor(ConditionalSet{.value = operation.value,

@@ -5,7 +5,7 @@
 #include <cmath>
 #include <map>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/floats.h"
@@ -298,12 +298,12 @@ std::string score_bytes(double score) {
 }
 
 double score_of(std::string_view value) {
-  const auto score = PackedDecoder(value).take<double>();
+  const auto score = PackedDecoder(value).fixed<double>();
   return std::isnan(score) ? 0 : score;
 }
 
 bool is_score(std::string_view value) {
-  return value.size() == sizeof(double) && !std::isnan(PackedDecoder(value).take<double>());
+  return value.size() == sizeof(double) && !std::isnan(PackedDecoder(value).fixed<double>());
 }
 
 std::string score_key(double score, std::string_view name) {
@@ -311,7 +311,7 @@ std::string score_key(double score, std::string_view name) {
   constexpr uint64_t kSign = uint64_t{1} << 63;
   const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
   std::string key;
-  pages::put_sortable(&key, (bits & kSign) != 0 ? ~bits : bits | kSign);
+  ByteWriter(&key).sortable((bits & kSign) != 0 ? ~bits : bits | kSign);
   key.append(name);
   return key;
 }

@@ -3,11 +3,11 @@
 #include <string>
 
 #include <map>
+#include "replication/base/fields.h"
 #include "replication/keyspace/keyspace_parser.h"
 #include "replication/membership/changes/site_plan.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/handlers.h"
-#include "server/report/field_codec.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/service/keyspace_request.h"
@@ -127,7 +127,7 @@ std::map<std::string, AdvisedPattern> merge_advice(Call& call,
     return merged;
   }
   for (const session::SurveyAnswer& answer : result.answers) {
-    for (const std::string& pattern : report::decode<Patterns>(answer.bytes).value_or(Patterns())) {
+    for (const std::string& pattern : codec::decode<Patterns>(answer.bytes).value_or(Patterns())) {
       if (!pattern_error(pattern).empty() || is_colocated(cluster->colocations, pattern) ||
           !call.session().user().may_read_key(key_name(pattern))) {
         continue;

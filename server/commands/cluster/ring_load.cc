@@ -1,9 +1,10 @@
-// RING HOTKEYS, RING HOTPARTITIONS and RING BIGKEYS (docs/design/hot-keys.md).
+// RING HOTKEYS, RING HOTPARTITIONS and RING BIGKEYS (docs/design/tools.md).
 
 #include <algorithm>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/base/fields.h"
 #include "replication/types/data_type.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
@@ -99,7 +100,7 @@ void write_ranking(Call& call, const load::Query& query, const load::Ranking& ra
 void render_ranking(const load::Query& query, Call& call, const session::SurveyResult& result) {
   std::vector<load::Ranking> parts;
   for (const session::SurveyAnswer& answer : result.answers) {
-    std::optional<load::Ranking> part = load::decode_ranking(answer.bytes);
+    std::optional<load::Ranking> part = codec::decode<load::Ranking>(answer.bytes);
     if (!part) {
       return call.error("ERR node " + answer.name +
                         " sent a malformed answer; check that all nodes run the same version");
@@ -119,7 +120,7 @@ void run_ranking(Call& call, load::Query query) {
   }
   if (parse_ranking_options(call, &query)) {
     query.user_rules = call.hub().scripts().rules_of(call.session().auth().user());
-    survey_nodes(call, peer::SurveyTopic::kLoad, load::encode_query(query),
+    survey_nodes(call, peer::SurveyTopic::kLoad, codec::encode(query),
                  std::bind_front(render_ranking, query));
   }
 }

@@ -2,11 +2,11 @@
 #include <algorithm>
 
 #include "protocol/command/command_table.h"
+#include "replication/base/fields.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/report/field_codec.h"
 #include "server/report/map_writer.h"
 #include "server/report/traffic_history.h"
 #include "server/session/admission.h"
@@ -76,7 +76,7 @@ void write_slow_entry(report::MapWriter& map, const NodeSlowCommand& entry) {
 void write_cluster_slow_log(Call& call, session::SurveyResult& result, size_t count) {
   std::vector<NodeSlowCommand> entries;
   for (const session::SurveyAnswer& answer : result.answers) {
-    auto commands = report::decode<std::vector<session::SlowCommand>>(answer.bytes);
+    auto commands = codec::decode<std::vector<session::SlowCommand>>(answer.bytes);
     if (!commands) {
       result.missing.push_back(answer.name);
       continue;
@@ -113,7 +113,7 @@ void run_ring_report(Call& call) {
 
 void run_ring_history(Call& call) {
   if (const auto since_ms = sole_number_option(call, "since", 0)) {
-    survey_nodes(call, peer::SurveyTopic::kHistory, report::encode(*since_ms),
+    survey_nodes(call, peer::SurveyTopic::kHistory, codec::encode(*since_ms),
                  [asked_ms = call.now_ms()](Call& later, session::SurveyResult& result) {
                    write_history(later, result, asked_ms);
                  });
@@ -141,8 +141,8 @@ void run_ring_slowlog(Call& call) {
     return call.error("ERR COUNT may be at most 128; SLOWLOG GET returns one node's whole log");
   }
   // More entries are needed if some of them may be hidden from the user.
-  const uint64_t per_node = user.may_use_all_keys() ? *count : kSlowEntriesMax;
-  survey_nodes(call, peer::SurveyTopic::kSlowLog, report::encode(per_node),
+  const auto per_node = static_cast<uint8_t>(user.may_use_all_keys() ? *count : kSlowEntriesMax);
+  survey_nodes(call, peer::SurveyTopic::kSlowLog, codec::encode(per_node),
                [count](Call& later, session::SurveyResult& result) {
                  write_cluster_slow_log(later, result, *count);
                });

@@ -81,7 +81,7 @@ bool KeyWait::is_client_gone(Call& call) const {
 
 void KeyWait::set_wait_position(Operation* operation) const {
   if (has_waited()) {
-    operation->set_blocked_since(ticket_);
+    operation->blocked_since = ticket_;
   } else if (is_behind_others()) {
     operation->flags |= op_flag::kBehindOthers;
   }

@@ -14,7 +14,7 @@
 
 namespace kindred::commands {
 
-/// Blocks a command until one of its keys has data for it (docs/design/waiting.md). A blocking
+/// Blocks a command until one of its keys has data for it (docs/design/types.md). A blocking
 /// command is a task, such as AsyncTask, that holds its arguments and owns a KeyWait.
 ///
 /// The command calls begin() and then makes a non-blocking attempt. If the attempt yields data or

@@ -145,7 +145,7 @@ class CombineKeys {
 
     const std::string_view bytes = answer.value.bytes();
     if (pages) {
-      cursor_ = types::PackedDecoder(bytes).take<uint64_t>();
+      cursor_ = types::PackedDecoder(bytes).fixed<uint64_t>();
     }
     const size_t limit = call_.memory_limit();
     const auto job = [result = result_, value = answer.value, source, probes, limit,
@@ -202,7 +202,7 @@ Async<> combine(Call& call, CombineOptions options) {
 
 /// Returns the type in a step's first argument. Only sets and sorted sets are combined.
 uint8_t combined_type(types::PackedDecoder& terms) {
-  return terms.take<uint8_t>() == kTypeSet ? kTypeSet : kTypeSortedSet;
+  return terms.fixed<uint8_t>() == kTypeSet ? kTypeSet : kTypeSortedSet;
 }
 
 }  // namespace
@@ -220,10 +220,10 @@ void find_members_step(KeyCall& call) {
 void scan_members_step(KeyCall& call) {
   types::PackedDecoder terms(call.arg(0));
   const uint8_t type = combined_type(terms);
-  const auto cursor = terms.take<uint64_t>();
+  const auto cursor = terms.fixed<uint64_t>();
   types::ItemWriter items;
   const uint64_t next = types::NamedElements(call.key(), type)
-                            .scan(cursor, std::max<size_t>(terms.take<size_t>(), 1),
+                            .scan(cursor, std::max<size_t>(terms.fixed<size_t>(), 1),
                                   [&](const types::Element& member) {
                                     items.add(member.name);
                                     if (type == kTypeSortedSet) {

@@ -142,7 +142,7 @@ Operation restore_string(Value value, const Replacement& terms) {
   Operation write;
   write.kind = terms.only_if_absent ? OpKind::kModify : OpKind::kSet;
   write.modification = terms.only_if_absent ? Modification::kSet : Modification::kNone;
-  write.flags = terms.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+  write.flags = terms.only_if_absent ? op_flag::kIfAbsent : OpFlags{0};
   write.expire_at_ms = terms.expire_at_ms;
   write.value = std::move(value);
   return write;

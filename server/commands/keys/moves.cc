@@ -78,7 +78,7 @@ Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
     }
     write->kind = target.only_if_absent ? OpKind::kModify : OpKind::kSet;
     write->modification = target.only_if_absent ? Modification::kSet : Modification::kNone;
-    write->flags = target.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    write->flags = target.only_if_absent ? op_flag::kIfAbsent : OpFlags{0};
     write->value = source.value;
     write->expire_at_ms = found->expire_at_ms;
   }

@@ -1,4 +1,4 @@
-// The client for the console's HTTP API, which docs/design/console.md describes.
+// The client for the console's HTTP API, which docs/design/tools.md describes.
 //
 // Redis strings are arbitrary bytes. This module represents all of them as JavaScript strings: if a
 // string is not valid UTF-8, each byte from 0x80 up becomes a lone surrogate from U+DC80 up, as in

@@ -1,4 +1,4 @@
-// Starts the console. docs/design/console.md describes how the page is organised.
+// Starts the console. docs/design/tools.md describes how the page is organised.
 import Vue from './vendor/vue.js';
 import * as components from './components.js';
 import * as format from './format.js';

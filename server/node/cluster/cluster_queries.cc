@@ -3,8 +3,8 @@
 #include <string>
 #include <utility>
 #include <variant>
+#include "replication/base/fields.h"
 #include "server/io/random_number.h"
-#include "server/report/field_codec.h"
 #include "server/worker/rankings.h"
 
 namespace kindred::node {
@@ -12,6 +12,15 @@ namespace {
 
 constexpr uint64_t kQueryCheckMs = 50;
 constexpr uint64_t kRecountWaitUs = 500'000;
+
+/// Its answer is the number of live keys, or nothing if the node has not counted them yet.
+struct KeyCountRequest {
+  DatabaseId database = 0;
+  std::vector<uint16_t> partitions;
+
+  static void fields(auto& io, auto& self) { io(self.database, self.partitions); }
+};
+using KeyCountAnswer = std::optional<uint64_t>;
 
 }  // namespace
 
@@ -24,8 +33,10 @@ ClusterQueries::ClusterQueries(const NodeContext& context, ControlChannel& chann
       surveys_(channel, io::random_number()) {
   surveys_.serve(peer::SurveyTopic::kColocation,
                  [this](std::string_view, const Surveys::Respond& respond) {
-                   respond(report::encode(context_.shared.sessions.advisor.patterns()));
+                   respond(codec::encode(context_.shared.sessions.advisor.patterns()));
                  });
+  surveys_.serve(peer::SurveyTopic::kKeyCount,
+                 std::bind_front(&ClusterQueries::count_own_keys, this));
   surveys_.serve(peer::SurveyTopic::kLoad,
                  std::bind_front(worker::answer_load_query, std::ref(context.workers)));
 }
@@ -55,17 +66,7 @@ void ClusterQueries::backup(const session::BackupRequest& request, Backups::Done
 }
 
 void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
-  const auto reply = [this, node = from.node](const peer::ControlMessage& answer) {
-    channel_.send_frame(node, peer::control_frame(channel_.origin(), answer));
-  };
-  if (const auto* count = std::get_if<peer::CountKeys>(&message)) {
-    count_own_keys(count->database, count->partitions,
-                   [reply, id = count->id](std::optional<uint64_t> keys) {
-                     reply(peer::CountKeysReply{id, keys.value_or(0), !keys});
-                   });
-  } else if (const auto* total = std::get_if<peer::CountKeysReply>(&message)) {
-    key_counts_.answered(total->id, total->is_counting ? std::nullopt : std::optional(total->keys));
-  } else if (const auto* request = std::get_if<peer::SurveyRequest>(&message)) {
+  if (const auto* request = std::get_if<peer::SurveyRequest>(&message)) {
     surveys_.receive(from.node, *request);
   } else if (const auto* answer = std::get_if<peer::SurveyReply>(&message)) {
     surveys_.receive(from.node, *answer);
@@ -74,25 +75,25 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
   }
 }
 
-// Counts the local live keys in `partitions`, then calls `done` asynchronously on the main thread.
-void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
-                                    const std::function<void(std::optional<uint64_t>)>& done) {
-  context_.workers.gather<std::optional<uint64_t>>(
-      [database, partitions](worker::Worker& worker, const auto& answer) {
+void ClusterQueries::count_own_keys(std::string_view request, const Surveys::Respond& respond) {
+  const auto asked = codec::decode<KeyCountRequest>(request);
+  if (!asked) {
+    return;
+  }
+  context_.workers.gather<KeyCountAnswer>(
+      [asked](worker::Worker& worker, const auto& answer) {
         worker::ShardDriver* driver = worker.driver();
-        answer(driver != nullptr ? driver->shard().replicas().count_live_keys(
-                                       database, partitions, worker.state().now.cluster_ms)
-                                 : std::nullopt);
+        answer(driver != nullptr
+                   ? driver->shard().replicas().count_live_keys(asked->database, asked->partitions,
+                                                                worker.state().now.cluster_ms)
+                   : std::nullopt);
       },
-      [done](const std::vector<std::optional<uint64_t>>& counts) {
-        uint64_t sum = 0;
-        for (const std::optional<uint64_t>& keys : counts) {
-          if (!keys) {
-            return done(std::nullopt);
-          }
-          sum += *keys;
+      [respond](const std::vector<KeyCountAnswer>& counts) {
+        KeyCountAnswer sum = 0;
+        for (const KeyCountAnswer& keys : counts) {
+          sum = sum && keys ? std::optional(*sum + *keys) : std::nullopt;
         }
-        done(sum);
+        respond(codec::encode(sum));
       });
 }
 
@@ -117,15 +118,17 @@ void ClusterQueries::expire_queries() {
 
 void ClusterQueries::ask_count(NodeId holder, uint64_t query, DatabaseId database,
                                std::vector<uint16_t> partitions) {
-  if (holder == channel_.self_id()) {
-    count_own_keys(database, partitions, [this, query](std::optional<uint64_t> keys) {
-      key_counts_.answered(query, keys);
-    });
-    return;
-  }
-  const std::string frame = peer::control_frame(
-      channel_.origin(), peer::CountKeys{query, std::move(partitions), database});
-  channel_.send_frame(holder, frame);
+  // If no answer arrives, KeyCounts turns to another replica or fails.
+  const auto done = [this, query](const session::SurveyResult& result) {
+    for (const session::SurveyAnswer& answer : result.answers) {
+      if (const auto keys = codec::decode<KeyCountAnswer>(answer.bytes)) {
+        key_counts_.answered(query, *keys);
+      }
+    }
+  };
+  surveys_.ask(
+      peer::SurveyTopic::kKeyCount, codec::encode(KeyCountRequest{database, std::move(partitions)}),
+      uint64_t{context_.config->request_timeout_ms} * 1000, io::Loop::mono_us(), done, holder);
 }
 
 }  // namespace kindred::node

@@ -35,8 +35,7 @@ class ClusterQueries final : private KeyCountPorts {
   void receive(const peer::LinkHello& from, const peer::ControlMessage& message);
 
  private:
-  void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
-                      const std::function<void(std::optional<uint64_t>)>& done);
+  void count_own_keys(std::string_view request, const Surveys::Respond& respond);
   void start_timer();
   void expire_queries();
 

@@ -13,7 +13,7 @@
 namespace kindred::node {
 
 /// Keeps the names in the `seed` and `announce-host` directives resolved, and chooses the address
-/// that this node announces. It runs on the main thread. See docs/design/cluster-formation.md.
+/// that this node announces. It runs on the main thread. See docs/design/membership.md.
 class HostNames {
  public:
   /// `changed` is called once own_host() and seeds() are available, and whenever they may have

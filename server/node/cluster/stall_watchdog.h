@@ -17,7 +17,7 @@ namespace kindred::node {
 
 /// Reports that this node is busy while a worker computes without returning to its event loop, and
 /// so cannot answer heartbeats. It has its own thread, and opens its own links when it first needs
-/// them. See docs/design/overload.md.
+/// them. See docs/design/runtime.md.
 class StallWatchdog final : private peers::PeerLinkEvents {
  public:
   struct Recipients {

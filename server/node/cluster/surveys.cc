@@ -13,11 +13,14 @@ constexpr uint64_t kSurveyResendUs = 400'000;
 }  // namespace
 
 void Surveys::ask(peer::SurveyTopic topic, std::string request, uint64_t timeout_us,
-                  uint64_t now_us, Done done) {
+                  uint64_t now_us, Done done, NodeId only) {
   const peer::SurveyRequest message{++last_id_, topic, std::move(request)};
   const NodeId self = channel_.self_id();
-  Survey& survey = open_[message.id] = {message, self, now_us + timeout_us, std::move(done)};
+  Survey& survey = open_[message.id] = {message, self, now_us + timeout_us, std::move(done), only};
   send(survey, now_us);
+  if (!survey.asks(self)) {
+    return;
+  }
   handle(message, [this, self, id = message.id](std::string answer) {
     receive(self, peer::SurveyReply{id, std::move(answer)});
   });
@@ -61,12 +64,14 @@ void Surveys::handle(const peer::SurveyRequest& request, Respond respond) {
 
 std::vector<NodeId> Surveys::awaited_peers(const Survey& survey) const {
   std::vector<NodeId> peers = channel_.live_peers();
-  std::erase_if(peers, [&](NodeId peer) { return survey.answers.contains(peer); });
+  std::erase_if(peers,
+                [&](NodeId peer) { return !survey.asks(peer) || survey.answers.contains(peer); });
   return peers;
 }
 
 bool Surveys::is_complete(const Survey& survey) const {
-  return survey.answers.contains(survey.self) && awaited_peers(survey).empty();
+  return (!survey.asks(survey.self) || survey.answers.contains(survey.self)) &&
+         awaited_peers(survey).empty();
 }
 
 void Surveys::send(Survey& survey, uint64_t now_us) {

@@ -27,9 +27,9 @@ class Surveys {
   void serve(peer::SurveyTopic topic, Handler handler) { handlers_[topic] = std::move(handler); }
 
   /// Calls `done` once each node has answered or gone down, or after `timeout_us`. That may happen
-  /// during this call.
+  /// during this call. If `only` is not 0, no other node is asked.
   void ask(peer::SurveyTopic topic, std::string request, uint64_t timeout_us, uint64_t now_us,
-           Done done);
+           Done done, NodeId only = 0);
 
   void receive(NodeId from, const peer::SurveyRequest& request);
   void receive(NodeId from, peer::SurveyReply reply);
@@ -43,8 +43,11 @@ class Surveys {
     NodeId self = 0;  // This node's id when the survey began, which is 0 before it has joined.
     uint64_t deadline_us = 0;
     Done done;
+    NodeId only = 0;
     uint64_t resend_us = 0;
     std::map<NodeId, std::string> answers = {};
+
+    bool asks(NodeId node) const { return only == 0 || only == node; }
   };
 
   void handle(const peer::SurveyRequest& request, Respond respond);

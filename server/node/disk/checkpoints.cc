@@ -30,6 +30,10 @@ void Checkpoints::create(const std::string& target, const Done& done,
 
 void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
                                    const std::function<void()>& captured) {
+  if (sources_.is_migrating_keys()) {  // Such a checkpoint could not be restored.
+    captured();
+    return done("keys are being moved to colocate or spread them; retry when that has finished");
+  }
   const std::string record = sources_.node_record();
   const std::string libraries = sources_.libraries_file();
   const auto write = [=, this, engine = storage_.engine_name()] {

@@ -12,6 +12,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "plugins/api/files.h"
 #include "plugins/api/identity.h"
 #include "server/node/disk/backup_files.h"
 
@@ -23,40 +24,9 @@ std::string directory_failure(const std::string& what, const std::string& path) 
   return what + " '" + path + "': " + std::strerror(errno);
 }
 
-/// Closes `file` without changing errno, and returns `error`.
-std::string closed(int file, std::string error) {
-  const int cause = errno;
-  ::close(file);
-  errno = cause;
-  return error;
-}
-
-std::string sync_path(const std::string& path, int flags) {
-  const int descriptor = ::open(path.c_str(), flags | O_CLOEXEC);
-  if (descriptor < 0) {
-    return directory_failure("can't sync", path);
-  }
-  return closed(descriptor, ::fsync(descriptor) == 0 ? "" : directory_failure("can't sync", path));
-}
-
-std::string write_content(const std::string& path, std::string_view content) {
-  const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (file < 0) {
-    return directory_failure("can't write", path);
-  }
-  while (!content.empty()) {
-    const ssize_t written = ::write(file, content.data(), content.size());
-    if (written < 0 && errno != EINTR) {
-      return closed(file, directory_failure("can't write", path));
-    }
-    content.remove_prefix(written > 0 ? static_cast<size_t>(written) : 0);
-  }
-  ::close(file);
-  return sync_path(path, O_WRONLY);
-}
-
 /// Returns whether an entry of the data directory belongs to the server.
 bool is_own_entry(const std::filesystem::path& path) {
+  // Kindred 0.10 left the file `restored` after a restore.
   constexpr std::string_view kFiles[] = {"boot", "functions", "last-backup", "lock",
                                          "node", "restored",  "scripts"};
   constexpr std::string_view kDirectories[] = {"backup-staging", "backups", "saves"};
@@ -174,14 +144,8 @@ bool NodeDirectory::remove(const std::string& name) const {
 }
 
 std::string replace_file(const std::string& path, std::string_view content) {
-  const std::string temporary = path + ".new";
-  std::string error = write_content(temporary, content);
-  if (error.empty() && ::rename(temporary.c_str(), path.c_str()) != 0) {
-    error = directory_failure("can't rename", temporary);
-  }
-  const size_t slash = path.rfind('/');
-  const std::string folder = slash == std::string::npos ? "." : path.substr(0, slash + 1);
-  return error.empty() ? sync_path(folder, O_RDONLY | O_DIRECTORY) : error;
+  errno = plugins::replace_synced(path, content);
+  return errno == 0 ? "" : directory_failure("can't write", path);
 }
 
 std::string machine_boot_id() {

@@ -13,7 +13,6 @@
 #include "server/config/resources.h"
 #include "server/node/disk/backup_files.h"
 #include "server/node/disk/node_files.h"
-#include "server/node/disk/node_restore.h"
 #include "server/storage/layout.h"
 #include "server/storage/salvage.h"
 #include "server/storage/saved_replicas.h"
@@ -64,10 +63,7 @@ std::string StorageLifecycle::open(
     const std::function<void(const plugins::Progress&)>& on_progress) {
   std::string error;
   directory_ = NodeDirectory::open(config_->dir, &error);
-  if (directory_ != nullptr && !config_->restore.empty()) {
-    error = restore_node(*config_, registry_);
-  }
-  if (directory_ == nullptr || !error.empty()) {
+  if (directory_ == nullptr) {
     return error;
   }
   NodeFiles files;

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/report/field_codec.h"
+#include "replication/base/fields.h"
 #include "server/report/report_reply.h"
 #include "server/worker/settings.h"
 
@@ -68,7 +68,7 @@ report::Observation ClusterReporter::observe(const session::SurveyResult& result
   }
   for (const session::SurveyAnswer& answer : result.answers) {
     // A node whose answer is malformed is reported as unresponsive.
-    if (auto decoded = report::decode<report::NodeReport>(answer.bytes)) {
+    if (auto decoded = codec::decode<report::NodeReport>(answer.bytes)) {
       seen.answers[answer.node] = std::move(*decoded);
     }
   }

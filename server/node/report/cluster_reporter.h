@@ -12,7 +12,7 @@
 
 namespace kindred::node {
 
-/// Implements RING REPORT (docs/design/report.md). Requests share one survey and its result, so the
+/// Implements RING REPORT (docs/design/tools.md). Requests share one survey and its result, so the
 /// cost to the cluster does not grow with the number of clients that poll. Use it on the main
 /// thread.
 class ClusterReporter {

@@ -5,10 +5,10 @@
 #include <fstream>
 #include <numeric>
 
+#include "replication/base/fields.h"
 #include "server/config/cluster_directives.h"
 #include "server/config/machine.h"
 #include "server/node/report/site_statuses.h"
-#include "server/report/field_codec.h"
 #include "server/worker/reports.h"
 
 namespace kindred::node {
@@ -100,7 +100,7 @@ LocalReporter::LocalReporter(const NodeContext& context, ClusterQueries& queries
 
 void LocalReporter::answer_status(std::string_view, const Surveys::Respond& respond) {
   if (!context_.state.is_ready) {  // Workers that are loading data could take minutes to answer.
-    return respond(report::encode(describe_node()));
+    return respond(codec::encode(describe_node()));
   }
   worker::sum_ring_metrics(context_.workers, [this, respond](const session::RingMetrics& ring) {
     context_.workers.gather<WorkerReport>(
@@ -110,20 +110,20 @@ void LocalReporter::answer_status(std::string_view, const Surveys::Respond& resp
           for (const WorkerReport& part : parts) {
             core::add_backlogs(part.backlogs, &backlogs);
           }
-          respond(report::encode(with_workers(describe_node(backlogs), ring, parts)));
+          respond(codec::encode(with_workers(describe_node(backlogs), ring, parts)));
         });
   });
 }
 
 void LocalReporter::answer_history(std::string_view request, const Surveys::Respond& respond) {
-  if (const auto since_ms = report::decode<uint64_t>(request)) {
+  if (const auto since_ms = codec::decode<uint64_t>(request)) {
     respond(sampler_.history().encode_since(*since_ms));
   }
 }
 
 void LocalReporter::answer_slow_log(std::string_view request, const Surveys::Respond& respond) {
   using Commands = std::vector<session::SlowCommand>;
-  const auto wanted = report::decode<uint8_t>(request);
+  const auto wanted = codec::decode<uint8_t>(request);
   if (!wanted) {
     return;
   }
@@ -141,7 +141,7 @@ void LocalReporter::answer_slow_log(std::string_view request, const Surveys::Res
         }
         std::ranges::sort(all, std::greater(), &session::SlowCommand::id);
         all.resize(std::min(count, all.size()));
-        respond(report::encode(all));
+        respond(codec::encode(all));
       });
 }
 

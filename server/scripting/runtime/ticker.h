@@ -6,7 +6,7 @@
 namespace kindred::scripting {
 
 /// Interrupts one thread with a signal after every few milliseconds of its processor time, so that
-/// a script can be suspended inside Lua's own code. See docs/design/scripts.md.
+/// a script can be suspended inside Lua's own code. See docs/design/transactions.md.
 class Ticker {
  public:
   class Listener {

@@ -23,7 +23,7 @@ struct FlowShare {
 };
 
 /// Keeps one worker from starting more work than the cluster finishes promptly. A session that has
-/// to wait is not read from, and its timeout has not started. See docs/design/overload.md. Only the
+/// to wait is not read from, and its timeout has not started. See docs/design/runtime.md. Only the
 /// worker's thread may use this class.
 class FlowControl {
  public:

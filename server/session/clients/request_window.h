@@ -24,7 +24,7 @@ struct WindowShare {
 
 /// Limits the memory of one worker's requests in progress by making sessions wait their turn. A
 /// request reserves its size before it is received, and its predicted reply size before it runs.
-/// See docs/design/resources.md. Only the worker's thread may use it.
+/// See docs/design/runtime.md. Only the worker's thread may use it.
 class RequestWindow {
  public:
   /// Smaller requests need no reservation, because the limit on their number bounds them.

@@ -43,7 +43,7 @@ struct ReplySlot {
   std::unique_ptr<Task> task;  // Set for a command that runs as a task.
   int64_t number = 0;          // A number that the command's handler saves for use in `render`.
   uint32_t timeout_ms = 0;     // The timeout to report in errors, or 0 for the configured one.
-  uint16_t flags = 0;          // Flags that the command's handler saves for use in `render`.
+  OpFlags flags = 0;           // Flags that the command's handler saves for use in `render`.
   bool ready = false;          // Whether the reply has been written.
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   std::function<void(Call&)> after_compute;  // The continuation of a pending Call::compute().

@@ -21,7 +21,7 @@ struct SentinelNode {
   friend bool operator==(const SentinelNode&, const SentinelNode&) = default;
 };
 
-/// The cluster as a node presents it to Sentinel clients. See docs/design/sentinel.md.
+/// The cluster as a node presents it to Sentinel clients. See docs/design/tools.md.
 struct SentinelView {
   std::optional<SentinelNode> entry;  // Empty if this node cannot recommend any node.
   std::vector<SentinelNode> peers;    // The other members in this data centre.

@@ -276,7 +276,7 @@ bool ProcedureCall::is_sloppy() const {
 }
 
 /// Returns the flags that let any replica run a transaction on one key as a single write.
-uint16_t ProcedureCall::leaderless_flags() const {
+OpFlags ProcedureCall::leaderless_flags() const {
   const auto& commands = input_->request.commands;
   if (!footprint_.is_one_key || commands.empty() ||
       !(footprint_.is_local || (is_sloppy() && is_mergeable()))) {

@@ -65,7 +65,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   bool is_mergeable() const;
   bool is_sloppy() const;
   bool is_bare_read() const;
-  uint16_t leaderless_flags() const;
+  OpFlags leaderless_flags() const;
   bool works_without_majority() const;
   bool is_bare_per_key() const;
   bool may_fall_back(const Outcome& outcome) const;

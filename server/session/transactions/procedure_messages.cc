@@ -1,7 +1,7 @@
 #include "server/session/transactions/procedure_messages.h"
 
 #include "protocol/command/command_table.h"
-#include "protocol/record/bytes.h"
+#include "replication/base/fields.h"
 #include "replication/keyspace/full_key.h"
 #include "server/session/command_traits.h"
 #include "server/session/transactions/transaction.h"
@@ -14,28 +14,13 @@ namespace {
 /// repeating the request if the leader does not have the script.
 constexpr size_t kInlineScriptBytesMax = 256;
 
-void write_key_names(record::ByteWriter& writer, const std::vector<KeyName>& keys) {
-  writer.varint(keys.size());
-  for (const KeyName& key : keys) {
-    writer.u8(key.database);
-    writer.sized(key.name);
-  }
-}
-
-void read_key_names(record::ByteReader& reader, std::vector<KeyName>* keys) {
-  for (size_t left = reader.count(2); left > 0 && reader.ok(); --left) {
-    keys->push_back({reader.u8(), std::string(reader.sized())});
-  }
-}
-
 const commands::CommandSpec* find_runnable(std::span<const std::string_view> args) {
   const commands::CommandSpec* const spec = commands::find_requested(args);
   return spec != nullptr && spec->run != nullptr && spec->accepts_arg_count(args.size()) ? spec
                                                                                          : nullptr;
 }
 
-void write_procedure_command(record::ByteWriter& writer, const ProcedureCommand& command,
-                             bool with_texts) {
+void write_procedure_command(ByteWriter& writer, const ProcedureCommand& command, bool with_texts) {
   const std::optional<ScriptRequest>& script = command.script;
   writer.varint(command.args.size());
   writer.sized(commands::original_name(*command.spec, command.args[0]));
@@ -60,8 +45,7 @@ void write_procedure_command(record::ByteWriter& writer, const ProcedureCommand&
 
 /// Decodes one command. `space` is preallocated space for the arguments of all commands. This
 /// command uses the first entries, and `space` is advanced past them.
-ProcedureCommand read_procedure_command(record::ByteReader& reader,
-                                        std::span<std::string_view>* space) {
+ProcedureCommand read_procedure_command(ByteReader& reader, std::span<std::string_view>* space) {
   const std::span<std::string_view> args = space->first(reader.count(1, space->size()));
   *space = space->subspan(args.size());
   for (std::string_view& arg : args) {
@@ -84,23 +68,47 @@ ProcedureCommand read_procedure_command(record::ByteReader& reader,
   return command;
 }
 
-void write_renames(record::ByteWriter& writer, const commands::CommandRenames& renames) {
-  writer.varint(renames.entries().size());
-  for (const auto& [original, name] : renames.entries()) {
-    writer.sized(original);
-    writer.sized(name);
+/// The request's commands follow these fields.
+void request_fields(auto& io, codec::Of<ProcedureRequest> auto& request) {
+  io(request.position.id, request.position.predecessor, request.layout_digest);
+  io(request.wanted_changes, request.seed, request.databases);
+  io.flags(request.is_first, request.position.is_ordered, request.needs_overlay,
+           request.is_transaction, request.is_pipeline, request.traces, request.no_touch);
+  io(request.user_name, request.user_rules, request.migrated);
+  io.list(request.watched, codec::kNoLimit,
+          [&io](auto& key) { io(key.database, key.name, key.version_fingerprint); });
+  const auto rename_fields = [&io](auto& rename) {
+    auto& [original, name] = rename;
+    io(original, name);
+  };
+  if constexpr (codec::kIsReader<decltype(io)>) {
+    std::vector<commands::CommandRenames::Entry> renames;
+    io.list(renames, commands::kCommandIdsMax, rename_fields);
+    request.renames = commands::CommandRenames(std::move(renames));
+  } else {
+    io.list(request.renames.entries(), commands::kCommandIdsMax, rename_fields);
   }
+  io.check(request.databases <= kDatabases);
 }
 
-commands::CommandRenames read_renames(record::ByteReader& reader) {
-  std::vector<commands::CommandRenames::Entry> entries;
-  for (size_t left = reader.count(2, commands::kCommandIdsMax); left > 0 && reader.ok(); --left) {
-    entries.push_back({std::string(reader.sized()), std::string(reader.sized())});
-  }
-  return commands::CommandRenames(std::move(entries));
+/// The results of the commands follow these fields.
+void result_fields(auto& io, codec::Of<ProcedureResult> auto& result) {
+  io.choice(result.status, ProcedureResult::Status::kRefused);
+  io.varint(result.hits, result.misses);
+  io.flags(result.is_trace_complete, result.uses_whole_store, result.is_contended);
+  io(result.error, result.keys, result.events);
+  io.list(result.calls, codec::kNoLimit, [&io](auto& call) {
+    auto command = static_cast<uint16_t>(call.command);
+    io.varint(command, call.count);
+    io(call.error_prefix);
+    io.check(command < commands::kCommandIdsMax);
+    if constexpr (codec::kIsReader<decltype(io)>) {
+      call.command = static_cast<commands::CommandId>(command);
+    }
+  });
 }
 
-void write_trace(record::ByteWriter& writer, const std::vector<TracedCommand>& trace) {
+void write_trace(ByteWriter& writer, const std::vector<TracedCommand>& trace) {
   writer.varint(trace.size());
   for (const TracedCommand& traced : trace) {
     writer.varint(traced.args.size());
@@ -113,7 +121,7 @@ void write_trace(record::ByteWriter& writer, const std::vector<TracedCommand>& t
   }
 }
 
-std::vector<TracedCommand> read_trace(record::ByteReader& reader) {
+std::vector<TracedCommand> read_trace(ByteReader& reader) {
   std::vector<TracedCommand> trace;
   for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
     std::vector<std::string_view> args(reader.count(1));
@@ -129,27 +137,7 @@ std::vector<TracedCommand> read_trace(record::ByteReader& reader) {
   return trace;
 }
 
-void write_call_counts(record::ByteWriter& writer, const std::vector<CallCount>& calls) {
-  writer.varint(calls.size());
-  for (const CallCount& call : calls) {
-    writer.varint(static_cast<uint64_t>(call.command));
-    writer.varint(call.count);
-    writer.sized(call.error_prefix);
-  }
-}
-
-void read_call_counts(record::ByteReader& reader, std::vector<CallCount>* calls) {
-  for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
-    const uint64_t id = reader.varint();
-    if (id >= commands::kCommandIdsMax) {
-      return reader.fail();
-    }
-    calls->push_back(
-        {static_cast<commands::CommandId>(id), reader.varint(), std::string(reader.sized())});
-  }
-}
-
-void write_bulks(record::ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
+void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
   writer.varint(bulks.size());
   for (const DetachedBulk& bulk : bulks) {
     writer.varint(bulk.offset);
@@ -161,8 +149,7 @@ void write_bulks(record::ByteWriter& writer, const std::vector<DetachedBulk>& bu
 
 /// Decodes where large strings belong in the command's reply, and pairs each offset with the next
 /// entry of `values`. Advances `values` past the entries used.
-void read_bulks(record::ByteReader& reader, std::span<const Sibling>* values,
-                CommandResult* command) {
+void read_bulks(ByteReader& reader, std::span<const Sibling>* values, CommandResult* command) {
   const std::string_view reply = command->reply.bytes();
   size_t end = 0;
   for (size_t left = reader.count(1, values->size()); left > 0; --left) {
@@ -197,100 +184,40 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   }
   std::string bytes;
   bytes.reserve(estimate);
-  record::ByteWriter writer(&bytes);
-  writer.u64(request.position.id);
-  writer.u64(request.position.predecessor);
-  writer.u64(request.layout_digest);
-  writer.u32(request.wanted_changes);
-  writer.u32(request.seed);
-  writer.boolean(request.is_first);
-  writer.boolean(request.position.is_ordered);
-  writer.boolean(request.needs_overlay);
-  writer.boolean(request.is_transaction);
-  writer.boolean(request.is_pipeline);
-  writer.boolean(request.traces);
-  writer.sized(request.user_rules);
-  writer.varint(request.watched.size());
-  for (const WatchedKey& key : request.watched) {
-    writer.u8(key.database);
-    writer.sized(key.name);
-    writer.u64(key.version_fingerprint);
-  }
-  write_key_names(writer, request.migrated);
-  writer.varint(arg_count);
-  writer.varint(request.commands.size());
+  codec::Writer io{ByteWriter(&bytes)};
+  request_fields(io, request);
+  io.varint(arg_count, request.commands.size());
   for (const ProcedureCommand& command : request.commands) {
-    write_procedure_command(writer, command, with_texts);
+    write_procedure_command(io.stream, command, with_texts);
   }
-  writer.u16(request.databases);
-  writer.boolean(request.no_touch);
-  writer.sized(request.user_name);
-  write_renames(writer, request.renames);
   return bytes;
 }
 
 bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
                       std::vector<std::string_view>* args) {
-  record::ByteReader reader(bytes);
-  request->position.id = reader.u64();
-  request->position.predecessor = reader.u64();
-  request->layout_digest = reader.u64();
-  request->wanted_changes = reader.u32();
-  request->seed = reader.u32();
-  request->is_first = reader.boolean();
-  request->position.is_ordered = reader.boolean();
-  request->needs_overlay = reader.boolean();
-  request->is_transaction = reader.boolean();
-  request->is_pipeline = reader.boolean();
-  request->traces = reader.boolean();
-  request->user_rules = reader.sized();
-  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    request->watched.push_back({reader.u8(), std::string(reader.sized()), reader.u64()});
-  }
-  read_key_names(reader, &request->migrated);
-  args->resize(reader.count(1));
+  codec::Reader io{ByteReader(bytes)};
+  request_fields(io, *request);
+  args->resize(io.stream.count(1));
   std::span<std::string_view> space = *args;
-  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    request->commands.push_back(read_procedure_command(reader, &space));
-  }
-  request->databases = reader.u16();
-  request->no_touch = reader.boolean();
-  request->user_name = reader.sized();
-  request->renames = read_renames(reader);
-  return reader.complete() && request->databases <= kDatabases;
+  io.list(request->commands, codec::kNoLimit,
+          [&](ProcedureCommand& command) { command = read_procedure_command(io.stream, &space); });
+  return io.stream.complete();
 }
 
 void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   std::string bytes;
-  record::ByteWriter writer(&bytes);
-  writer.u8(static_cast<uint8_t>(result.status));
-  writer.varint(result.hits);
-  writer.varint(result.misses);
-
-  writer.boolean(result.is_trace_complete);
-  writer.boolean(result.uses_whole_store);
-  writer.boolean(result.is_contended);
-  writer.sized(result.error);
-  write_call_counts(writer, result.calls);
-  write_key_names(writer, result.keys);
-  writer.varint(result.events.size());
-  for (const notifications::KeyEvent& event : result.events) {
-    writer.u8(event.database);
-    writer.sized(event.key);
-    writer.sized(event.name);
-    writer.u32(event.event_class);
-  }
-  size_t estimate = bytes.size() + record::kVarintBytesMax;
+  codec::Writer io{ByteWriter(&bytes)};
+  result_fields(io, result);
+  size_t estimate = bytes.size() + kVarintBytesMax;
   for (const CommandResult& command : result.commands) {
-    estimate += command.reply.size() + record::kVarintBytesMax;
+    estimate += command.reply.size() + kVarintBytesMax;
   }
   bytes.reserve(estimate);
-  writer.varint(result.commands.size());
-  for (const CommandResult& command : result.commands) {
-    writer.sized(command.reply.bytes());
-    write_trace(writer, command.trace);
-    write_bulks(writer, command.bulks, &outcome->state);
-  }
+  io.list(result.commands, codec::kNoLimit, [&](const CommandResult& command) {
+    io(command.reply.bytes());
+    write_trace(io.stream, command.trace);
+    write_bulks(io.stream, command.bulks, &outcome->state);
+  });
   outcome->has_value = true;
   outcome->value = Value::taken(std::move(bytes));
 }
@@ -298,29 +225,14 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
 bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   const Value& bytes = outcome.value;
   std::span<const Sibling> bulks(outcome.state.siblings.data(), outcome.state.siblings.size());
-  record::ByteReader reader(bytes.bytes());
-  result->status = static_cast<ProcedureResult::Status>(reader.u8());
-  result->hits = reader.varint();
-  result->misses = reader.varint();
-
-  result->is_trace_complete = reader.boolean();
-  result->uses_whole_store = reader.boolean();
-  result->is_contended = reader.boolean();
-  result->error = reader.sized();
-  read_call_counts(reader, &result->calls);
-  read_key_names(reader, &result->keys);
-  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    result->events.push_back(
-        {reader.u8(), std::string(reader.sized()), std::string(reader.sized()), reader.u32()});
-  }
-  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    result->commands.push_back({bytes.slice(reader.sized()), read_trace(reader)});
-    read_bulks(reader, &bulks, &result->commands.back());
-    if (!result->commands.back().reply.bytes().ends_with("\r\n")) {
-      reader.fail();
-    }
-  }
-  return reader.complete() && result->status <= ProcedureResult::Status::kRefused &&
+  codec::Reader io{ByteReader(bytes.bytes())};
+  result_fields(io, *result);
+  io.list(result->commands, codec::kNoLimit, [&](CommandResult& command) {
+    command = {bytes.slice(io.stream.sized()), read_trace(io.stream)};
+    read_bulks(io.stream, &bulks, &command);
+    io.check(command.reply.bytes().ends_with("\r\n"));
+  });
+  return io.stream.complete() &&
          (result->status != ProcedureResult::Status::kAborted || !result->commands.empty());
 }
 

@@ -25,6 +25,7 @@ struct KeyName {
   uint8_t database = 0;
   std::string name;
 
+  static void fields(auto& io, auto& self) { io(self.database, self.name); }
   friend auto operator<=>(const KeyName&, const KeyName&) = default;
 };
 

@@ -9,7 +9,7 @@
 #include "server/transfer/follow/comparison.h"
 #include "server/transfer/follow/import_status.h"
 
-// Imports a running Redis or Valkey by acting as its replica. See docs/design/live-import.md.
+// Imports a running Redis or Valkey by acting as its replica. See docs/design/tools.md.
 
 namespace kindred::transfer {
 

@@ -11,7 +11,7 @@
 namespace kindred::worker {
 
 /// Reports to all nodes that this one is busy, while a worker's storage queues or its event loop
-/// are late but moving. See docs/design/overload.md. Only the worker's thread may use it.
+/// are late but moving. See docs/design/runtime.md. Only the worker's thread may use it.
 class BusyReporter {
  public:
   /// All arguments must outlive the reporter.

@@ -307,7 +307,7 @@ void ShardDriver::note_progress(uint64_t key_hash) {
   }
 }
 
-// Large records (docs/design/large-values.md).
+// Large records (docs/design/runtime.md).
 
 void ShardDriver::receive_large(NodeId from, const peer::Frame& frame,
                                 const boost::intrusive_ptr<ByteBlock>& assembled) {

@@ -42,7 +42,7 @@ void check_text(ContextCodec& codec, std::string_view text) {
 }
 
 void check_fields(ContextCodec& codec, std::string_view fields) {
-  record::ByteReader reader(fields);
+  ByteReader reader(fields);
   ClientContext context;
   if (!record::load_client_context(reader, kClientContextEntriesMax, &context) ||
       !reader.complete()) {

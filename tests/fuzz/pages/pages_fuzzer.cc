@@ -5,7 +5,7 @@
 
 #include "protocol/record/page_record.h"
 #include "protocol/record/record.h"
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/collections/stored_collection.h"
 
 namespace kindred::pages {
@@ -24,14 +24,14 @@ void require(bool holds) {
 
 /// Returns the reference that a parent would hold, because a fuzzer cannot guess its sum.
 Subtree reference_to(std::string_view bytes) {
-  VarintReader reader(bytes);
+  ByteReader reader(bytes);
   Subtree subtree;
   const bool is_leaf = reader.varint() == 0;
   subtree.saved_in = reader.varint();
   reader.varint();
   for (Dot previous; !reader.at_end();) {
     if (is_leaf) {
-      const LeafEntry entry{reader.sized(), {reader.fixed(), reader.fixed()}, reader.sized()};
+      const LeafEntry entry{reader.sized(), {reader.u64(), reader.u64()}, reader.sized()};
       subtree.include(entry.dot);
     } else {
       const Subtree child = Subtree::decode(&previous, reader);

@@ -7,7 +7,6 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/key.h"
 #include "protocol/record/node_file.h"
@@ -15,6 +14,7 @@
 #include "protocol/record/saved_replica.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/atomic/log/log_record.h"
+#include "replication/base/bytes.h"
 
 namespace kindred {
 

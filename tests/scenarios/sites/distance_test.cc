@@ -1,4 +1,4 @@
-// Tests that leaders and timeouts follow the round-trip time (docs/design/distance.md).
+// Tests that leaders and timeouts follow the round-trip time (docs/design/datacenters.md).
 
 #include <algorithm>
 #include <tuple>

@@ -1,4 +1,4 @@
-// Tests the mergeable writes of keys with local quorums (docs/design/leaderless-writes.md).
+// Tests the mergeable writes of keys with local quorums (docs/design/requests.md).
 
 #include <random>
 

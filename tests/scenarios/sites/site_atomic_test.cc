@@ -1,4 +1,4 @@
-// Tests of atomic commands on keys with local scope (docs/design/site-consistency.md).
+// Tests of atomic commands on keys with local scope (docs/design/datacenters.md).
 #include <set>
 #include <string>
 #include <vector>

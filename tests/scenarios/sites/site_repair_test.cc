@@ -1,4 +1,4 @@
-// Hints, anti-entropy, bootstraps and tombstone cleanup between sites (docs/design/site-repair.md).
+// Hints, anti-entropy, bootstraps and tombstone cleanup between sites (docs/design/datacenters.md).
 #include "tests/scenarios/sites/site_cluster.h"
 
 namespace kindred::site_test {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-// The strict serializability checker (docs/design/simulator.md). It sees only what clients sent and
+// The strict serializability checker (docs/design/testing.md). It sees only what clients sent and
 // received, and shares no code with the product.
 namespace kindred::sim {
 

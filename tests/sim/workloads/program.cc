@@ -11,7 +11,8 @@ namespace kindred::sim {
 std::vector<Outcome> step_outcomes(const Outcome& outcome) {
   std::vector<Outcome> outcomes;
   for (const std::string& item : items_of(outcome)) {
-    if (!types::decode_outcome(item, &outcomes.emplace_back())) {
+    std::vector<KeyVersion> versions;
+    if (!types::decode_logged_reply(item, &outcomes.emplace_back(), &versions)) {
       std::abort();
     }
   }
@@ -120,7 +121,7 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
 Procedure::Status ProgramRun::finish(Status status, Outcome* outcome) const {
   types::ItemWriter items;
   for (const Outcome& step : outcomes_) {
-    items.add(types::encode_outcome(step));
+    items.add(types::encode_logged_reply(step, {}));
   }
   outcome->applied = status == Status::kCommit;
   outcome->has_value = true;

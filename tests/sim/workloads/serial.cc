@@ -214,11 +214,11 @@ class SerialClient final : public WorkloadClient {
            });
   }
 
-  /// BLPOP as a session runs it (docs/design/waiting.md). `turn` is 0 for the first attempt.
+  /// BLPOP as a session runs it (docs/design/types.md). `turn` is 0 for the first attempt.
   void blocking_pop(uint64_t turn) {
     const Command pop = make_command(kPop, kListKey);
     Request request = request_for(pop);
-    request.operation.set_blocked_since(turn);
+    request.operation.blocked_since = turn;
     if (turn == 0) {
       request.operation.flags |= op_flag::kBehindOthers;
       blocks_until_us_ = now_us() + kBlockUs + 4 * cluster_.plan().sites.round_trip_us_max();

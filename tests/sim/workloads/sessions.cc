@@ -147,7 +147,7 @@ class SessionClient final : public WorkloadClient {
                            {on(workload_, other, OpKind::kRead, Modification::kNone).operation});
     }
     Request request = procedure(std::move(program));
-    request.operation.flags = access.form == Form::kMergeable ? op_flag::kMergeable : uint16_t{0};
+    request.operation.flags = access.form == Form::kMergeable ? op_flag::kMergeable : OpFlags{0};
     return request;
   }
 

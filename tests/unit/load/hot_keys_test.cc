@@ -6,6 +6,7 @@
 #include <random>
 
 #include "protocol/record/key.h"
+#include "replication/base/fields.h"
 
 namespace kindred::load {
 namespace {
@@ -108,12 +109,12 @@ TEST(HotKeys, LoadLeavesTheWindow) {
 
 TEST(Ranking, DecodesOnlyCompleteEncodings) {
   const Ranking ranking{{{1, {2, 3}, 4, 5, "name", 6, 7, 8}}, {9, 10}, 11};
-  const std::string bytes = encode_ranking(ranking);
-  EXPECT_EQ(decode_ranking(bytes).value().rows, ranking.rows);
+  const std::string bytes = codec::encode(ranking);
+  EXPECT_EQ(codec::decode<Ranking>(bytes).value().rows, ranking.rows);
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(decode_ranking(bytes.substr(0, size)));
+    EXPECT_FALSE(codec::decode<Ranking>(bytes.substr(0, size)));
   }
-  EXPECT_FALSE(decode_query(encode_query({.count = Query::kCountMax + 1})));
+  EXPECT_FALSE(codec::decode<Query>(codec::encode(Query{.count = Query::kCountMax + 1})));
 }
 
 }  // namespace

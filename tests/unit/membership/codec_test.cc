@@ -4,9 +4,9 @@
 
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/node_file.h"
+#include "replication/base/bytes.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
@@ -48,24 +48,22 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
 
 /// Nodes of other releases read these bytes, so a changed hash requires a new format version.
 TEST(NodeRecordCodec, GoldenBytes) {
-  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0xa58afab7356f8a71u);
+  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x599e6fc37f683878u);
 }
 
 TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   const Gossip gossip{{1, 2, 3}, 4, {5, 6, 7, 8}, sample_ping()};
   std::string expected;
-  record::ByteWriter writer(&expected);
-  writer.u8(1);  // version
-  writer.u8(4);  // kind
-  for (const uint64_t field : {1, 2, 3, 4}) {
-    writer.u64(field);  // the sender and its clock
-  }
+  ByteWriter writer(&expected);
+  writer.u8(1);   // version
+  writer.u8(3);   // kind
+  writer.u64(4);  // the sender's clock
   writer.u32(5);
   for (const uint64_t field : {6, 7, 8}) {
     writer.u64(field);  // the version of the sender's cluster configuration
   }
-  const std::size_t around_swim =
-      expected.size() + sizeof(Gossip::address_digest) + sizeof(Gossip::newest_protocol);
+  const std::size_t around_swim = expected.size() + sizeof(Sender) +
+                                  sizeof(Gossip::address_digest) + sizeof(Gossip::newest_protocol);
   writer.u8(1);   // a ping
   writer.u64(5);  // sequence
   writer.u64(2);  // subject
@@ -84,6 +82,9 @@ TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   writer.u8(0);   // digests
   writer.u64(0);  // the hash of the address book
   writer.u16(kSupportedProtocols.newest);
+  for (const uint64_t field : {1, 2, 3}) {
+    writer.u64(field);  // the sender
+  }
   EXPECT_EQ(bytes_of(gossip), expected);
   for (SwimMessage message : {sample_ping(), sample_digest(), sample_exchange()}) {
     EXPECT_EQ(bytes_of(Gossip{{1, 2, 3}, 4, {}, message}).size(),
@@ -194,18 +195,13 @@ TEST(NodeRecordCodec, RoundTrips) {
 TEST(NodeRecordCodec, ARecordOfAnotherVersionIsNotReportedAsDamaged) {
   NodeRecord decoded;
   for (const auto& [version, expected] : {std::pair(2, NodeRecordBytes::kVersionOlder),
-                                          std::pair(4, NodeRecordBytes::kVersionNewer)}) {
+                                          std::pair(5, NodeRecordBytes::kVersionNewer)}) {
     std::string bytes = "KINDREDN";
-    record::ByteWriter writer(&bytes);
+    ByteWriter writer(&bytes);
     writer.u16(static_cast<uint16_t>(version));
     writer.u64(record::hash64(bytes));
     EXPECT_EQ(decode_node_record(bytes, &decoded), expected);
   }
-  NodeRecord record = sample_record();
-  auto config = std::make_shared<ClusterConfig>(*record.cluster_config);
-  config->protocol_version = 7;
-  record.cluster_config = config;
-  EXPECT_EQ(decode_node_record(bytes_of(record), &decoded), NodeRecordBytes::kVersionOlder);
 }
 
 TEST(NodeRecordCodec, DetectsForeignAndCorruptRecords) {

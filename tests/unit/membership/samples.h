@@ -95,9 +95,7 @@ inline std::vector<membership::MembershipMessage> sample_messages() {
           membership::JoinReply{sender, 8, "ERR no", 3},
           membership::Goodbye{sender},
           membership::AddressUpdate{
-              sender, {1, 2}, {{{2, 3, {"10.0.0.2", 17002}, {"10.0.0.2", 7002}}}}, 9, true},
-          membership::RestoreHello{
-              sender, true, {"seed", 1}, sample_member(1), 9, {1, 2}, {sample_member(2)}}};
+              sender, {1, 2}, {{{2, 3, {"10.0.0.2", 17002}, {"10.0.0.2", 7002}}}}, 9, true}};
 }
 
 inline membership::NodeRecord sample_record() {

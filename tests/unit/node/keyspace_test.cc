@@ -36,7 +36,7 @@ class Alone {
     node.ports.hold("k", merge(a, b));
   }
   Outcome run(const Operation& operation) { return node.outcome(node.submit(operation)); }
-  Outcome read(uint16_t flags = 0) {
+  Outcome read(OpFlags flags = 0) {
     Operation operation = Node::read();
     operation.flags = flags;
     return run(operation);

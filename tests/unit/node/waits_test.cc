@@ -152,7 +152,7 @@ class SimultaneousWakeupTest : public WaitsTest {
   ClientToken pop(uint64_t turn) {
     Operation operation = Node::operation(OpKind::kModify, "");
     operation.modification = Modification::kCommand;
-    operation.set_blocked_since(turn);
+    operation.blocked_since = turn;
     return node_.submit(operation);
   }
   bool has_begun() {

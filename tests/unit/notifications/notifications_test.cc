@@ -224,7 +224,7 @@ TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
     }
   }
   EXPECT_FALSE(peer::decode_notifications(
-                   peer::encode_notifications(PollRequest{7, {PollQuery::Kind::kPublish}}))
+                   peer::encode_notifications(PollRequest{7, {PollQuery::Kind::kChannels}}))
                    .has_value());
 }
 

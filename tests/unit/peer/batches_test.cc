@@ -3,8 +3,8 @@
 #include <random>
 
 #include "protocol/peer/framing/large_frame.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 #include "tests/unit/peer/recorded_wire.h"
 
 namespace kindred::peer {
@@ -47,7 +47,7 @@ class Batches : public testing::Test {
     std::string batch{static_cast<char>(compressed.size()), 0,
                       static_cast<char>(~compressed.size())};
     batch += compressed;
-    record::ByteWriter(&batch).u32(static_cast<uint32_t>(record::hash64(batch)));
+    ByteWriter(&batch).u32(static_cast<uint32_t>(record::hash64(batch)));
     return batch;
   }
 

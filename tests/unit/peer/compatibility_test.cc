@@ -32,8 +32,6 @@ TEST(Compatibility, MembershipMessagesMatchTheRecording) {
 
 TEST(Compatibility, ControlMessagesMatchTheRecording) {
   const ControlMessage messages[] = {
-      CountKeys{1, {2, 3}, 4},
-      CountKeysReply{1, 2, true},
       SurveyRequest{1, SurveyTopic::kHistory, "request"},
       SurveyReply{1, "answer"},
       health::HealthMessage{health::HealthMessage::Kind::kReply,

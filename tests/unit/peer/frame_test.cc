@@ -11,8 +11,8 @@
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/framing/frame_reader.h"
 #include "protocol/peer/message_reader.h"
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 #include "tests/unit/peer/message_frames.h"
 #include "tests/unit/peer/recorded_wire.h"
 
@@ -37,7 +37,7 @@ void feed(FrameReader& reader, std::string_view bytes) {
 }
 
 void renew_header_check(std::string* frame) {
-  record::store_le(frame->data() + 32, record::hash64(frame->substr(16, 16)) | (uint64_t{1} << 63));
+  store_le(frame->data() + 32, record::hash64(frame->substr(16, 16)) | (uint64_t{1} << 63));
 }
 
 FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {

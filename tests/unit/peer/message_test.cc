@@ -11,6 +11,7 @@
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "replication/causal/write.h"
+#include "replication/ports/operation_fields.h"
 #include "tests/unit/peer/hex.h"
 #include "tests/unit/peer/message_frames.h"
 #include "tests/unit/peer/recorded_wire.h"
@@ -455,7 +456,7 @@ TEST_F(MessageTest, PartitionsOutsideTheRingAreRefused) {
 TEST_F(MessageTest, MoreReportsThanTheFormatAllowsAreNotSent) {
   peer::FrameBuilder builder;
   EXPECT_TRUE(builder.append(messages_[6]));
-  outcome_.replicas.resize(peer::kReplicaReportsMax + 1);
+  outcome_.replicas.resize(codec::kReplicaReportsMax + 1);
   EXPECT_FALSE(builder.append(messages_[6]));
   EXPECT_EQ(builder.message_count(), 1U);
 }

@@ -12,7 +12,7 @@
 namespace kindred {
 
 /// Returns the samples in wire/NAME.hex. If KINDRED_RECORD_WIRE names a directory, it records
-/// `current` there instead. See docs/design/upgrades.md.
+/// `current` there instead. See docs/design/membership.md.
 inline std::vector<std::string> recorded_wire(const std::string& name,
                                               const std::vector<std::string>& current) {
   if (const char* directory = std::getenv("KINDRED_RECORD_WIRE")) {
@@ -36,7 +36,7 @@ inline void expect_recorded_wire(const std::string& name, const std::vector<std:
   ASSERT_EQ(current.size(), recorded.size()) << name;
   for (size_t i = 0; i < recorded.size(); ++i) {
     EXPECT_EQ(hex(current[i]), hex(recorded[i]))
-        << "Line " << i + 1 << " of " << name << ".hex has changed. See docs/design/upgrades.md.";
+        << "Line " << i + 1 << " of " << name << ".hex has changed. See docs/design/membership.md.";
   }
 }
 

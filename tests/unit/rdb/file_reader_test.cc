@@ -10,7 +10,7 @@
 #include "protocol/rdb/crc64.h"
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/payload.h"
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 #include "tests/unit/rdb/samples.h"
 
 namespace kindred::rdb {
@@ -47,7 +47,7 @@ Read read(const std::string& file, uint64_t payload_bytes_max = 1 << 20, size_t 
 
 std::string ended(std::string file) {
   file += "\xff";
-  record::ByteWriter(&file).u64(crc64(0, file));
+  ByteWriter(&file).u64(crc64(0, file));
   return file;
 }
 

@@ -1,4 +1,4 @@
-#include "protocol/record/bytes.h"
+#include "replication/base/bytes.h"
 
 #include <gtest/gtest.h>
 

@@ -6,6 +6,7 @@
 
 #include "protocol/record/hash.h"
 #include "protocol/record/record.h"
+#include "tests/unit/peer/hex.h"
 #include "tests/unit/peer/sample_entry.h"
 
 namespace kindred {
@@ -23,7 +24,26 @@ State log_state(const SharedEntry& entry) {
 TEST(LogRecord, GoldenHash) {
   std::string bytes;
   record::encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
-  EXPECT_EQ(record::hash64(bytes), 3764785600425903025U);
+  EXPECT_EQ(record::hash64(bytes), 10640356805165729677U);
+}
+
+TEST(LogRecord, ARecordOfKindred010IsConvertedWithoutItsOutcomes) {
+  State stored = log_state(nullptr);
+  stored.siblings[0].value = Value::copied(from_hex(
+      "0501000000000000000300000000000000160000000000000015000000000000000200000000000000040000"
+      "0000000000170000000000000018000000000000000300000000000000050000000000000002000000000000"
+      "0001010000001d88da4f70e321a9cd1d010000006b0b000000000000000c000000000000000d000000000000"
+      "000e000000000000000f00000000000000060000007265636f72642300000000000000050000007768657265"
+      "0100000010000000000000001100000000000000050000007265706c79120000000000000001000000130000"
+      "000000000014000000000000000100000019001a00000000000000010000001d88da4f70e321a9cd1d010000"
+      "006b0b000000000000000c000000000000000d000000000000000e000000000000000f000000000000000600"
+      "00007265636f72642300000000000000050000007768657265010000001b001c00000000000000010000001d"
+      "001e000000000000001f0000000000000020000000000000000200000021005401"));
+  const auto record = decode_log_record(stored);
+  ASSERT_TRUE(record);
+  const auto expected = sample_entry();
+  expected->replies[0].outcome = Value();
+  EXPECT_TRUE(encode_log_record(*record) == log_state(expected));
 }
 
 TEST(LogRecord, SurvivesStorageAndOwnsItsValues) {

@@ -4,8 +4,9 @@
 
 #include <string>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
+#include "tests/unit/peer/hex.h"
 #include "tests/unit/record/random_state.h"
 
 namespace kindred {
@@ -77,44 +78,66 @@ TEST(NodeFileTest, AClusterRoundTrips) {
   }
 }
 
+// The encoding in Kindred 0.10 of the configuration that the next test expects.
+std::string cluster_of_kindred_010() {
+  return from_hex(
+      "4b494e44524544430700c1000000000000000200000003000000000000000200000004000000000000000207"
+      "000000000000004600000000000000066e6f64652d37093132372e302e302e31591b093132372e302e302e31"
+      "6942017a0500000008000000000000005000000000000000066e6f64652d38093132372e302e302e31591b09"
+      "3132372e302e302e316942017a0500000001015a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a"
+      "5a5a5a5a5a5a5a10000000020000000200000007000000000000000800000000000000080000000000000007"
+      "0000000000000007000000000000000800000000000000080000000000000007000000000000000700000000"
+      "0000000800000000000000080000000000000007000000000000000700000000000000080000000000000008"
+      "0000000000000007000000000000000700000000000000080000000000000008000000000000000700000000"
+      "0000000700000000000000080000000000000008000000000000000700000000000000070000000000000008"
+      "0000000000000008000000000000000700000000000000070000000000000008000000000000000800000000"
+      "0000000700000000000000000102030001010800000000000000090002020800000000000000070000000000"
+      "00000301000000000000000103000000000000000c0100000000000000000104070000000000000008000000"
+      "000000005000000000000000066e6f64652d38093132372e302e302e31591b093132372e302e302e31694201"
+      "7a05000000010100000002000000000000000206636172743a2a050103020205756e696f6e60ea0000000000"
+      "00036f6e6500000001036c777700000000000000000205616c6963650b6f6e207e2a202b40616c6c03626f62"
+      "0000100004000000000000000104000000000000000204000000000000000304000000000000000404000000"
+      "0000000005040000000000000006040000000000000007040000000000000008040000000000000009040000"
+      "00000000000a04000000000000000b04000000000000000c04000000000000000d04000000000000000e0400"
+      "0000000000000f04000000000000000000000000000000000000000000000000000800000000047765737400"
+      "0000000002000101610162010000c66b3943e759be1f");
+}
+
 TEST(NodeFileTest, AClusterOfKindred010IsConverted) {
-  ClusterConfig stored = small_cluster();
-  stored.protocol_version = 8;
-  // Format 7 ends after the settings, and format 6 before them.
-  constexpr size_t kSwapAndGroupBytes = 8 + 17;
-  std::string with_settings = encode(stored);
-  with_settings.erase(with_settings.size() - 8 - kSwapAndGroupBytes, kSwapAndGroupBytes);
-  with_settings[8] = 7;
-  std::string without_settings = with_settings;
-  const size_t settings_bytes = 1 + stored.keyspaces.size();
-  without_settings.erase(without_settings.size() - 8 - settings_bytes, settings_bytes);
-  without_settings[8] = 6;
-  ClusterConfig expected = stored;
+  ClusterConfig expected = small_cluster();
+  expected.members[0].datacenter = "west";
+  expected.keyspaces[0].together = 2;
+  expected.keyspaces[1].scope = QuorumScope::kLocal;
   expected.protocol_version = kSupportedProtocols.oldest;
   expected.log_groups = {.per_replica_set = 1, .lanes = 1};
+  for (unsigned number = 0; number < kDatabases; ++number) {
+    expected.databases.push_back({static_cast<uint8_t>(number), number < 16 ? Stamp{4} : 0});
+  }
+  // Format 6 ends before the settings and the eviction rules.
+  constexpr size_t kSettingsBytes = 8;
+  std::string without_settings = cluster_of_kindred_010();
+  without_settings.erase(without_settings.size() - 8 - kSettingsBytes, kSettingsBytes);
+  without_settings[8] = 6;
   ClusterConfig decoded;
-  for (const std::string& bytes : {summed(with_settings), summed(without_settings)}) {
-    ASSERT_EQ(decode_cluster(bytes, &decoded), ClusterBytes::kValid);
-    EXPECT_EQ(decoded, expected);
-  }
+  ASSERT_EQ(decode_cluster(summed(without_settings), &decoded), ClusterBytes::kValid);
+  EXPECT_EQ(decoded, expected);
 
-  for (uint8_t number = 0; number < 16; ++number) {
-    stored.databases.push_back({number, stored.flush_stamp});
-  }
-  ASSERT_EQ(decode_cluster(encode(stored), &decoded), ClusterBytes::kValid);
-  EXPECT_EQ(decoded.databases.size(), kDatabases);
-  EXPECT_EQ(decoded.database(15), (Database{15, stored.flush_stamp}));
-  EXPECT_EQ(decoded.database(200), (Database{200, 0}));
+  expected.settings = {{"a", "b"}};
+  expected.keyspaces[0].evict = false;
+  ASSERT_EQ(decode_cluster(cluster_of_kindred_010(), &decoded), ClusterBytes::kValid);
+  EXPECT_EQ(decoded, expected);
 }
 
 TEST(NodeFileTest, AnOlderClusterIsRefused) {
-  ClusterConfig cluster = small_cluster();
   ClusterConfig decoded;
-  std::string bytes = encode(cluster);
+  std::string bytes = cluster_of_kindred_010();
   bytes[8] = 5;
   EXPECT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kVersionOlder);
-  cluster.protocol_version = 7;
-  EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kVersionOlder);
+  bytes = cluster_of_kindred_010();
+  const size_t protocol_at = bytes.find("\4west") - 5;
+  ASSERT_EQ(bytes[protocol_at], 8);
+  bytes[protocol_at] = 7;
+  EXPECT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kVersionOlder);
 }
 
 TEST(NodeFileTest, LogGroupsRoundTrip) {
@@ -141,12 +164,11 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
 
 TEST(NodeFileTest, GoldenBytes) {
   const std::string bytes = encode(small_cluster());
-  EXPECT_EQ(bytes.size(), 729U);
+  EXPECT_EQ(bytes.size(), 728U);
   EXPECT_EQ(testing_record::hex(bytes.substr(0, 84)),
-            "4b494e44524544430800c10000000000000002000000030000000000000002000000040000000000"
-            "00000207000000000000004600000000000000066e6f64652d37093132372e302e302e31591b0931"
-            "32372e30");
-  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "0d9c7bac55ac47ec");
+            "4b494e44524544430800c100000000000000020000000300000000000000090002000000040000000000"
+            "000000000000000000000207000000000000004600000000000000066e6f64652d37093132372e302e30");
+  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "a079b3be536ee61c");
 }
 
 TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
@@ -210,9 +232,7 @@ TEST(NodeFileTest, SettingsAndEvictionRulesRoundTrip) {
 }
 
 TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
-  ClusterConfig cluster = small_cluster();
-  cluster.protocol_version = 300;  // No flipped bit turns this into a version that is converted.
-  const std::string bytes = encode(cluster);
+  const std::string bytes = encode(small_cluster());
   ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "123456789"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
@@ -229,15 +249,6 @@ TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
     }
   }
   EXPECT_GT(valid, 0U);
-}
-
-TEST(NodeFileTest, OverlongTextsAreRefused) {
-  ClusterConfig cluster = small_cluster();
-  ClusterConfig decoded;
-  cluster.members[0].zone = std::string(kClusterTextBytesMax, 'z');
-  EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
-  cluster.members[0].zone += 'z';
-  EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kDamaged);
 }
 
 }  // namespace

@@ -49,8 +49,7 @@ TEST(SavedReplica, GoldenBytes) {
   std::string bytes;
   SavedReplica copy;
   encode_saved_replica(kId, 0x0102, copy, &bytes);
-  EXPECT_EQ(hex(bytes),
-            "048877665544332211020100000000000000000000000000000000000000000000008e93f00a7a098b0d");
+  EXPECT_EQ(hex(bytes), "0588776655443322110201" + std::string(2 * 122, '0') + "4bc0e619ef4dd651");
   encode_shutdown_marker({kId, 256, 5}, &bytes);
   EXPECT_EQ(hex(bytes), "03887766554433221100010000050000000000000018983e7dde3a8383");
   EXPECT_EQ(hex(shutdown_marker_key()), "04");

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "server/report/field_codec.h"
+#include "replication/base/fields.h"
 #include "server/report/node_report.h"
 #include "server/report/traffic_history.h"
 
@@ -71,16 +71,16 @@ TEST(FieldCodec, RoundTripsAReportAndWithstandsDamage) {
   node.clock_offset_ms = -7;
   node.load.traffic = traffic_of(3, 900);
   node.waiting = {{"name", "address", "zone"}};
-  const std::string bytes = encode(node);
-  const NodeReport decoded = decode<NodeReport>(bytes).value();
+  const std::string bytes = codec::encode(node);
+  const NodeReport decoded = codec::decode<NodeReport>(bytes).value();
   EXPECT_EQ(decoded.clock_offset_ms, -7);
   EXPECT_EQ(decoded.load.traffic, node.load.traffic);
-  EXPECT_EQ(encode(decoded), bytes);
+  EXPECT_EQ(codec::encode(decoded), bytes);
   for (size_t i = 0; i < bytes.size(); ++i) {
-    EXPECT_FALSE(decode<NodeReport>(bytes.substr(0, i)));
+    EXPECT_FALSE(codec::decode<NodeReport>(bytes.substr(0, i)));
     for (std::string damaged = bytes; ++damaged[i] != bytes[i];) {
-      if (const auto accepted = decode<NodeReport>(damaged)) {
-        EXPECT_TRUE(decode<NodeReport>(encode(*accepted)));
+      if (const auto accepted = codec::decode<NodeReport>(damaged)) {
+        EXPECT_TRUE(codec::decode<NodeReport>(codec::encode(*accepted)));
       }
     }
   }

@@ -9,7 +9,7 @@
 #include "plugins/api/identity.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/scripts/catalog_bytes.h"
-#include "server/node/disk/node_restore.h"
+#include "server/restore/parts.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred {
@@ -58,20 +58,13 @@ std::string some_libraries() {
   return scripts::encode_catalog_file({catalog::CatalogKind::kLibraries});
 }
 
-std::string restore_backup(const std::string& backup, const std::string& dir,
-                           const std::string& engine) {
-  plugins::EngineFactory factory;
-  factory.open = [](const plugins::OpenOptions&) {
-    return plugins::OpenedEngine{{}, std::make_unique<FakeEngine>()};
-  };
-  plugins::Registry engines;
-  EXPECT_TRUE(engines.register_engine("fake", factory).ok());
-  config::Config config;
-  config.restore = backup;
-  config.dir = dir;
-  config.storage_engine = engine;
-  fs::create_directories(dir);
-  return restore_node(config, engines);
+/// Unpacks the backup into `dir`, and returns an error message or an empty string.
+std::string unpack(const std::string& backup, const std::string& dir) {
+  fs::remove_all(dir);
+  std::vector<restore::Part> parts;
+  restore::CheckpointMetadata metadata;
+  const std::string error = restore::find_parts(backup, &parts);
+  return error.empty() ? restore::unpack_part(parts.at(0), dir, &metadata) : error;
 }
 
 class BackupFilesTest : public testing::Test {
@@ -98,55 +91,15 @@ class BackupFilesTest : public testing::Test {
   std::vector<std::unique_ptr<plugins::Engine>> engines_;
 };
 
-TEST_F(BackupFilesTest, ABackupIsRestoredOnceWithoutItsMembership) {
+TEST_F(BackupFilesTest, ABackupHasAllFilesAndIsNotOverwritten) {
   EXPECT_EQ(back_up("monday"), "");
   EXPECT_EQ(back_up("monday"), "there is a backup '" + base_ + "/node/backups/monday' already");
-  const std::string backup = base_ + "/node/backups/monday";
   const std::string fresh = base_ + "/fresh";
-  EXPECT_EQ(restore_backup(backup, fresh, "fake"), "");
+  EXPECT_EQ(unpack(base_ + "/node/backups/monday", fresh), "");
   EXPECT_EQ(content(fresh + "/functions"), some_libraries());
   EXPECT_EQ(content(fresh + "/data-fake/records"), "all of them");
-  membership::NodeRecord record;
-  ASSERT_EQ(peer::decode_node_record(content(fresh + "/node"), &record),
-            peer::NodeRecordBytes::kValid);
-  EXPECT_EQ(record.cluster_config, nullptr);
-  ASSERT_NE(record.restored_config, nullptr);
-  EXPECT_NE(record.restored_config->find_member(record.node_id)->directory, record.directory_id);
-  EXPECT_FALSE(fs::exists(fresh + "/boot"));
-  std::ofstream(fresh + "/node") << "a later record";
-  EXPECT_EQ(restore_backup(backup, fresh, "fake"), "") << "a later start says it again";
-  EXPECT_EQ(content(fresh + "/node"), "a later record");
-}
-
-TEST_F(BackupFilesTest, AnInterruptedRestoreIsRepeated) {
-  EXPECT_EQ(back_up("monday"), "");
-  const std::string fresh = base_ + "/fresh";
-  fs::create_directories(fresh + "/data-fake");
-  std::ofstream(fresh + "/data-fake/half") << "of it";
-  std::ofstream(fresh + "/node") << "half";
-  std::ofstream(fresh + "/restoring") << "x";
-  EXPECT_EQ(restore_backup(base_ + "/node/backups/monday", fresh, "fake"), "");
-  EXPECT_FALSE(fs::exists(fresh + "/data-fake/half"));
-  EXPECT_NE(content(fresh + "/node"), "half");
-  EXPECT_FALSE(fs::exists(fresh + "/restoring"));
-}
-
-TEST_F(BackupFilesTest, ADirectoryInUseIsLeftAlone) {
-  EXPECT_EQ(back_up("monday"), "");
-  std::ofstream(base_ + "/node/node") << "mine";
-  const std::string error = restore_backup(base_ + "/node/backups/monday", base_ + "/node", "fake");
-  EXPECT_NE(error.find("holds a node's data already"), std::string::npos) << error;
-  EXPECT_EQ(content(base_ + "/node/node"), "mine");
-}
-
-TEST_F(BackupFilesTest, InvalidBackupsAreRejected) {
-  EXPECT_EQ(back_up("monday"), "");
-  const std::string backup = base_ + "/node/backups/monday";
-  EXPECT_NE(restore_backup(backup, base_ + "/fresh", "other").find("another storage engine"),
-            std::string::npos);
-  EXPECT_NE(restore_backup(base_, base_ + "/fresh", "fake").find("is not a complete backup"),
-            std::string::npos);
-  EXPECT_FALSE(fs::exists(base_ + "/fresh/node"));
+  EXPECT_EQ(content(fresh + "/node"), some_record());
+  EXPECT_NE(unpack(base_, fresh).find("is not a complete backup"), std::string::npos);
 }
 
 TEST_F(BackupFilesTest, ADamagedBackupIsRefusedInOneLine) {
@@ -158,14 +111,13 @@ TEST_F(BackupFilesTest, ADamagedBackupIsRefusedInOneLine) {
       std::string damaged = sound;
       damaged[place] = static_cast<char>(damaged[place] ^ 1 << place % 8);
       std::ofstream(backup + "/" + file, std::ios::binary) << damaged;
-      const std::string error = restore_backup(backup, base_ + "/fresh", "fake");
+      const std::string error = unpack(backup, base_ + "/fresh");
       EXPECT_NE(error.find(backup), std::string::npos) << file << " at " << place;
       EXPECT_EQ(error.find('\n'), std::string::npos) << error;
-      EXPECT_FALSE(fs::exists(base_ + "/fresh/node"));
     }
     std::ofstream(backup + "/" + file, std::ios::binary) << sound;
   }
-  EXPECT_EQ(restore_backup(backup, base_ + "/fresh", "fake"), "");
+  EXPECT_EQ(unpack(backup, base_ + "/fresh"), "");
 }
 
 TEST_F(BackupFilesTest, AFailureLeavesNothing) {
@@ -182,7 +134,7 @@ TEST_F(BackupFilesTest, OnlyTheRetainedBackupRemains) {
   EXPECT_EQ(remove_other_backups(base_ + "/node/backups/tuesday"), "");
   EXPECT_FALSE(fs::exists(base_ + "/node/backups/monday"));
   EXPECT_FALSE(fs::exists(base_ + "/node/backups/cut-short.part"));
-  EXPECT_EQ(restore_backup(base_ + "/node/backups/tuesday", base_ + "/fresh", "fake"), "");
+  EXPECT_EQ(unpack(base_ + "/node/backups/tuesday", base_ + "/fresh"), "");
   EXPECT_NE(remove_other_backups(base_ + "/nowhere/at all"), "");
 }
 

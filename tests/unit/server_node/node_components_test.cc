@@ -126,6 +126,18 @@ TEST_F(SurveysTest, RepeatsTheRequestAndNamesSilentMembersAtTheDeadline) {
   EXPECT_EQ(results_[0].missing, std::vector<std::string>{"2"});
 }
 
+TEST_F(SurveysTest, ASurveyOfOneNodeInvolvesNoOther) {
+  const auto keep = [this](session::SurveyResult result) { results_.push_back(std::move(result)); };
+  surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0, keep, /*only=*/host_.self_id());
+  EXPECT_EQ(host_.frames, 1);
+  EXPECT_EQ(results_.size(), 1U);
+  surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0, keep, /*only=*/2);
+  surveys_.receive(2, peer::SurveyReply{9, "peer"});
+  ASSERT_EQ(results_.size(), 2U);
+  ASSERT_EQ(results_[1].answers.size(), 1U);
+  EXPECT_EQ(results_[1].answers[0].bytes, "peer");
+}
+
 TEST_F(SurveysTest, DoesNotWaitForAMemberThatWentDown) {
   host_.statuses[1].up = false;
   surveys_.tick(1);

@@ -6,6 +6,8 @@
 #include <filesystem>
 
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 #include "server/node/disk/backup_files.h"
 #include "tests/unit/membership/samples.h"
 
@@ -66,11 +68,9 @@ TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
 }
 
 TEST_F(NodeFilesTest, ARecordFromBeforeKindred010IsRefusedWithAdvice) {
-  membership::NodeRecord record = membership_test::sample_record();
-  auto config = std::make_shared<membership::ClusterConfig>(*record.cluster_config);
-  config->protocol_version = 7;
-  record.cluster_config = config;
-  peer::encode_node_record(record, &record_);
+  record_ = "KINDREDN";
+  ByteWriter(&record_).u16(2);
+  ByteWriter(&record_).u64(record::hash64(record_));
   ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
   NodeFiles files;
   EXPECT_NE(read_node_files(*directory_, &files).find("before 0.10"), std::string::npos);

@@ -15,10 +15,6 @@ TEST(PeerMessages, RoundTrip) {
   EXPECT_EQ(read_hello, hello);
 
   const ControlMessage messages[] = {
-      CountKeys{7, {0, 3, 16383}},
-      CountKeys{8, {}},
-      CountKeysReply{9, 1ULL << 40},
-      CountKeysReply{9, 0, true},
       SurveyRequest{10, SurveyTopic::kHistory, "request"},
       SurveyReply{11, "answer"},
       health::HealthMessage{health::HealthMessage::Kind::kReply,
@@ -40,7 +36,7 @@ TEST(PeerMessages, RoundTrip) {
 }
 
 TEST(PeerMessages, TruncatedOrPaddedInputIsRejected) {
-  const std::string bytes = encode_control(CountKeys{7, {1, 2, 3}});
+  const std::string bytes = encode_control(SurveyRequest{7, SurveyTopic::kKeyCount, "request"});
   ControlMessage read;
   for (size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(decode_control(bytes.substr(0, size), &read)) << size;

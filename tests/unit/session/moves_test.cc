@@ -1,8 +1,8 @@
 #include <memory>
 #include <string>
 
-#include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
+#include "replication/base/bytes.h"
 #include "replication/types/items.h"
 #include "server/session/transactions/procedure_messages.h"
 #include "tests/unit/session/harness.h"
@@ -122,7 +122,7 @@ TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
 /// Builds a DUMP payload in Kindred's own format.
 std::string own_payload(uint8_t type, std::string_view contents) {
   std::string payload = "KDmp";
-  record::ByteWriter writer(&payload);
+  ByteWriter writer(&payload);
   writer.u8(1);
   writer.u8(type);
   writer.raw(contents);

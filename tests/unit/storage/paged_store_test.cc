@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
 #include "protocol/record/page_record.h"
+#include "replication/base/bytes.h"
 #include "replication/core/op_table.h"
-#include "replication/pages/varints.h"
 #include "server/storage/direct_store.h"
 #include "server/storage/paged/page_batches.h"
 #include "server/storage/threaded/threaded_store.h"
@@ -51,7 +51,7 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
       writes.pages.push_back({number, leaf_of(std::string(1000, fill))});
     }
     std::string description;
-    pages::put_fixed(&description, file);
+    ByteWriter(&description).u64(file);
     State head = state_of(description + fill, ++writes_);
     head.siblings.front().type = kTypeHead;
     std::string bytes;

@@ -101,7 +101,7 @@ class ChunkedStrings : public testing::Test {
                           modify(Modification::kGetDelete), modify(Modification::kIncrement),
                           expire(below(30))};
     Operation& write = writes[below(std::size(writes))];
-    write.flags |= static_cast<uint16_t>(below(256));
+    write.flags |= static_cast<OpFlags>(below(256));
     return write;
   }
   Operation random_query() {

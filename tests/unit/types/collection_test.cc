@@ -18,7 +18,7 @@ using namespace types;
 
 namespace {
 
-ReadQuery query_for(uint16_t flags, std::string_view bytes) {
+ReadQuery query_for(OpFlags flags, std::string_view bytes) {
   return {.flags = flags,
           .key = {},
           .bytes = bytes,

@@ -59,7 +59,7 @@ class FieldTtls : public testing::Test {
                  ? Words{"HPERSIST", "k", "FIELDS", "1", name}
                  : Words{"HPEXPIREAT", "k", std::to_string(time), "FIELDS", "1", name});
   }
-  int64_t clean_up(StagedKey& key, uint16_t flags = 0) {
+  int64_t clean_up(StagedKey& key, OpFlags flags = 0) {
     Operation operation;
     operation.kind = OpKind::kModify;
     operation.modification = Modification::kRemoveExpiredFields;
@@ -119,7 +119,7 @@ class FieldTtls : public testing::Test {
       std::string& value = model.try_emplace(name, "0", kNoFieldTtl).first->second.first;
       value = std::to_string(std::stoi(value) + 1);
     } else if (choice == 13) {
-      clean_up(key, random_() % 2 == 0 ? op_flag::kOnlyRetire : uint16_t{0});
+      clean_up(key, random_() % 2 == 0 ? op_flag::kOnlyRetire : OpFlags{0});
     } else {
       EXPECT_EQ(ask(key, {"HDEL", "k", name}), Words{std::to_string(model.erase(name))});
     }

@@ -19,7 +19,7 @@ using namespace mutation_test;
 using Effect = Mutation::Effect;
 
 Operation with_flags(Operation operation, unsigned flags) {
-  operation.flags = static_cast<uint16_t>(flags);
+  operation.flags = static_cast<OpFlags>(flags);
   return operation;
 }
 
@@ -293,7 +293,7 @@ TEST(StringChange, HasAStableWireLayout) {
                         std::string_view value, uint64_t expire_at_ms, int64_t integer) {
     Operation packed;
     pack_any(change, &packed);
-    EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<uint16_t>(flags),
+    EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<OpFlags>(flags),
                                             value, expire_at_ms, integer));
     Operation again;
     EXPECT_EQ(visit_change(packed, Repacking{&again}), change.index());
@@ -336,14 +336,6 @@ TEST(StringChange, OtherRequestsAreNotStringChanges) {
     operation.modification = what;
     Operation again;
     EXPECT_FALSE(visit_change(operation, Repacking{&again}).has_value());
-  }
-}
-
-TEST(StringChange, AnIncrementIsNotATurn) {
-  for (const int64_t by : {-1, 1}) {
-    Operation operation;
-    pack_change(string_change::Increment{by}, &operation);
-    EXPECT_EQ(operation.blocked_since(), 0U);
   }
 }
 

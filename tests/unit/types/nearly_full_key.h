@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/pages/varints.h"
+#include "replication/base/bytes.h"
 #include "replication/types/collections/stored_collection.h"
 #include "tests/unit/types/key_replica.h"
 
@@ -16,15 +16,15 @@ class NearlyFullKey : private pages::PageReader {
     types::StoredCollection stored(types::Collection(state), *cache_, /*new_file=*/7);
     pinned_ = stored.publish();
     State head = stored.head();
-    pages::VarintReader reader(stored.head().siblings.front().value.bytes());
+    ByteReader reader(stored.head().siblings.front().value.bytes());
     std::string bytes;
-    pages::put_fixed(&bytes, reader.fixed());
+    ByteWriter(&bytes).u64(reader.u64());
     for (int field = 0; field < 4; ++field) {  // These fields precede the count.
-      pages::put_varint(&bytes, reader.varint());
+      ByteWriter(&bytes).varint(reader.varint());
     }
     EXPECT_EQ(reader.varint(), state.siblings.size());
-    pages::put_varint(&bytes, claimed_count);
-    head.siblings.front().value = Value::copied(bytes.append(reader.rest()));
+    ByteWriter(&bytes).varint(claimed_count);
+    head.siblings.front().value = Value::copied(bytes.append(reader.unread()));
     key_ = types::StagedKey(types::StoredCollection::open(head, *cache_).value());
   }
 

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/unit/peer/hex.h"
 #include "tests/unit/types/keys.h"
 
 namespace kindred::outcome_bytes_test {
@@ -10,6 +11,15 @@ namespace {
 auto fields(const Outcome& of) {
   return std::tie(of.code, of.needed, of.seen, of.unmet, of.strict, of.has_value, of.applied,
                   of.is_answered, of.effects, of.integer, of.dot, of.value, of.state, of.context);
+}
+
+std::string encode(const Outcome& outcome) {
+  return types::encode_logged_reply(outcome, {});
+}
+
+bool decode(std::string_view bytes, Outcome* outcome) {
+  std::vector<KeyVersion> versions;
+  return types::decode_logged_reply(bytes, outcome, &versions);
 }
 
 Outcome with_every_field() {
@@ -33,7 +43,7 @@ Outcome with_every_field() {
 TEST(OutcomeBytes, EveryFieldSurvives) {
   Outcome decoded;
   for (const Outcome& outcome : {with_every_field(), Outcome{}}) {
-    ASSERT_TRUE(types::decode_outcome(types::encode_outcome(outcome), &decoded));
+    ASSERT_TRUE(decode(encode(outcome), &decoded));
     EXPECT_TRUE(fields(decoded) == fields(outcome));
   }
 }
@@ -43,28 +53,30 @@ TEST(OutcomeBytes, EventsSurviveAndAreReset) {
   Outcome decoded;
   for (const uint64_t events : {uint64_t{1} << 63 | 1, uint64_t{0}}) {
     outcome.events = events;
-    ASSERT_TRUE(types::decode_outcome(types::encode_outcome(outcome), &decoded));
+    ASSERT_TRUE(decode(encode(outcome), &decoded));
     EXPECT_TRUE(fields(decoded) == fields(outcome));
     EXPECT_EQ(decoded.events, events);
   }
 }
 
-TEST(OutcomeBytes, IntegerReplyHasAStableCompactFormat) {
+// Logs store these bytes, so a change needs a new format number.
+TEST(OutcomeBytes, IntegerReplyHasAStableFormat) {
   Outcome outcome;
   outcome.applied = true;
   outcome.integer = -2;
-  EXPECT_EQ(types::encode_outcome(outcome), "\x04\x02\xfe\xff");
+  EXPECT_EQ(hex(encode(outcome)),
+            "000005000000000000000000000000000000000000000000000000000000030000000000");
 }
 
 TEST(OutcomeBytes, MalformedInputIsRejected) {
-  std::string bytes = types::encode_outcome(with_every_field());
+  std::string bytes = encode(with_every_field());
   Outcome decoded;
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(types::decode_outcome(bytes.substr(0, size), &decoded)) << size;
+    EXPECT_FALSE(decode(bytes.substr(0, size), &decoded)) << size;
   }
-  EXPECT_FALSE(types::decode_outcome(bytes + "x", &decoded));
-  bytes[2] = '\xff';  // Corrupt the outcome code.
-  EXPECT_FALSE(types::decode_outcome(bytes, &decoded));
+  EXPECT_FALSE(decode(bytes + "x", &decoded));
+  bytes[0] = '\xff';  // Corrupt the outcome code.
+  EXPECT_FALSE(decode(bytes, &decoded));
 }
 
 }  // namespace

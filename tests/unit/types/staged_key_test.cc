@@ -30,7 +30,7 @@ StagingContext context_at(uint64_t now_ms = kNowMs, const Keyspace* keyspace = n
   return context;
 }
 
-Operation command(OpKind kind, std::string_view value = {}, uint16_t flags = 0) {
+Operation command(OpKind kind, std::string_view value = {}, OpFlags flags = 0) {
   Operation operation;
   operation.kind = kind;
   operation.value = Value::copied(value);
@@ -38,7 +38,7 @@ Operation command(OpKind kind, std::string_view value = {}, uint16_t flags = 0) 
   return operation;
 }
 
-Operation command(Modification what, uint64_t expire_at_ms = 0, uint16_t flags = 0) {
+Operation command(Modification what, uint64_t expire_at_ms = 0, OpFlags flags = 0) {
   Operation operation = command(OpKind::kModify, "x", flags);
   operation.modification = what;
   operation.expire_at_ms = expire_at_ms;

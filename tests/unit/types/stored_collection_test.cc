@@ -215,7 +215,7 @@ TEST(ElementTree, PushesAtBothEndsFillTheirLeaves) {
   pages::ElementTree tree(kTypeList, {.leaf_bytes = 280, .children = 100});
   for (uint64_t i = 0; i < 500; ++i) {
     std::string key;
-    pages::put_sortable(&key, i % 2 == 0 ? 1000 + i : 1000 - i);
+    ByteWriter(&key).sortable(i % 2 == 0 ? 1000 + i : 1000 - i);
     tree.insert(key, {.dot = {i + 1, 1}, .value = {}});
   }
   EXPECT_EQ(tree.at(0).dot.stamp, 500U);
@@ -227,7 +227,7 @@ TEST(ElementTree, ElementsOfAKilobyteShareTheirLeaves) {
   pages::ElementTree tree(kTypeList, {});
   for (uint64_t i = 0; i < 48; ++i) {
     std::string key;
-    pages::put_sortable(&key, i);
+    ByteWriter(&key).sortable(i);
     tree.insert(key, {.dot = {i + 1, 1}, .value = Value::copied(std::string(1024, 'v'))});
   }
   EXPECT_EQ(tree.root().unsaved->children.size(), 12U);

@@ -3,10 +3,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <limits>
 #include <string>
 #include <string_view>
 
-namespace kindred::record {
+namespace kindred {
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "Numbers are copied without conversion.");
 
@@ -52,11 +53,18 @@ class ByteWriter {
   /// `out` must outlive the writer.
   explicit ByteWriter(std::string* out) : out_(out) {}
 
+  /// Writes the bytes of a number, or of another trivially copyable value.
+  template <typename T>
+  void fixed(T value) {
+    out_->append(reinterpret_cast<const char*>(&value), sizeof value);
+  }
   void u8(uint8_t value) { out_->push_back(static_cast<char>(value)); }
   void u16(uint16_t value) { fixed(value); }
   void u32(uint32_t value) { fixed(value); }
   void u64(uint64_t value) { fixed(value); }
   void boolean(bool value) { u8(value ? 1 : 0); }
+  /// Writes eight big-endian bytes, so that byte order equals numeric order.
+  void sortable(uint64_t value) { u64(__builtin_bswap64(value)); }
   void varint(uint64_t value) {
     char buffer[kVarintBytesMax];
     out_->append(buffer, static_cast<size_t>(store_varint(buffer, value) - buffer));
@@ -69,13 +77,6 @@ class ByteWriter {
   }
 
  private:
-  template <typename T>
-  void fixed(T value) {
-    char buffer[sizeof value];
-    store_le(buffer, value);
-    out_->append(buffer, sizeof buffer);
-  }
-
   std::string* out_;
 };
 
@@ -90,8 +91,21 @@ class ByteReader {
   bool ok() const { return ok_; }
   /// Returns true if all input was consumed without error.
   bool complete() const { return ok_ && at_ == end_; }
+  bool at_end() const { return at_ == end_; }
+  /// Returns the remaining input without consuming it.
+  std::string_view unread() const { return {at_, remaining()}; }
   size_t remaining() const { return static_cast<size_t>(end_ - at_); }
 
+  template <typename T>
+  T fixed() {
+    if (remaining() < sizeof(T)) {
+      fail();
+      return T{};
+    }
+    const T value = load_le<T>(at_);
+    at_ += sizeof(T);
+    return value;
+  }
   uint8_t u8() { return fixed<uint8_t>(); }
   uint16_t u16() { return fixed<uint16_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
@@ -99,9 +113,7 @@ class ByteReader {
   /// Reads a one-byte boolean. Any value other than 0 or 1 marks the reader as failed.
   bool boolean() {
     const uint8_t value = u8();
-    if (value > 1) {
-      fail();
-    }
+    expect(value <= 1);
     return value == 1;
   }
   uint64_t varint() {
@@ -110,6 +122,17 @@ class ByteReader {
     }
     return long_varint();
   }
+  /// Reads a varint that must fit into the unsigned type T.
+  template <typename T>
+  T number() {
+    const uint64_t value = varint();
+    expect(value <= std::numeric_limits<T>::max());
+    return static_cast<T>(value);
+  }
+  /// Reads the length of a string or list. codec::Reader uses this method and number(), so that a
+  /// derived class can read an older format.
+  uint64_t length() { return varint(); }
+
   /// Reads an element count. Fails if it exceeds `count_max`, or if the remaining input cannot hold
   /// that many elements of `element_bytes_min` (non-zero) bytes. The result is therefore safe to
   /// pass to reserve().
@@ -138,19 +161,13 @@ class ByteReader {
     ok_ = false;
     at_ = end_;
   }
-
- private:
-  template <typename T>
-  T fixed() {
-    if (remaining() < sizeof(T)) {
+  void expect(bool holds) {
+    if (!holds) {
       fail();
-      return 0;
     }
-    const T value = load_le<T>(at_);
-    at_ += sizeof(T);
-    return value;
   }
 
+ private:
   uint64_t long_varint() {
     uint64_t value = 0;
     for (unsigned shift = 0; shift < 64 && at_ != end_; shift += 7) {
@@ -175,4 +192,4 @@ class ByteReader {
   bool ok_ = true;
 };
 
-}  // namespace kindred::record
+}  // namespace kindred

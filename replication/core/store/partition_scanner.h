@@ -1,0 +1,102 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <unordered_map>
+
+#include "replication/base/function_ref.h"
+#include "replication/core/store/local_key_state.h"
+#include "replication/entropy/budget.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/ports/ports.h"
+
+namespace kindred::core {
+
+struct ShardCore;
+
+struct ScanOptions {
+  /// The background work that pays for the page. Without it, the scan is not rate-limited. The
+  /// values are not charged, because most visitors do not use them.
+  std::optional<entropy::BackgroundWork> work = {};
+  uint32_t entries_max = 256;
+  uint32_t bytes_max = 1U << 20;
+  bool values_wanted = false;
+  /// A corrupt record is always quarantined. This says whether the scan goes on without it, which
+  /// local upkeep must do, because the record can stay for as long as the other replicas are down.
+  bool skips_corrupt = false;
+};
+
+/// The result of one read. It is valid only during the call that receives it.
+struct ScannedPage {
+  ScanOptions options;
+  bool ok = false;
+  std::span<const RangeEntry> entries = {};
+  bool is_last = false;
+};
+
+/// A decoded record. The state of a paged collection is only a summary.
+struct VisitedKey {
+  const RangeEntry& entry;
+  /// The versions that a flush has deleted are removed, except from a hint.
+  State state = {};
+  bool was_partly_flushed = false;
+
+  KeyStats stats() const { return key_stats(entry, state); }
+};
+
+/// Reads a local replica, or the hints for one, page by page in storage order. The background work
+/// that visits all keys of a partition uses it (docs/design/repair.md). A page may miss writes that
+/// were made after read() was called. Not thread-safe.
+class PartitionScanner {
+ public:
+  using OnPage = std::function<void(const ScannedPage& page, Now now)>;
+
+  /// Cancels any read, and continues after `from`. By default that is the partition's beginning.
+  /// With `hint_for`, the scan reads the hints for that node. `core` must outlive this object.
+  void start(ShardCore& core, uint16_t partition, KeyCursor from = {}, NodeId hint_for = 0);
+  /// Drops the result of the current read. Destroying or overwriting the scanner does the same.
+  void cancel() { read_.reset(); }
+  /// Requests the next page, for which `on_page` runs later. Returns false, and does nothing, if a
+  /// read is in progress or the background budget is used up.
+  bool read(const ScanOptions& options, Now now, OnPage on_page);
+  /// Passes the page's keys to `visitor`, and moves the cursor past each. If `visitor` returns
+  /// false, the next page begins with that key again. Returns true if the partition has ended.
+  bool visit(const ScannedPage& page, FunctionRef<bool(VisitedKey& key)> visitor);
+
+  bool is_reading() const { return read_id() != 0; }
+  /// Returns the storage token of the read in progress, or 0.
+  StoreToken read_id() const { return read_ != nullptr ? read_->id : 0; }
+  const KeyCursor& cursor() const { return cursor_; }
+
+ private:
+  friend class ScannerReads;
+  struct Read {
+    StoreToken id = 0;  // It becomes 0 when the page has arrived.
+    ScanOptions options;
+    OnPage on_page;
+  };
+
+  ShardCore* core_ = nullptr;
+  uint16_t partition_ = 0;
+  NodeId hint_for_ = 0;
+  KeyCursor cursor_;
+  std::shared_ptr<Read> read_;
+};
+
+/// Passes the results of a shard's range reads to the scanners that still wait for them.
+class ScannerReads {
+ public:
+  /// Handles a token of IdKind::kScanner.
+  void on_range_read(ShardCore& core, StoreToken token, bool ok,
+                     std::span<const RangeEntry> entries, bool done, Now now);
+
+ private:
+  friend class PartitionScanner;
+
+  std::unordered_map<StoreToken, std::weak_ptr<PartitionScanner::Read>> reads_;
+  uint64_t counter_ = 0;
+};
+
+}  // namespace kindred::core
