@@ -167,6 +167,7 @@ class StoredDataTest(unittest.TestCase):
             self.assertIn("before 0.10", restore(target.nodes[0], checkpoint, exit_code=1))
 
         (node.data / "node").write_bytes(old_record)
+        (node.data / "lock").touch()  # Every node that has run has this file.
         files = {path: path.read_bytes() for path in node.data.iterdir()}
         node.start()
         self.assertEqual(node.wait_for_exit(), 1)
