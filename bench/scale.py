@@ -1,7 +1,6 @@
 """Measures scalability: ./kindred bench scale nodes|keys|connections [N ...].
 
-All nodes run on this machine, with one worker each and 100-byte values. docs/sizing.md discusses
-the results.
+All nodes run on this machine, with one worker each and 100-byte values.
 """
 
 import argparse
