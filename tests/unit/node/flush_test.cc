@@ -189,6 +189,17 @@ TEST(Flush, TheSweepCountsEachSurvivorOnceBesideWrites) {
   EXPECT_FALSE(swept.node.ports.held("100").never_written());
 }
 
+TEST(Flush, TheSweepChargesEachKeyToTheBackgroundBudget) {
+  SweptNode swept;
+  swept.write("100");
+  swept.write("110");
+  swept.node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
+  swept.sweep([](int /*page*/) {});
+  const auto sweeps = static_cast<size_t>(entropy::BackgroundWork::kSweeps);
+  EXPECT_GE(swept.node.shard().background().spent_bytes[sweeps],
+            2 * entropy::BackgroundBudget::kBytesPerKey);
+}
+
 TEST(Flush, TheSweepErasesWhatIsPendingInTheEngine) {
   SweptNode swept;
   swept.write("100");
