@@ -16,8 +16,8 @@ void fields(auto& io, Of<membership::Member> auto& member) {
   io(member.zone, member.weight, member.datacenter);
 }
 
-/// Returns the ring that these fields describe, or an empty one after marking the input as failed.
-/// A configuration without a ring has no partitions.
+/// Builds a Ring from decoded values. If they are invalid, it marks `input` as failed and returns
+/// an empty ring. All zeros are valid, and stand for a configuration that has no ring yet.
 inline Ring checked_ring(ByteReader& input, uint32_t partitions, uint32_t replicas,
                          uint32_t list_length, std::vector<NodeId> owners, size_t layers) {
   if (partitions == 0 && replicas == 0 && list_length == 0 && owners.empty()) {
