@@ -1,5 +1,7 @@
 #include "server/report/traffic_history.h"
 
+#include <vector>
+
 #include "replication/base/fields.h"
 
 namespace kindred::report {
