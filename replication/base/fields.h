@@ -76,7 +76,7 @@ class Writer {
     std::ranges::for_each(values, visit);
   }
   void list(const auto& values, size_t count_max) {
-    list(values, count_max, [this](const auto& value) { write(value); });
+    list(values, count_max, [this](const auto& value) { this->write(value); });
   }
 
   void optional(const auto& value, const auto& visit) {
@@ -189,7 +189,7 @@ class Reader {
     }
   }
   void list(auto& values, size_t count_max) {
-    list(values, count_max, [this](auto& value) { read(value); });
+    list(values, count_max, [this](auto& value) { this->read(value); });
   }
 
   template <typename T>

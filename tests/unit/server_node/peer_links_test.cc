@@ -241,7 +241,9 @@ TEST_F(PeerLinksTest, ALinkToAnotherSiteKeepsItsBacklogWhenTheSecretChanges) {
 TEST_F(PeerLinksTest, OverflowDropsFramesButKeepsTheLink) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
-  // The event loop is not running, so frames queue up once the socket buffer is full.
+  // The event loop is not running, so frames queue up once the socket buffer is full. The queue
+  // must fill quickly, because the kernel closes a link whose receiver stops reading for seconds.
+  a_.links->set_queue_budget(4 * kPartBytes);
   size_t taken = 0;
   const std::string data(kPartBytes / 2, 'x');
   for (; a_.links->metrics().frames_dropped == 0; ++taken) {
