@@ -134,7 +134,7 @@ class Writer {
   template <typename... T>
   void write(const std::variant<T...>& value) {
     stream.fixed(static_cast<uint8_t>(value.index()));
-    std::visit([this](const auto& alternative) { write(alternative); }, value);
+    std::visit([this](const auto& alternative) { this->write(alternative); }, value);
   }
 };
 
