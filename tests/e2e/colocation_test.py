@@ -213,6 +213,8 @@ class AutomaticColocationTest(unittest.TestCase):
             except TimeoutError as error:
                 logs = "".join(node.log()[-1500:] for node in cluster.nodes)
                 raise AssertionError(f"The report shows {states()} after {len(jobs)} jobs.\n{logs}") from error
+            for load in filter(concurrent.futures.Future.done, loads):
+                load.result()
 
         with concurrent.futures.ThreadPoolExecutor(12) as pool:
             loads = [pool.submit(load, one) for load in (add_jobs, send) for one in clients * 2]

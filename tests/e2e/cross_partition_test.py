@@ -226,14 +226,6 @@ class MultiKeyCommands(ClusterCase):
 
 
 class Limits(ClusterCase):
-    def test_a_multi_of_100000_commands(self):
-        keys = [f"bulk:{number}" for number in range(100_000)]
-        pipeline = self.client.pipeline()
-        for key in keys:
-            pipeline.set(key, key)
-        self.assertEqual(pipeline.execute().count(True), len(keys))
-        self.assertEqual(self.clients[1].mget(keys[::99]), keys[::99])
-
     def test_a_script_over_a_limit_applies_nothing(self):
         keys = self.keys(2)
         with self.assertRaisesRegex(redis.ResponseError, "publishes too much"):

@@ -21,6 +21,8 @@ FILES = "*_test.py"
 CORE_FILES = {f"{name}_test.py" for name in """
     atomic_queues backup crash databases engines functions guarantees isolation lifecycle lists liveness operator
     pipeline_order pubsub python_clients reaping redis_commands scripts streams tls transactions watch workers""".split()}
+# These files need all processors and run alone. A node that gets no processor time cannot be told from a hung one.
+EXCLUSIVE_FILES = {"large_transactions_test.py"}
 
 
 class Result(unittest.TextTestResult):
@@ -65,7 +67,11 @@ def run_in_parallel(patterns, jobs, group):
     total, failures = tally.Tally(), []
     pool = concurrent.futures.ThreadPoolExecutor(jobs)
     try:
-        futures = {pool.submit(run, name): name for name in names}
+        futures = {}
+        for name in sorted(names, key=lambda name: name not in EXCLUSIVE_FILES):
+            futures[pool.submit(run, name)] = name
+            if name in EXCLUSIVE_FILES:
+                concurrent.futures.wait(futures)
         for number, future in enumerate(concurrent.futures.as_completed(futures), 1):
             done = future.result()
             result = tally.of_closing_line(done.returncode, done.stdout)

@@ -215,15 +215,17 @@ def stage_instructions(log):
     return tally.of_closing_line(code, output)
 
 
-def fuzz(log, seconds, *names):
+def fuzz(log, seconds, *names, env=None):
     """The seed is fixed, so that a failure is a regression. ./kindred fuzz explores other seeds."""
     command = [PYTHON, "tests/fuzz/run.py", "--seconds", seconds, "--seed", 1, *names]
-    return tally.of_closing_line(*runner.run(log, command))
+    return tally.of_closing_line(*runner.run(log, command, env=env))
 
 
 def stage_fuzz(log):
     """Sends generated commands and scripts to servers with address and UB sanitizers."""
-    return fuzz(log, 90, "commands", "lua")
+    if not build(log, ASAN, ["kindred-server"]):  # The fuzzers' own build would tolerate warnings.
+        return Tally(failed=1)
+    return fuzz(log, 90, "commands", "lua", env={"KINDRED_SERVER": str(program(ASAN, "kindred-server"))})
 
 
 def stage_fuzz_decoders(log):

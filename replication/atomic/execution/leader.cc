@@ -341,6 +341,17 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   return true;
 }
 
+/// Applied entries do not count. They stay in the log until a checkpoint, so under a steady load of
+/// large writes there would never be a moment for a handover.
+bool Leader::replicates_large_entries(Now now) const {
+  if (!followers_.is_transferring(now)) {
+    return false;
+  }
+  size_t bytes = 0;
+  log_.for_each_unapplied([&bytes](const LogEntry& entry) { bytes += entry.bytes(); });
+  return bytes >= kLargeValueBytes;
+}
+
 void Leader::tick(Now now) {
   if (followers_.is_transferring(now)) {
     progress_us_ = now.mono_us;
@@ -355,7 +366,7 @@ void Leader::tick(Now now) {
   }
   // After a failed handover, serve requests for a while before pausing for the next attempt.
   if (is_established() && !executor_->runs_long_operation(now) &&
-      !executor_->working_set().is_sealing() && !followers_.is_transferring(now) &&
+      !executor_->working_set().is_sealing() && !replicates_large_entries(now) &&
       now.mono_us >= paused_until_us_ + handover_pause_us()) {
     if (const NodeId successor = followers_.take_successor(now);
         successor != 0 && !spares_procedures(now)) {

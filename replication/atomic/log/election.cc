@@ -36,8 +36,7 @@ Election::Election(LogContext& context, GroupLog& log, const FindLeader& request
       log_(log),
       failed_term_(request.failed_term),
       latest_(log.promise()),
-      began_us_(now.mono_us),
-      transfer_(context.make_token(core::IdKind::kLog, log.group())) {
+      began_us_(now.mono_us) {
   if (request.is_transfer) {
     begin_vote(now);
   } else {
@@ -48,11 +47,18 @@ Election::Election(LogContext& context, GroupLog& log, const FindLeader& request
 void Election::send_requests(Now now) {
   resend_at_us_ = now.mono_us + kVoteResendUs + log_.distance_us();
   for (const NodeId node : context_.core.topology.write_targets(log_.group())) {
-    if (!is_granted_by(node)) {
+    if (!transfers_.contains(node)) {
+      transfers_[node] = context_.make_token(core::IdKind::kLog, log_.group());
+    }
+    if (!is_granted_by(node) && !is_receiving_vote(node, now)) {
       context_.network.send(node, log_.group(), VoteRequest{term_, log_.entries().last()},
-                            transfer_);
+                            transfers_[node]);
     }
   }
+}
+
+bool Election::is_receiving_vote(NodeId node, Now now) const {
+  return now.mono_us < context_.core.large_work.extended_deadline_us(transfers_.at(node));
 }
 
 void Election::on_reply(NodeId from, const VoteReply& reply, Now now) {
@@ -75,12 +81,13 @@ Election::Result Election::advance(Now now) {
   if (!is_pre_vote()) {
     result = count_votes(now);
   }
-  if (result != Result::kOpen ||
-      now.mono_us < context_.core.large_work.extended_deadline_us(transfer_)) {
+  if (result != Result::kOpen) {
     return result;
   }
+  const auto is_arriving = [&](const auto& one) { return is_receiving_vote(one.first, now); };
   if (now.mono_us > context_.core.busy.timeout_start_us(log_.group(), began_us_) +
-                        2 * context_.request_timeout_us()) {
+                        2 * context_.request_timeout_us() &&
+      std::ranges::none_of(transfers_, is_arriving)) {
     return Result::kLost;
   }
   if (now.mono_us >= resend_at_us_) {

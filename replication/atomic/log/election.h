@@ -41,6 +41,7 @@ class Election {
   Result count_votes(Now now);
   Result report_leader(NodeId relay, const TermPromise& promise);
   bool is_granted_by(NodeId node) const;
+  bool is_receiving_vote(NodeId node, Now now) const;
   bool has_majority() const;
   bool awaits(NodeId node);
   bool awaits_any();
@@ -58,7 +59,8 @@ class Election {
   FindLeaderReply found_;
   uint64_t began_us_;
   uint64_t resend_at_us_ = 0;
-  MessageId transfer_;
+  /// The id under which the progress of each voter's reply is tracked, which may be large.
+  std::map<NodeId, MessageId> transfers_;
 };
 
 /// Returns this replica's reply to a pre-vote (trial ballot) request from `candidate`. The caller

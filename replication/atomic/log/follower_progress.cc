@@ -63,14 +63,28 @@ void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) 
   if (!reply.can_lead || follower->suitable_since_us == 0) {
     follower->suitable_since_us = reply.can_lead ? now.mono_us : 0;
   }
-  // Resend the entries that the follower lacks, unless a large entry is still in transit. In that
-  // case a small message may simply have overtaken it.
+  std::erase_if(follower->large_messages, [&reply](const LargeMessage& sent) {
+    return sent.last <= reply.received || reply.status == AppendReply::Status::kUnable;
+  });
   if (reply.status == AppendReply::Status::kMismatch && reply.probe >= follower->resent_at &&
-      now.mono_us >= context_.core.large_work.extended_deadline_us(transfer_)) {
+      !awaits_large_message(*follower, now)) {
     follower->sent = reply.received;
+    follower->large_messages.clear();
     send_to(*follower, /*is_probe=*/true, now);
     follower->resent_at = follower->probed;
   }
+}
+
+/// Returns true if the first entry that the follower lacks is still in transit. Its report of a
+/// mismatch then means only that a small message has overtaken a large one. Any other entry must be
+/// sent again at once, because the group may need this follower to commit.
+bool FollowerProgress::awaits_large_message(const Follower& follower, Now now) const {
+  if (follower.large_messages.empty()) {
+    return false;
+  }
+  const LargeMessage& next = follower.large_messages.front();
+  return next.previous <= follower.known.received &&
+         now.mono_us < context_.core.large_work.extended_deadline_us(next.id);
 }
 
 void FollowerProgress::contact(NodeId node) {
@@ -142,6 +156,15 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
   const core::Sites& sites = context_.core.topology.sites();
   const core::SiteId site = sites.of(follower.node);
   const LogIndex sent = follower.sent;
+  std::vector<SharedEntry> unsent = entries.entries_after(previous);
+  size_t bytes = 0;
+  for (const SharedEntry& entry : unsent) {
+    bytes += entry->bytes();
+  }
+  const bool is_large = bytes >= kLargeValueBytes;
+  if (is_large) {
+    transfer_ = context_.make_token(core::IdKind::kLog, log_.group());
+  }
   last_probe_ += is_probe ? 1 : 0;
   boost::container::small_vector<NodeId, 4> targets;
   for (Follower& one : followers_) {
@@ -151,10 +174,12 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       one.sent = entries.last().index;
       one.announced = entries.committed().index;
       one.sent_us = now.mono_us;
+      if (is_large) {
+        one.large_messages.push_back({transfer_, previous, one.sent});
+      }
       targets.push_back(one.node);
     }
   }
-  std::vector<SharedEntry> unsent = entries.entries_after(previous);
   std::vector<PartitionRounds> rounds = log_.rounds_for(unsent);
   context_.network.send(
       {targets.data(), targets.size()}, log_.group(),
@@ -216,10 +241,15 @@ bool FollowerProgress::has_promised(NodeId node) const {
 }
 
 bool FollowerProgress::is_transferring(Now now) const {
+  const auto is_progressing = [&](MessageId id) {
+    return now.mono_us < context_.core.large_work.extended_deadline_us(id);
+  };
+  const auto is_receiving = [&](const Follower& one) {
+    return std::ranges::any_of(one.large_messages, is_progressing, &LargeMessage::id);
+  };
   return log_.entries().bytes() >= kLargeValueBytes &&
-         now.mono_us <
-             std::max(context_.core.large_work.extended_deadline_us(transfer_),
-                      context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey));
+         (is_progressing(transfer_) || is_progressing(LargeRecordPorts::kAnyKey) ||
+          std::ranges::any_of(followers_, is_receiving));
 }
 
 /// Under load, the reports of a distant follower are always behind the commit index. It is enough

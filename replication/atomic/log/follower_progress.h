@@ -48,6 +48,12 @@ class FollowerProgress {
   bool is_idle() const;
 
  private:
+  /// A message with so many bytes of entries that later messages may overtake it.
+  struct LargeMessage {
+    MessageId id = 0;
+    LogIndex previous = 0;
+    LogIndex last = 0;
+  };
   struct Follower {
     NodeId node = 0;
     /// True if the follower precedes this node in the group's replica list, and so should lead.
@@ -63,12 +69,15 @@ class FollowerProgress {
     uint64_t sent_us = 0;
     uint64_t suitable_since_us = 0;
     uint64_t proposed_us = 0;
+    /// The large messages since the last retransmission that the follower has not reported yet.
+    std::vector<LargeMessage> large_messages = {};
   };
 
   const Follower* find(NodeId node) const;
   Follower* find(NodeId node);
   template <typename Predicate>
   bool majority(bool holds_here, Predicate holds, uint8_t at_least = 0) const;
+  bool awaits_large_message(const Follower& follower, Now now) const;
   bool is_lagging(const Follower& follower) const;
   bool is_settled(const Follower& follower) const;
   bool may_succeed(const Follower& follower) const;
@@ -78,7 +87,7 @@ class FollowerProgress {
   LogContext& context_;
   GroupLog& log_;
   const LogPosition inherited_;
-  const MessageId transfer_;
+  MessageId transfer_;  // The id of the latest large message, which small ones carry too.
   std::vector<Follower> followers_;  // The other replicas, most preferred leader first.
   uint64_t last_probe_ = 0;
   uint64_t confirmation_ = 0;

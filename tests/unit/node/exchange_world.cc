@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/peer/framing/frame_builder.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
 #include "tests/calls/typed_call.h"
@@ -129,7 +130,7 @@ core::ShardConfig config_of_life(uint64_t number) {
 }  // namespace
 
 Peer::Peer(World& world, NodeId id)
-    : world_(world), id_(id), shard_(config_of_life(++world.lives), id, *this) {}
+    : world_(world), id_(id), shard_(config_of_life(++world.lives), id, *this, this) {}
 
 void Peer::configure(core::ShardConfig config) {
   config.interpreter = calls::interpret;
@@ -148,6 +149,10 @@ void Peer::send(NodeId to, const Message& message) {
   peer::FrameOrigin origin;
   origin.cluster_id = 1;
   const std::string frame(builder.finish(origin));
+  if (const auto* leader = std::get_if<LeaderMessage>(&message);
+      leader != nullptr && leader->id != 0 && frame.size() > peer::kPartBytes) {
+    transfers[leader->id] = world_.now.mono_us;
+  }
   ++world_.messages;
   world_.bytes += frame.size() - peer::kFrameHeaderBytes;
   world_.carry(id_, to, [this, frame, to] {

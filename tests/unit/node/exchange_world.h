@@ -37,7 +37,7 @@ inline bool carries_entries(const Message& message) {
 }
 
 /// A node with one shard. Storage reads can complete asynchronously.
-class Peer final : public MemoryPagePorts {
+class Peer final : public MemoryPagePorts, public LargeRecordPorts {
  public:
   Peer(World& world, NodeId id);
 
@@ -101,6 +101,10 @@ class Peer final : public MemoryPagePorts {
     engine_.erase(stored);
   }
   void send(NodeId to, const Message& message) override;
+  uint64_t progress_us(MessageId id) const override {
+    const auto found = transfers.find(id);
+    return found != transfers.end() ? found->second : 0;
+  }
   void post(StepMail) override { ADD_FAILURE() << "the node has no other shard"; }
   void reply(ClientToken token, Outcome&& outcome) override {
     outcome.state.own();
@@ -124,7 +128,8 @@ class Peer final : public MemoryPagePorts {
   std::map<RepairToken, RepairReport> reports;
   std::map<ClientToken, Outcome> outcomes;
   std::map<ClientToken, ScanPage> pages;
-  KeyPartitions partitions{kPartitions};  // from the last installed configuration
+  std::map<MessageId, uint64_t> transfers;  // when each large leader message last made progress
+  KeyPartitions partitions{kPartitions};    // from the last installed configuration
   bool refuses_stores = false;
   bool stalls_log = false;          // log records never reach the engine
   bool stalls_data = false;         // keys never reach the engine
