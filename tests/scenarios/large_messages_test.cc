@@ -58,11 +58,19 @@ TEST_F(LargeMessages, AnEntryThatAFollowerCouldNotStoreIsSentAgainAtOnce) {
   EXPECT_TRUE(run_until([&] { return is_answered(token); }, 2 * kPromptMs));
 }
 
-TEST_F(LargeMessages, AnAppliedEntryDoesNotDelayAHandover) {
+TEST_F(LargeMessages, ASteadyLoadOfLargeWritesDelaysADrainOnlyForAWhile) {
+  const auto leads_after_ms = [this](int ms) {
+    for (int passed = 0; passed < ms; passed += 500) {
+      run(2, large_write());
+      pass_ms(500);
+    }
+    return shard(1).metrics().led_partitions != 0;
+  };
   world_.peer(1).stalls_checkpoints = true;
   run(1, large_write());
   shard(1).yield();
-  EXPECT_TRUE(run_until([&] { return shard(1).metrics().led_partitions == 0; }, kPromptMs));
+  EXPECT_TRUE(leads_after_ms(2000));
+  EXPECT_FALSE(leads_after_ms(2000));
 }
 
 TEST_F(LargeMessages, ALostVoteIsRequestedAgainWhileALargeOneArrives) {

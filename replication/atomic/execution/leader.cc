@@ -18,6 +18,7 @@ constexpr size_t kRetainedLargeEntriesMax = 8;
 constexpr size_t kRememberedResolutionsMax = 1024;
 constexpr uint64_t kHandoverPauseUsMax = 500'000;
 constexpr uint64_t kShortProcedureMs = 100;
+constexpr uint64_t kDrainPatienceMs = 3000;
 
 /// Returns true if another node may have been the last to lead one of the group's partitions.
 bool may_follow_other_leader(const core::ShardCore& core, const GroupLog& log,
@@ -109,8 +110,9 @@ void Leader::run(Now now) {
   release_departed(now);
   if (executor_ && is_established() && can_continue(now)) {
     executor_->fragments().set_has_room(!is_log_full(/*counts_fragments=*/true));
-    executor_->run(relog_limit(), /*is_handing_over=*/now.mono_us < paused_until_us_, now);
-    if (now.mono_us >= paused_until_us_ && executor_->has_open_batch() &&
+    const bool is_handing_over = successor_ != 0 || now.mono_us < paused_until_us_;
+    executor_->run(relog_limit(), is_handing_over, now);
+    if (!is_handing_over && executor_->has_open_batch() &&
         window_.is_open(log_.distance_us(), now.mono_us) && !is_log_full() && can_continue(now)) {
       seal(now);
     }
@@ -148,12 +150,14 @@ bool Leader::spares_procedures(Now now) {
 }
 
 /// Asks the successor to take over once the logged requests have been answered. The successor could
-/// not answer all of them, because the log omits large replies.
+/// not answer all of them, because the log omits large replies. Its messages could even overtake
+/// such a reply, which therefore gets the entire pause to arrive.
 void Leader::hand_over(Now now) {
   if (successor_ == 0) {
     return;
   }
-  if (is_handover_planned() && !batches_.empty() && now.mono_us < paused_until_us_) {
+  if (is_handover_planned() && (!batches_.empty() || followers_.is_transferring(now)) &&
+      now.mono_us < paused_until_us_) {
     return;
   }
   paused_until_us_ = now.mono_us + handover_pause_us();
@@ -341,11 +345,15 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   return true;
 }
 
-/// Applied entries do not count. They stay in the log until a checkpoint, so under a steady load of
-/// large writes there would never be a moment for a handover.
-bool Leader::replicates_large_entries(Now now) const {
+/// Returns true if a handover must be postponed, because it could interrupt a large entry or reply.
+/// A steady load of large writes would prolong a drain forever, so after a while that waits only
+/// for the entries that have not been applied.
+bool Leader::spares_large_work(Now now) const {
   if (!followers_.is_transferring(now)) {
     return false;
+  }
+  if (yields_since_ms_ == 0 || now.cluster_ms < yields_since_ms_ + kDrainPatienceMs) {
+    return true;
   }
   size_t bytes = 0;
   log_.for_each_unapplied([&bytes](const LogEntry& entry) { bytes += entry.bytes(); });
@@ -366,7 +374,7 @@ void Leader::tick(Now now) {
   }
   // After a failed handover, serve requests for a while before pausing for the next attempt.
   if (is_established() && !executor_->runs_long_operation(now) &&
-      !executor_->working_set().is_sealing() && !replicates_large_entries(now) &&
+      !executor_->working_set().is_sealing() && !spares_large_work(now) &&
       now.mono_us >= paused_until_us_ + handover_pause_us()) {
     if (const NodeId successor = followers_.take_successor(now);
         successor != 0 && !spares_procedures(now)) {

@@ -67,7 +67,7 @@ class Leader {
   void answer(Now now);
   uint64_t handover_pause_us() const;
   bool is_handover_planned() const;
-  bool replicates_large_entries(Now now) const;
+  bool spares_large_work(Now now) const;
   bool spares_procedures(Now now);
   void hand_over(Now now);
   bool may_lack_replicas(const ExecuteRequest& request) const;
