@@ -5,7 +5,8 @@
     bench/instructions.py --check FILE    fails if a count exceeds the baseline by more than 5 %
 
 Each figure is the difference between two runs of different length, summed over all servers, so that
-start and stop cancel out.
+start and stop cancel out. The load uses one connection. With more, requests would queue, and the polls
+and retries that they cause would depend on the machine's speed.
 """
 
 import argparse
@@ -25,7 +26,7 @@ BASELINE = ROOT / "bench" / "baselines" / "instructions.json"
 TOLERANCE = 0.05
 RETRIES = 2
 VALUE_BYTES = 100
-# A node is fifty times slower under valgrind, which must not cause timeouts or slow log entries.
+# A node is many times slower under valgrind, which must not cause timeouts or slow log entries.
 LONG_TIMEOUT_DIRECTIVES = {"request-timeout-ms": "60000", "slowlog-log-slower-than": "-1", "workers": "1"}
 
 
@@ -39,39 +40,36 @@ METRICS = {  # figure: (set of servers, command)
     "three_nodes_set": ("kindred 3 memory", "set"),
     "three_nodes_get": ("kindred 3 memory", "get"),
 }
-# With more connections, reads under valgrind can wait so long that nodes repeat them at a third replica.
-CONNECTIONS_MAX = {METRICS["three_nodes_get"]: 4}
 REFERENCE = {"redis_set": ("redis", "set"), "redis_get": ("redis", "get")}
 
 
-class Callgrind:
-    """Counts instructions, with up to 50 connections and a pipeline depth of 16."""
+class Cachegrind:
+    """Counts the instructions of pipelined requests.
+
+    Timers add work for every second that a run takes, so this uses the fastest tool that can count.
+    """
 
     suffix = "instructions"
-    connections, pipeline, requests = 50, 16, (16000, 48000)
+    pipeline, requests = 16, (16000, 48000)
 
     @staticmethod
     def prefix(folder):
-        return ["valgrind", "--tool=callgrind", f"--callgrind-out-file={folder}/out.%p",
-                "--trace-children=no"]
+        return ["valgrind", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={folder}/%p.out"]
 
     @staticmethod
     def count(folder, running, hedged_reads):
-        total = 0
-        for node in running.nodes:
-            total += int(re.search(r"Collected : (\d+)", node.log()).group(1))
-        return total
+        return sum(int(re.search(r"I +refs: +([\d,]+)", node.log()).group(1).replace(",", "")) for node in running.nodes)
 
 
 class Strace:
-    """Counts the system calls of all threads, with one connection and no pipelining.
+    """Counts the system calls of all threads, without pipelining.
 
     Waits that time out and calls for hedged reads are excluded, because their number depends on the
     machine's speed.
     """
 
     suffix = "syscalls"
-    connections, pipeline, requests = 1, 1, (500, 2500)
+    pipeline, requests = 1, (500, 2500)
     CALL = re.compile(r"^\d+ +\w+\(", re.MULTILINE)
     TIMED_OUT = re.compile(r"epoll_p?wait\b.*\[\], \d+, [1-9]\d*\b.*= 0$", re.MULTILINE)
     CALLS_PER_HEDGED_READ = 6  # One write, wait and read each for the request and the reply.
@@ -102,7 +100,6 @@ def hedged_reads(port):
 def count_of_run(tool, subject_name, command, requests):
     """Returns the total count from server startup to shutdown for the given number of requests."""
     chosen = subject(subject_name)
-    connections = min(tool.connections, CONNECTIONS_MAX.get((subject_name, command), tool.connections))
     with tempfile.TemporaryDirectory(prefix="kindred-count-") as folder:
         running = chosen.servers(tool.prefix(folder), LONG_TIMEOUT_DIRECTIVES)
         try:
@@ -112,7 +109,7 @@ def count_of_run(tool, subject_name, command, requests):
                 leader = Placement(running).replicas("key")[0]
                 running.nodes.sort(key=lambda node: node is leader)
             found = measure.load(running, ONE, command, tool.pipeline, VALUE_BYTES, "--requests",
-                                 requests, connections=connections)
+                                 requests, connections=1)
             if found["errors"]:
                 raise RuntimeError(f"{subject_name}: {found['first_error']}")
             hedged = hedged_reads(running.ports[0])
@@ -130,7 +127,7 @@ def per_operation(tool, subject_name, command):
 
 def take(metrics):
     counts = {}
-    for tool in (Callgrind, Strace):
+    for tool in (Cachegrind, Strace):
         for name, (subject_name, command) in metrics.items():
             counts[f"{name}_{tool.suffix}"] = per_operation(tool, subject_name, command)
             print(f"{name}_{tool.suffix}: {counts[f'{name}_{tool.suffix}']}", flush=True)
@@ -141,7 +138,7 @@ def remeasure(counts, metrics, baseline):
     """Remeasures counts that are too high and keeps the minimum, because timers fire more often on
     a slow machine.
     """
-    for tool in (Callgrind, Strace):
+    for tool in (Cachegrind, Strace):
         for name, (subject_name, command) in metrics.items():
             figure = f"{name}_{tool.suffix}"
             for _ in range(RETRIES):
