@@ -154,6 +154,7 @@ class ConsoleShellTest(BrowserTest):
         page.fill("Peer address of the new node", "127.0.0.1:1")
         page.click("Add to plan")
         page.wait_for_text("You do not have permission", card("Plan"))
+        page.allow_errors("status of 502")  # Deleting a user ends its requests in flight.
         redis_cli(node.port, "-a", "d", "ACL", "DELUSER", "viewer")
         page.wait_for_text("Your session has ended.")
 
