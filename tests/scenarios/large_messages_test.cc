@@ -28,7 +28,7 @@ class LargeMessages : public LeaderCluster {
 TEST_F(LargeMessages, AnOvertakenEntryIsSentOnceAndTheEntriesBehindItFollowAtOnce) {
   world_.peer(1).stalls_checkpoints = true;  // Otherwise node 3 would skip the entries.
   int large_messages = 0;
-  // Node 2 commits entries while the large one is on its way to node 3, which refuses them.
+  // Delay the large entry on its way to node 3, which must then refuse the entries behind it.
   delay([&](const Message& message) { return is_large(message) && ++large_messages == 2; });
   run(1, large_write());
   run(1, increment());

@@ -59,7 +59,7 @@ class Election {
   FindLeaderReply found_;
   uint64_t began_us_;
   uint64_t resend_at_us_ = 0;
-  /// The id under which the progress of each voter's reply is tracked, which may be large.
+  /// A message id for each voter. A vote may be large, and its progress is tracked by this id.
   std::map<NodeId, MessageId> transfers_;
 };
 

@@ -69,7 +69,7 @@ class FollowerProgress {
     uint64_t sent_us = 0;
     uint64_t suitable_since_us = 0;
     uint64_t proposed_us = 0;
-    /// The large messages since the last retransmission that the follower has not reported yet.
+    /// The large messages that may still be on their way to the follower, oldest first.
     std::vector<LargeMessage> large_messages = {};
   };
 
