@@ -73,6 +73,29 @@ TEST_F(LargeMessages, ASteadyLoadOfLargeWritesDelaysADrainOnlyForAWhile) {
   EXPECT_FALSE(leads_after_ms(2000));
 }
 
+// The successor could not repeat a large reply, and its messages could overtake it.
+TEST_F(LargeMessages, AHandoverPausesForTheReplyToTheLastLargeWrite) {
+  uint64_t handed_over_us = 0;
+  world_.observe = [&](NodeId, const Message& message) {
+    const auto* request = leader_body<FindLeader>(message);
+    if (request != nullptr && request->is_transfer && handed_over_us == 0) {
+      handed_over_us = world_.now.mono_us;
+    }
+  };
+  world_.peer(1).stalls_checkpoints = true;
+  run(1, large_write());
+  shard(1).yield();
+  for (int write = 0; write < 6; ++write) {  // The drain's patience ends after the last of them.
+    pass_ms(490);
+    run(2, large_write());
+  }
+  const uint64_t answered_us = world_.now.mono_us;
+  ASSERT_EQ(handed_over_us, 0U);
+  ASSERT_TRUE(run_until([&] { return handed_over_us != 0; }, 500));
+  EXPECT_GE(handed_over_us - answered_us, kPromptMs * 1000);
+  world_.observe = nullptr;
+}
+
 TEST_F(LargeMessages, ALostVoteIsRequestedAgainWhileALargeOneArrives) {
   int slow_votes = 0;
   int other_votes = 0;
