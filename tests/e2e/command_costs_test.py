@@ -134,10 +134,18 @@ class Database:
         for call in self._calls:
             call("EXISTS", *keys)  # A follower applies the writes that it has received before it answers.
         after = self._counters()
-        for key in keys:
-            self._wait_for_replicas(key)
+        costs = {name: after[name] - before[name] for name in COUNTERS}
+        # The rest of a large write must not be charged to the next case. DEXPLAIN reads the entire
+        # key, so it is too slow to run after every case.
+        if any(costs[name] > SLACK_ELEMENTS * unit for name, (level, unit) in COUNTERS.items() if level == WRITES):
+            for key in keys:
+                self._wait_for_replicas(key)
         self.discard({"out"} & set(keys))
-        return {name: after[name] - before[name] for name in COUNTERS}
+        return costs
+
+    def wait_for_all_replicas(self):
+        for key in self._filled:
+            self._wait_for_replicas(key)
 
     def _wait_for_replicas(self, key):
         wait_until(lambda: do_replicas_agree(self._calls[0]("DEXPLAIN", key)), 60,
@@ -179,6 +187,8 @@ class CommandCostsTest(unittest.TestCase):
                                      "these costs grow with the size of the key")
                 for database in self.databases if destroys else ():
                     database.discard(keys_of(case))
+        for database in self.databases:
+            database.wait_for_all_replicas()
 
     def test_every_data_command_has_a_case(self):
         every_case = cases.BOUNDED + cases.BOUNDED_DESTRUCTIVE + cases.UNBOUNDED + cases.UNBOUNDED_DESTRUCTIVE
