@@ -881,8 +881,10 @@ void SimNode::ask_flush(std::function<void(FlushOutcome)> done) {
   const FlushToken token = ++last_flush_;
   flushes_.emplace(token, std::move(done));
   later(0, [this, token] {
-    step_membership(
-        [token](Membership& membership, LocalTime now) { membership.request_flush(token, now); });
+    const bool is_local = cluster_.plan().quorum.scope == QuorumScope::kLocal;
+    step_membership([token, is_local](Membership& membership, LocalTime now) {
+      membership.request_flush(token, now, {.has_local_quorums = is_local});
+    });
   });
 }
 
