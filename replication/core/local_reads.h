@@ -17,4 +17,16 @@ inline bool may_predate_second_site(ShardCore& core, const GroupLogs::Pending& e
           entries.through <= committed.index);
 }
 
+/// Returns true if a range may be read after GroupLogs::wait() has reported `is_decided`. Entries
+/// that are undecided, or that the disk does not accept, are missing from the page, and may hold an
+/// acknowledged key that no other source has. Only a scan of sloppy keys tolerates that.
+inline bool may_read_range(const ShardCore& core, const FetchRange& range, bool is_decided) {
+  const auto& cluster = core.topology.cluster();
+  const bool is_copied =
+      TableId::kind_of(range.id) == IdKind::kBootstrap || cluster.key_migration.is_under_way();
+  const bool is_sloppy = core.config.quorum.is_sloppy() &&
+                         std::ranges::count(cluster.keyspaces, false, &Keyspace::sloppy) == 0;
+  return (is_decided && core.storage.accepts_writes()) || (is_sloppy && !is_copied);
+}
+
 }  // namespace kindred::core

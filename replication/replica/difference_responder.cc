@@ -83,9 +83,13 @@ void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now 
                 served_.erase({from, asked.id});
                 const auto* entry = core_.store.damage().find(asked.key.hash);
                 const bool is_corrupt = entry != nullptr && entry->damage == core::Damage::kRecord;
-                const FetchStatus status = loaded == LoadStatus::kLoaded ? check(from, asked)
-                                           : is_corrupt                  ? FetchStatus::kDamaged
-                                                                         : FetchStatus::kFailed;
+                // A read would take the stored state for everything that this replica has.
+                const bool is_complete =
+                    loaded == LoadStatus::kLoaded &&
+                    (asked.part != DifferenceStep::kPage || !core_.store.is_stranded(asked.key));
+                const FetchStatus status = is_complete  ? check(from, asked)
+                                           : is_corrupt ? FetchStatus::kDamaged
+                                                        : FetchStatus::kFailed;
                 status == FetchStatus::kOk ? answer_first(from, asked, held.front(), later)
                                            : send_status(from, asked, status);
               });

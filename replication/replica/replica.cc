@@ -403,6 +403,8 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   }
   KINDRED_ASSERT(task->kind == Task::Kind::kRange,
                  "A page belongs to the range read that requested it.");
+  // A write that failed during the read may have undone applied log entries.
+  ok = ok && task->actor == core_.replicas.at(task->range.partition).actor;
   FetchRangeReply reply;
   reply.id = task->range.id;
   reply.partition = task->range.partition;
@@ -680,6 +682,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   Task& task = make_task(Task::Kind::kRange, from);
   task.range = message;
   task.log = log;
+  task.actor = core_.replicas.at(message.partition).actor;
   task.rounds = core_.round_marks.rounds(message.partition);
   task.record = Value::copied(message.after_key);
   task.range.after_key = task.record.bytes();
@@ -699,11 +702,7 @@ void Replica::read_range(Task& task) {
     return core_.ports.read_range(task.range, task.id);
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
-    const bool is_stored = is_decided && core_.storage.accepts_writes();
-    // An undecided entry may hold an acknowledged key that no other source of a scan has.
-    if (core::TableId::kind_of(task.range.id) == core::IdKind::kBootstrap
-            ? !is_stored
-            : !is_decided && !core_.config.quorum.is_sloppy()) {
+    if (!core::may_read_range(core_, task.range, is_decided)) {
       return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
     }
     core_.ports.read_range(task.range, task.id);

@@ -62,8 +62,9 @@ class Replica {
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
-    Rounds rounds;    // For a range read, the tombstone cleanup progress when it was requested.
-    LogPosition log;  // For a range read, the log position to return in FetchRangeReply::log.
+    Rounds rounds;      // For a range read, the tombstone cleanup progress when it was requested.
+    LogPosition log;    // For a range read, the log position to return in FetchRangeReply::log.
+    ActorId actor = 0;  // For a range read, the replica's actor when it was requested.
     ReplicateAck ack;
     Stamp written = 0;  // For a write, its highest timestamp.
     bool is_repair = false;

@@ -169,6 +169,18 @@ TEST_F(CatchUp, ReadFetchesOnlyTheDifference) {
   EXPECT_TRUE(stored(1) == stored(2));
 }
 
+TEST_F(CatchUp, ReadDoesNotTrustAReplicaWhoseCheckpointFailed) {
+  world_.peer(3).stalls_checkpoints = true;
+  leave_behind(1);
+  world_.peer(3).fail_checkpoint();
+  set_reachable(2, false);
+  const ClientToken token = submit(1, on_members(What::kCount));
+  world_.pass_ms(2000);
+  EXPECT_EQ(world_.peer(1).outcomes.at(token).code, OutcomeCode::kNoQuorumRead);
+  set_reachable(2, true);
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 3);
+}
+
 TEST_F(CatchUp, ReadRepairsTheOtherReplica) {
   remove_at(1, 7);
   world_.bytes = 0;

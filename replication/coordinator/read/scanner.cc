@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/core/local_reads.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/types/collections/elements.h"
 
@@ -155,11 +156,12 @@ bool Scanner::ask_next(Scan& scan) {
     range.is_local = scan.quorum.is_local;
     if (node != core_.self) {
       core_.ports.send(node, range);
-    } else if (const auto entries = core_.logs->pending(scan.partition);
-               entries && !range.is_local) {
+      return true;
+    }
+    scan.actor = core_.replicas.at(scan.partition).actor;
+    if (const auto entries = core_.logs->pending(scan.partition); entries && !range.is_local) {
       core_.logs->wait(entries, [this, range](bool is_decided, Now now) {
-        // This may be the only source whose log holds an acknowledged key.
-        if (!is_decided && !core_.config.quorum.is_sloppy()) {
+        if (!core::may_read_range(core_, range, is_decided)) {
           return on_range_read(range.id, /*ok=*/false, {}, /*done=*/false, now);
         }
         core_.ports.read_range(range, range.id);
@@ -181,8 +183,9 @@ void Scanner::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now)
 void Scanner::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
                             Now now) {
   if (Scan* scan = table_.find(id); scan != nullptr) {
-    // The local replica may have lost data since the read started.
-    const bool counts = ok && core_.replicas.serves(scan->partition);
+    // The local replica may have lost data, or applied log entries, since the read started.
+    const bool counts = ok && core_.replicas.serves(scan->partition) &&
+                        scan->actor == core_.replicas.at(scan->partition).actor;
     take(*scan, core_.self, counts ? FetchStatus::kOk : FetchStatus::kFailed, entries, done, now);
   }
 }

@@ -60,6 +60,7 @@ class Scanner {
     uint64_t started_us = 0;
     uint64_t deadline_us = 0;
     Epoch epoch = 0;
+    ActorId actor = 0;  // The local replica's actor when it was asked. A failed write changes it.
     uint64_t placement = 0;
     bool includes_dead = false;
     bool was_refused_by_epoch = false;

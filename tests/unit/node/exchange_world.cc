@@ -55,6 +55,16 @@ void Peer::resume_page_work() {
   }
 }
 
+void Peer::fail_checkpoint() {
+  for (const auto& [stored, record] : std::exchange(checkpointed, {})) {
+    engine_[stored] = record;
+  }
+  for (const StoreToken token : std::exchange(dirty_stores_, {})) {
+    shard_.stored(token, /*ok=*/false, world_.now);
+  }
+  shard_.set_storage(StorageFault::kFull);
+}
+
 void World::restart(NodeId id) {
   auto restarted = std::make_unique<Peer>(*this, id);
   restarted->engine() = std::exchange(peer(id).engine(), {});
@@ -102,6 +112,10 @@ void Peer::read_range(const FetchRange& range, StoreToken token) {
   const record::StoredKeyRange bounds = record::fetch_range(range, partitions);
   world_.later([this, bounds, token, partition = range.partition, is_hints = range.hint_for != 0,
                 entries_max = range.entries_max] {
+    if (std::exchange(fails_checkpoint_in_range_read, false)) {
+      fail_checkpoint();
+      shard_.set_storage(StorageFault::kNone);
+    }
     std::vector<RangeEntry> entries;
     auto place = engine_.lower_bound(bounds.begin);
     for (; place != engine_.end() && place->first < bounds.end && entries.size() < entries_max;

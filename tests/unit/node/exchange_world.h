@@ -84,6 +84,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
         stalls_checkpoints && core::TableId::kind_of(token) == core::IdKind::kLogApply;
     if (stays_dirty) {
       checkpointed.try_emplace(stored, engine_[stored]);
+      dirty_stores_.push_back(token);
     } else {
       checkpointed.erase(stored);
     }
@@ -91,6 +92,8 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
   void checkpoint() override { ++checkpoint_requests; }
+  /// Fills the disk, which undoes the entries that were applied while checkpoints were stalled.
+  void fail_checkpoint();
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   /// Ends a stall of the background work.
   void resume_page_work();
@@ -139,12 +142,14 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
   bool stalls_page_work = false;
+  bool fails_checkpoint_in_range_read = false;  // once, and the disk recovers at once
 
  private:
   World& world_;
   const NodeId id_;
   std::map<std::string, std::string> engine_;
   std::string record_;
+  std::vector<StoreToken> dirty_stores_;
   std::vector<std::function<void()>> stalled_work_;
   shard::Shard shard_;
 };
