@@ -169,16 +169,25 @@ TEST_F(CatchUp, ReadFetchesOnlyTheDifference) {
   EXPECT_TRUE(stored(1) == stored(2));
 }
 
-TEST_F(CatchUp, ReadDoesNotTrustAReplicaWhoseCheckpointFailed) {
-  world_.peer(3).stalls_checkpoints = true;
-  leave_behind(1);
-  world_.peer(3).fail_checkpoint();
+TEST_F(CatchUp, ReadDoesNotTrustAReplicaThatCannotApplyItsLog) {
+  set_reachable(1, false);
+  run(2, on_members(What::kRemove, 10));
+  world_.pass_ms(1000);
+  // Node 3 logs the next entry, but its disk is full before it learns of the commit.
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    const auto* append = exchange_test::leader_body<AppendRequest>(message);
+    return to == 3 && append != nullptr && append->entries.empty();
+  };
+  run(2, on_members(What::kRemove, 11));
+  shard(3).set_storage(StorageFault::kFull);
+  world_.drops = nullptr;
+  return_without_log(1);
   set_reachable(2, false);
   const ClientToken token = submit(1, on_members(What::kCount));
   world_.pass_ms(2000);
   EXPECT_EQ(world_.peer(1).outcomes.at(token).code, OutcomeCode::kNoQuorumRead);
   set_reachable(2, true);
-  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers + 3);
+  EXPECT_EQ(run(1, on_members(What::kCount)), kMembers - 2);
 }
 
 TEST_F(CatchUp, ReadRepairsTheOtherReplica) {
