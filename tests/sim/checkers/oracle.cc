@@ -441,20 +441,24 @@ void Oracle::begin_read(ReadCheck& check, uint32_t key, uint32_t site, uint64_t 
 void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now_us) {
   // A read at the leader can see a committed version that a later write of the same batch replaces.
   // Only that later version is logged, so it stands in for the one that was read, as in
-  // bind_reply().
-  uint32_t top = state.siblings.empty() ? kNone : number_of(check.key, state.siblings.back().dot);
+  // bind_reply(). A change of the TTL rewrites all siblings, but keeps their values.
   const std::vector<DotRecord>& dots = keys_[check.key].dots;
-  const auto later =
-      top != kNone || state.siblings.size() != 1
-          ? dots.end()
-          : std::ranges::find_if(dots, [&read = state.siblings.back().dot](const DotRecord& other) {
-              return other.is_logged && other.dot.actor == read.actor && other.dot > read;
-            });
-  if (later != dots.end()) {
-    top = static_cast<uint32_t>(later - dots.begin());
-  } else {
-    check_values(check.key, state, "a read");
+  uint32_t top = kNone;
+  State recorded;
+  for (const Sibling& sibling : state.siblings) {
+    const auto replaces = [&](const DotRecord& other) {
+      return other.is_logged && other.dot.actor == sibling.dot.actor && other.dot > sibling.dot &&
+             (state.siblings.size() == 1 || other.value == sibling.value.bytes());
+    };
+    top = number_of(check.key, sibling.dot);
+    const auto later = top == kNone ? std::ranges::find_if(dots, replaces) : dots.end();
+    if (later != dots.end()) {
+      top = static_cast<uint32_t>(later - dots.begin());
+    } else {
+      recorded.siblings.push_back(sibling);
+    }
   }
+  check_values(check.key, recorded, "a read");
   const KeyClass key_class = plan_.keys[check.key];
   if (key_class == KeyClass::kShortLived) {
     check_not_expired(state, now_us);
