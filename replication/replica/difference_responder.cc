@@ -83,7 +83,7 @@ void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now 
                 served_.erase({from, asked.id});
                 const auto* entry = core_.store.damage().find(asked.key.hash);
                 const bool is_corrupt = entry != nullptr && entry->damage == core::Damage::kRecord;
-                // A read would take the stored state for everything that this replica has.
+                // The stored state is stale if the disk refuses the key's committed log entries.
                 const bool is_complete =
                     loaded == LoadStatus::kLoaded &&
                     (asked.part != DifferenceStep::kPage || !core_.store.is_stranded(asked.key));

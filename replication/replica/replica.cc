@@ -403,7 +403,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   }
   KINDRED_ASSERT(task->kind == Task::Kind::kRange,
                  "A page belongs to the range read that requested it.");
-  // A write that failed during the read may have undone applied log entries.
+  // A failed write changes the actor (writer id), and may have removed keys from this page.
   ok = ok && task->actor == core_.replicas.at(task->range.partition).actor;
   FetchRangeReply reply;
   reply.id = task->range.id;

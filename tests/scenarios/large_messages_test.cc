@@ -73,7 +73,7 @@ TEST_F(LargeMessages, ASteadyLoadOfLargeWritesDelaysADrainOnlyForAWhile) {
   EXPECT_FALSE(leads_after_ms(2000));
 }
 
-// The successor could not repeat a large reply, and its messages could overtake it.
+// Large replies are not logged, so the next leader could not answer the client instead.
 TEST_F(LargeMessages, AHandoverPausesForTheReplyToTheLastLargeWrite) {
   uint64_t handed_over_us = 0;
   world_.observe = [&](NodeId, const Message& message) {

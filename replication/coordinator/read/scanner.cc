@@ -183,7 +183,7 @@ void Scanner::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now)
 void Scanner::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
                             Now now) {
   if (Scan* scan = table_.find(id); scan != nullptr) {
-    // The local replica may have lost data, or applied log entries, since the read started.
+    // The page may lack keys if the local replica lost data or failed a write during the read.
     const bool counts = ok && core_.replicas.serves(scan->partition) &&
                         scan->actor == core_.replicas.at(scan->partition).actor;
     take(*scan, core_.self, counts ? FetchStatus::kOk : FetchStatus::kFailed, entries, done, now);

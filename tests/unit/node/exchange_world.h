@@ -92,7 +92,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
   void checkpoint() override { ++checkpoint_requests; }
-  /// Fills the disk, which undoes the entries that were applied while checkpoints were stalled.
+  /// Simulates a full disk. Keys that were changed only in memory revert to their stored records.
   void fail_checkpoint();
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   /// Ends a stall of the background work.
