@@ -76,6 +76,34 @@ TEST_P(FailedCheckpoint, OnlyAScanOfSloppyKeysMayMissTheKey) {
   EXPECT_EQ(scan_for_key(), "refused");
 }
 
+TEST_F(FailedCheckpoint, ABootstrapIsRefusedEvenIfAllKeysAreSloppy) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  take_down(1);
+  world_.peer(3).fail_checkpoint();
+  const auto is_served = [&](core::IdKind kind) {
+    const FetchRange range{.id = core::first_id(0, kind),
+                           .epoch = world_.cluster_config.epoch,
+                           .partition = kPartition,
+                           .from_hash = 1,  // A later page, which needs no log position.
+                           .after_key = {},
+                           .entries_max = 10,
+                           .bytes_max = 4096};
+    std::optional<FetchStatus> status;
+    world_.drops = [&](NodeId, NodeId to, const Message& message) {
+      if (const auto* reply = std::get_if<FetchRangeReply>(&message)) {
+        status = reply->status;
+      }
+      return to == 2;
+    };
+    shard(3).receive(2, range, world_.now);
+    EXPECT_TRUE(run_until([&] { return status.has_value(); }));
+    world_.drops = nullptr;
+    return status == FetchStatus::kOk;
+  };
+  EXPECT_TRUE(is_served(core::IdKind::kScan));
+  EXPECT_FALSE(is_served(core::IdKind::kBootstrap));
+}
+
 INSTANTIATE_TEST_SUITE_P(AtEachReplica, FailedCheckpoint, testing::Values(2, 3));
 
 }  // namespace
