@@ -51,8 +51,8 @@ foreach(folder replication protocol plugins server tests bench)
 endforeach()
 include(conf/package.cmake)
 
-# These modules use xxHash as a header-only library. By default it reads each word with memcpy(), which GCC does not
+# These libraries use xxHash as a header-only library. By default it reads each word with memcpy(), which GCC does not
 # inline under _FORTIFY_SOURCE.
-foreach(module buffer commands large memory record)
-  target_compile_definitions(kindred_${module} PRIVATE XXH_INLINE_ALL XXH_FORCE_MEMORY_ACCESS=1)
+foreach(library buffer commands large memory protocol)
+  target_compile_definitions(kindred_${library} PRIVATE XXH_INLINE_ALL XXH_FORCE_MEMORY_ACCESS=1)
 endforeach()

@@ -1,16 +1,25 @@
 # Functions that define libraries, programs and tests.
 
-# kindred_module(FOLDER [DEPENDENCY...]) defines the library kindred_FOLDER from all sources below FOLDER, except
-# files named main.cc.
-function(kindred_module folder)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
-  if(sources)
-    add_library(kindred_${folder} STATIC ${sources})
-    target_link_libraries(kindred_${folder} PUBLIC ${ARGN})
-  else()
-    add_library(kindred_${folder} INTERFACE)
-    target_link_libraries(kindred_${folder} INTERFACE ${ARGN})
+# kindred_library(NAME [MODULES ...] DEPENDS ...) defines the library kindred_NAME from all sources below the folders
+# MODULES, except files named main.cc. The default is the folder NAME.
+#
+# Each translation unit parses the same headers and instantiates the same templates, so a library is compiled as one
+# unit. Debug builds compile each module separately, because they are rebuilt after small changes.
+function(kindred_library name)
+  cmake_parse_arguments(ARG "" "" "MODULES;DEPENDS" ${ARGN})
+  if(NOT ARG_MODULES)
+    set(ARG_MODULES ${name})
+  endif()
+  add_library(kindred_${name} STATIC)
+  target_link_libraries(kindred_${name} PUBLIC ${ARG_DEPENDS})
+  foreach(module ${ARG_MODULES})
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${module}/*.cc)
+    list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
+    target_sources(kindred_${name} PRIVATE ${sources})
+    set_property(SOURCE ${sources} PROPERTY UNITY_GROUP ${module})
+  endforeach()
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    set_target_properties(kindred_${name} PROPERTIES UNITY_BUILD_MODE GROUP)
   endif()
 endfunction()
 

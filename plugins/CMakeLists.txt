@@ -2,15 +2,15 @@
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 add_compile_options(-fno-semantic-interposition)
 
-# Each module is listed after the modules that it depends on.
-kindred_module(api ${CMAKE_DL_LIBS})
-kindred_module(buffer kindred_api Threads::Threads)
-kindred_module(large kindred_api Threads::Threads)
-kindred_module(lmdb kindred_api PkgConfig::LMDB)
-kindred_module(memory kindred_api Boost::headers)
-kindred_module(redis kindred_api PkgConfig::HIREDIS PkgConfig::LIBUV Threads::Threads)
-kindred_module(resolvers kindred_api Boost::headers nlohmann_json::nlohmann_json)
-kindred_module(rocksdb kindred_api ${KINDRED_ROCKSDB})
+# Each library is listed after those that it depends on.
+kindred_library(api DEPENDS ${CMAKE_DL_LIBS})
+kindred_library(buffer DEPENDS kindred_api Threads::Threads)
+kindred_library(large DEPENDS kindred_api Threads::Threads)
+kindred_library(lmdb DEPENDS kindred_api PkgConfig::LMDB)
+kindred_library(memory DEPENDS kindred_api Boost::headers)
+kindred_library(redis DEPENDS kindred_api PkgConfig::HIREDIS PkgConfig::LIBUV Threads::Threads)
+kindred_library(resolvers DEPENDS kindred_api Boost::headers nlohmann_json::nlohmann_json)
+kindred_library(rocksdb DEPENDS kindred_api ${KINDRED_ROCKSDB})
 
 # The headers for plugin authors form the CMake package KindredPlugin: cmake --install BUILD --component plugin-sdk
 add_library(kindred_plugin_sdk INTERFACE)

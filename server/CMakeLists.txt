@@ -1,32 +1,17 @@
-# Each module is listed after the modules that it depends on.
-kindred_module(io PkgConfig::LIBUV Threads::Threads)
-kindred_module(backup kindred_api kindred_membership OpenSSL::Crypto nlohmann_json::nlohmann_json)
-kindred_module(tls kindred_io OpenSSL::Crypto OpenSSL::SSL)
-kindred_module(access kindred_command kindred_hmac kindred_membership OpenSSL::Crypto)
-kindred_module(config kindred_access kindred_io kindred_ports)
-kindred_module(scripting kindred_scripts Boost::context PkgConfig::LUA)
-kindred_module(log kindred_config nlohmann_json::nlohmann_json spdlog::spdlog)
-kindred_module(storage kindred_api kindred_core kindred_io kindred_record)
-kindred_module(report kindred_peer fmt::fmt)
-kindred_module(load kindred_record)
-kindred_module(session kindred_access kindred_colocation kindred_context kindred_notifications kindred_report
-  kindred_load kindred_scripting)
-kindred_module(commands kindred_io kindred_rdb kindred_session)
+# Each library and each module is listed after those that it depends on.
+kindred_library(storage MODULES io report backup storage restore
+  DEPENDS kindred_api kindred_protocol PkgConfig::LIBUV fmt::fmt nlohmann_json::nlohmann_json)
+kindred_library(session MODULES access load scripting session
+  DEPENDS kindred_command kindred_storage Boost::context PkgConfig::LUA)
+kindred_library(commands DEPENDS kindred_session)
 if(KINDRED_FUZZ)
   # Clang 14 cannot compile a coroutine with both this check and libFuzzer's coverage counters.
   target_compile_options(kindred_commands PRIVATE -fno-sanitize=function)
 endif()
-kindred_module(metrics kindred_api kindred_config kindred_session kindred_shard)
-kindred_module(admin kindred_metrics kindred_tls OpenSSL::Crypto nlohmann_json::nlohmann_json)
-kindred_module(console kindred_admin)
-kindred_module(peers kindred_metrics kindred_peer kindred_tls)
-kindred_module(worker kindred_commands kindred_log kindred_peers kindred_storage)
-kindred_module(restore kindred_atomic kindred_backup kindred_peer kindred_storage)
-kindred_module(client kindred_resp OpenSSL::Crypto OpenSSL::SSL fmt::fmt)
-kindred_module(terminal fmt::fmt)
-kindred_module(transfer kindred_client kindred_rdb kindred_restore kindred_terminal Threads::Threads)
-kindred_module(ctl kindred_buffer kindred_large kindred_lmdb kindred_report kindred_rocksdb kindred_transfer)
-kindred_module(node kindred_backup kindred_console kindred_worker)
+kindred_library(node MODULES tls config log metrics admin console peers worker node
+  DEPENDS kindred_commands OpenSSL::SSL spdlog::spdlog)
+kindred_library(transfer MODULES client terminal transfer DEPENDS kindred_storage OpenSSL::SSL)
+kindred_library(ctl DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_rocksdb kindred_transfer)
 
 # The console's files become one generated source, so editing them recompiles nothing else.
 set(web ${CMAKE_CURRENT_SOURCE_DIR}/console/web)
@@ -38,7 +23,7 @@ list(TRANSFORM embedded REPLACE "^[^=]+=(.+)" "\\1" OUTPUT_VARIABLE embedded_sou
 add_custom_command(OUTPUT embedded_files.cc
   COMMAND ${CMAKE_COMMAND} "-DFILES=${embedded}" -DOUTPUT=embedded_files.cc -P ${CMAKE_CURRENT_SOURCE_DIR}/console/embed.cmake
   DEPENDS console/embed.cmake ${embedded_sources} VERBATIM)
-target_sources(kindred_console PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc)
+target_sources(kindred_node PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc)
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/embedded_files.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS -Wno-overlength-strings)
 

@@ -16,9 +16,8 @@ file(GLOB sim_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
 list(REMOVE_ITEM sim_sources ${order_sources})
 add_library(kindred_sim STATIC ${sim_sources})
 target_link_libraries(kindred_sim PUBLIC
-  kindred_calls kindred_colocation kindred_context kindred_order kindred_peer kindred_resolvers kindred_shard)
-kindred_program(kindred-sim SOURCES main.cc progress.cc DEPENDS kindred_colocation kindred_context kindred_peer
-  kindred_shard kindred_sim)
+  kindred_calls kindred_protocol kindred_order kindred_resolvers)
+kindred_program(kindred-sim SOURCES main.cc progress.cc DEPENDS kindred_protocol kindred_sim)
 target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}")
 
 add_test(NAME sim_smoke_test COMMAND kindred-sim --seeds 30 --seconds 10)

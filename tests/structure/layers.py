@@ -50,6 +50,8 @@ def allowed_library(path, included):
         return path.startswith("server/io/")
     if (path, included) == ("replication/pages/page_cache.h", "mutex"):
         return True  # Background threads share the cache, which makes no decisions.
+    if included == "tl/expected.hpp":
+        return path == "replication/base/result.h"
     if STANDARD.match(included):
         return module[0] != "replication" or included not in NOT_FOR_DECISIONS
     if included.startswith("boost/") or included in COMPILER:

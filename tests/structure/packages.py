@@ -14,7 +14,7 @@ PACKAGE_OF = {
     "libxxhash": "libxxhash-dev", "lmdb": "liblmdb-dev", "nlohmann_json": "nlohmann-json3-dev",
     "OpenSSL": "libssl-dev", "PkgConfig": "pkg-config", "Python3": "python3",
     "RocksDB": "librocksdb-dev", "rocksdb": "librocksdb-dev", "spdlog": "libspdlog-dev",
-    "Threads": None, "boost_container": "libboost-container-dev",
+    "Threads": None, "tl-expected": "libexpected-dev", "boost_container": "libboost-container-dev",
     "boost_context": "libboost-context-dev", "lua5.1": "liblua5.1-0-dev",
     "lua5.1-bitop": "lua-bitop-dev", "lua5.1-cjson": "lua-cjson-dev",
     "Boost::container": "libboost-container-dev", "xxhash": "libxxhash-dev", "uv": "libuv1-dev",

@@ -1,4 +1,4 @@
-"""Checks for name clashes in unity builds, where the sources of a module see each other's functions."""
+"""Checks for name clashes in unity builds, where the sources of a library see each other's functions."""
 
 import collections
 import re
@@ -11,11 +11,11 @@ FUNCTION = re.compile(r"^(?:\[\[.*?\]\] )?(?!using|namespace|template)[A-Za-z][^
 
 
 def parts(tree):
-    """Returns the sources of each module."""
+    """Returns the sources of each layer, which contains every library that they can be part of."""
     found = collections.defaultdict(list)
     for name in tree.named(".cc"):
         if module_of(name) and not name.endswith("/main.cc"):
-            found[module_of(name)].append(name)
+            found[name.split("/")[0]].append(name)
     return found
 
 

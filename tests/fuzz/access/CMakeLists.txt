@@ -1,1 +1,1 @@
-kindred_fuzzer(access_fuzzer SOURCES access_fuzzer.cc DEPENDS kindred_access)
+kindred_fuzzer(access_fuzzer SOURCES access_fuzzer.cc DEPENDS kindred_session)

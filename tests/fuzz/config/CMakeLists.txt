@@ -1,1 +1,1 @@
-kindred_fuzzer(config_fuzzer SOURCES config_fuzzer.cc DEPENDS kindred_config)
+kindred_fuzzer(config_fuzzer SOURCES config_fuzzer.cc DEPENDS kindred_node)

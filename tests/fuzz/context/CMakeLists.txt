@@ -1,1 +1,1 @@
-kindred_fuzzer(context_fuzzer SOURCES context_fuzzer.cc DEPENDS kindred_context)
+kindred_fuzzer(context_fuzzer SOURCES context_fuzzer.cc DEPENDS kindred_protocol)

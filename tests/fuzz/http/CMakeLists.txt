@@ -1,1 +1,1 @@
-kindred_fuzzer(http_fuzzer SOURCES http_fuzzer.cc DEPENDS kindred_console)
+kindred_fuzzer(http_fuzzer SOURCES http_fuzzer.cc DEPENDS kindred_node)

@@ -1,1 +1,1 @@
-kindred_fuzzer(membership_fuzzer SOURCES membership_fuzzer.cc DEPENDS kindred_peer)
+kindred_fuzzer(membership_fuzzer SOURCES membership_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(notifications_fuzzer SOURCES notifications_fuzzer.cc DEPENDS kindred_peer)
+kindred_fuzzer(notifications_fuzzer SOURCES notifications_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(pages_fuzzer SOURCES pages_fuzzer.cc DEPENDS kindred_record kindred_types)
+kindred_fuzzer(pages_fuzzer SOURCES pages_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(peer_fuzzer SOURCES peer_fuzzer.cc DEPENDS kindred_peer)
+kindred_fuzzer(peer_fuzzer SOURCES peer_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(rdb_fuzzer SOURCES rdb_fuzzer.cc DEPENDS kindred_rdb)
+kindred_fuzzer(rdb_fuzzer SOURCES rdb_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(record_fuzzer SOURCES record_fuzzer.cc DEPENDS kindred_atomic kindred_record)
+kindred_fuzzer(record_fuzzer SOURCES record_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_fuzzer(resp_fuzzer SOURCES resp_fuzzer.cc DEPENDS kindred_resp)
+kindred_fuzzer(resp_fuzzer SOURCES resp_fuzzer.cc DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_test(access_test DEPENDS kindred_access)
+kindred_test(access_test DEPENDS kindred_session)

@@ -1,1 +1,1 @@
-kindred_test(admin_test DEPENDS kindred_console)
+kindred_test(admin_test DEPENDS kindred_node)

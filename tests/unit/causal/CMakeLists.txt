@@ -1,1 +1,1 @@
-kindred_test(causal_test OPTIMISED NO_UNITY write_test.cc DEPENDS kindred_causal)
+kindred_test(causal_test OPTIMISED NO_UNITY write_test.cc DEPENDS kindred_data)

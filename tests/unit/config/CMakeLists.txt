@@ -1,2 +1,2 @@
-kindred_test(config_test DEPENDS kindred_config)
+kindred_test(config_test DEPENDS kindred_node)
 target_compile_definitions(config_test PRIVATE KINDRED_SOURCE_DIR="${PROJECT_SOURCE_DIR}")

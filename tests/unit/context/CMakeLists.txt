@@ -1,1 +1,1 @@
-kindred_test(context_test DEPENDS kindred_context)
+kindred_test(context_test DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_test(ctl_test DEPENDS kindred_client kindred_terminal)
+kindred_test(ctl_test DEPENDS kindred_transfer)

@@ -1,1 +1,1 @@
-kindred_test(entropy_test DEPENDS kindred_entropy)
+kindred_test(entropy_test DEPENDS kindred_data)

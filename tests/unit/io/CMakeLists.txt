@@ -1,1 +1,1 @@
-kindred_test(io_test DEPENDS kindred_io LABELS threads)
+kindred_test(io_test DEPENDS kindred_storage LABELS threads)

@@ -1,1 +1,1 @@
-kindred_test(keyspace_test DEPENDS kindred_keyspace)
+kindred_test(keyspace_test DEPENDS kindred_data)

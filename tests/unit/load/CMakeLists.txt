@@ -1,1 +1,1 @@
-kindred_test(load_test DEPENDS kindred_core kindred_load)
+kindred_test(load_test DEPENDS kindred_session)

@@ -1,1 +1,1 @@
-kindred_test(node_test DEPENDS kindred_calls kindred_peer kindred_shard)
+kindred_test(node_test DEPENDS kindred_calls kindred_protocol)

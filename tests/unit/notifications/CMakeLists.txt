@@ -1,1 +1,1 @@
-kindred_test(notifications_test DEPENDS kindred_peer)
+kindred_test(notifications_test DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_test(record_test DEPENDS kindred_atomic kindred_record)
+kindred_test(record_test DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_test(report_test DEPENDS kindred_report)
+kindred_test(report_test DEPENDS kindred_storage)

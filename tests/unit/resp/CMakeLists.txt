@@ -1,1 +1,1 @@
-kindred_test(resp_test DEPENDS kindred_record kindred_resp)
+kindred_test(resp_test DEPENDS kindred_protocol)

@@ -1,1 +1,1 @@
-kindred_test(ring_test OPTIMISED DEPENDS kindred_ring)
+kindred_test(ring_test OPTIMISED DEPENDS kindred_data)

@@ -1,1 +1,1 @@
-kindred_test(scripting_test DEPENDS kindred_scripting PkgConfig::CJSON)
+kindred_test(scripting_test DEPENDS kindred_session PkgConfig::CJSON)

@@ -1,1 +1,1 @@
-kindred_test(server_node_test DEPENDS kindred_memory kindred_node kindred_restore LABELS threads)
+kindred_test(server_node_test DEPENDS kindred_memory kindred_node LABELS threads)
