@@ -1,7 +1,10 @@
 #include "replication/health/cluster_health.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
+
+#include "replication/base/fields.h"
 
 namespace kindred::health {
 namespace {
@@ -9,8 +12,20 @@ namespace {
 constexpr uint64_t kAnnounceIntervalUs = 500'000;
 /// A problem is forgotten unless it is announced again, because the news of its end may be lost.
 constexpr uint64_t kProblemLifetimeUs = 5'000'000;
+/// Memory pressure stops the writes of the whole cluster, so it is forgotten sooner.
+constexpr uint64_t kPressureLifetimeUs = 2 * kAnnounceIntervalUs;
 constexpr uint64_t kQueryResendUs = 200'000;
 constexpr uint64_t kQueryPausePerMemberUs = 20'000;
+
+struct Condition {
+  Report report;
+  MemoryPressure memory = MemoryPressure::kNone;
+
+  static void fields(auto& io, auto& self) {
+    io(self.report);
+    io.choice(self.memory, MemoryPressure::kFull);
+  }
+};
 
 }  // namespace
 
@@ -33,28 +48,66 @@ void ClusterHealth::update(LocalView view, uint64_t now_us) {
   }
 }
 
-void ClusterHealth::receive(NodeId from, const HealthMessage& message, uint64_t now_us) {
-  if (from == local_.self || local_.cluster->find_member(from) == nullptr) {
+void ClusterHealth::set_memory_pressure(MemoryPressure pressure, uint64_t now_us) {
+  if (std::exchange(memory_, pressure) != pressure ||
+      (pressure != MemoryPressure::kNone && now_us >= announced_us_ + kPressureLifetimeUs / 4)) {
+    announce(now_us);
+  }
+}
+
+std::string ClusterHealth::condition() const {
+  return codec::encode(Condition{local_.report, memory_});
+}
+
+void ClusterHealth::receive(NodeId from, std::string_view bytes, uint64_t now_us) {
+  const std::optional<Condition> theirs = codec::decode<Condition>(bytes);
+  if (!theirs || from == local_.self || local_.cluster->find_member(from) == nullptr) {
     return;
   }
-  if (message.kind == HealthMessage::Kind::kReply && surveys_.contains(message.id)) {
-    surveys_.at(message.id).replies[from] = message.report;
+  pressures_.erase(from);
+  if (theirs->memory != MemoryPressure::kNone) {
+    pressures_[from] = {theirs->memory, now_us + kPressureLifetimeUs};
   }
+  const Report& report = theirs->report;
   const auto before = problems_.extract(from);
-  if (!message.report.is_healthy()) {
-    problems_[from] = {message.report, now_us + kProblemLifetimeUs};
+  if (!report.is_healthy()) {
+    problems_[from] = {report, now_us + kProblemLifetimeUs};
   }
-  if (before ? before.mapped().report != message.report : !message.report.is_healthy()) {
+  if (before ? before.mapped().report != report : !report.is_healthy()) {
     recompute();
   }
 }
 
-void ClusterHealth::answer(NodeId to, uint64_t id) {
-  ports_.send(to, {HealthMessage::Kind::kReply, id, local_.report});
-}
-
+// Queries and answers also serve as announcements. Each is therefore encoded when it is sent and
+// recorded when it arrives, so that it cannot override a later announcement.
 void ClusterHealth::survey(uint64_t deadline_us, SurveyDone done, uint64_t start_us) {
-  surveys_[++last_id_] = {deadline_us, std::move(done), start_us};
+  const auto record = [this](NodeId from, std::string_view answer, uint64_t now_us) {
+    receive(from, answer, now_us);
+    ports_.refresh();
+    return true;
+  };
+  const auto finish = [this, then = std::move(done)](const survey::Answers& answers,
+                                                     uint64_t now_us) {
+    ports_.refresh();
+    Reports replies = {{local_.self, local_.report}};
+    for (const auto& [member, answer] : answers) {
+      // A member that went down after it answered does not count.
+      if (const auto theirs = codec::decode<Condition>(answer);
+          theirs && reports_.contains(member)) {
+        replies[member] = theirs->report;
+      }
+    }
+    then(replies, now_us);
+    ports_.refresh();  // The result may have started or refused a drain.
+  };
+  surveys_.ask({.topic = survey::Topic::kHealth,
+                .asks_self = false,
+                .deadline_us = deadline_us,
+                .send_at_us = start_us,
+                .repeat_us = std::max(kQueryResendUs, query_pause_us()),
+                .on_send = [this](std::string* body, uint64_t) { *body = condition(); },
+                .on_answer = record},
+               finish);
 }
 
 uint64_t ClusterHealth::query_pause_us() const {
@@ -68,22 +121,21 @@ void ClusterHealth::tick(uint64_t now_us) {
   if (!local_.report.is_healthy() && now_us >= announced_us_ + kAnnounceIntervalUs) {
     announce(now_us);
   }
-  std::vector<Survey> finished;
-  for (auto next = surveys_.begin(); next != surveys_.end();) {
-    if (const auto current = next++; advance(current->first, current->second, now_us)) {
-      finished.push_back(std::move(surveys_.extract(current).mapped()));
-    }
-  }
-  for (Survey& one : finished) {
-    // A member that went down after it answered does not count.
-    std::erase_if(one.replies, [&](const auto& reply) { return !reports_.contains(reply.first); });
-    one.replies[local_.self] = local_.report;
-    one.done(one.replies, now_us);
-  }
+  std::erase_if(pressures_, [&](const auto& one) { return one.second.expires_us <= now_us; });
 }
 
 bool ClusterHealth::is_departing(NodeId member) const {
   return std::ranges::binary_search(departing_, member);
+}
+
+MemoryPressure ClusterHealth::peer_memory_pressure(uint64_t now_us) const {
+  MemoryPressure worst = MemoryPressure::kNone;
+  for (const auto& [member, pressure] : pressures_) {
+    if (now_us < pressure.expires_us && reports_.contains(member)) {
+      worst = std::max(worst, pressure.level);
+    }
+  }
+  return worst;
 }
 
 void ClusterHealth::recompute() {
@@ -111,28 +163,13 @@ void ClusterHealth::recompute() {
 
 void ClusterHealth::announce(uint64_t now_us) {
   announced_us_ = now_us;
+  std::vector<NodeId> peers;
   for (const auto& [member, report] : reports_) {
     if (member != local_.self) {
-      ports_.send(member, {.report = local_.report});
+      peers.push_back(member);
     }
   }
-}
-
-/// Queries the live members that have not answered. Returns true if the survey is over.
-bool ClusterHealth::advance(uint64_t id, Survey& survey, uint64_t now_us) {
-  const bool is_due = now_us >= survey.resend_us;
-  survey.resend_us =
-      is_due ? now_us + std::max(kQueryResendUs, query_pause_us()) : survey.resend_us;
-  bool is_complete = true;
-  for (const auto& [member, report] : reports_) {
-    if (member != local_.self && !survey.replies.contains(member)) {
-      is_complete = false;
-      if (is_due) {
-        ports_.send(member, {HealthMessage::Kind::kQuery, id, local_.report});
-      }
-    }
-  }
-  return is_complete || now_us >= survey.deadline_us;
+  surveys_.tell(std::move(peers), survey::Topic::kCondition, condition());
 }
 
 }  // namespace kindred::health

@@ -10,6 +10,7 @@ namespace kindred::health {
 namespace {
 
 constexpr uint64_t kStopSurveyUs = 2'000'000;
+constexpr uint64_t kCheckRetryUs = 20'000;
 constexpr uint64_t kLeadershipStallUs = 10'000'000;
 constexpr uint64_t kHintStallUs = 3'000'000;
 constexpr const char* kDrainCancelled =
@@ -57,8 +58,9 @@ Lifecycle Drain::lifecycle() const {
   return requests_ > 0 ? Lifecycle::kDrainRequested : Lifecycle::kRunning;
 }
 
-void Drain::run(Check check, uint64_t now_us) {
-  health_.survey(now_us + kStopSurveyUs, std::bind_front(&Drain::decide, this, std::move(check)));
+void Drain::run(Check check, uint64_t start_us) {
+  health_.survey(start_us + kStopSurveyUs, std::bind_front(&Drain::decide, this, std::move(check)),
+                 start_us);
 }
 
 void Drain::decide(const Check& check, const Reports& reports, uint64_t now_us) {
@@ -87,7 +89,7 @@ void Drain::decide(const Check& check, const Reports& reports, uint64_t now_us) 
   const bool has_priority =
       check.is_for_drain && first_rival != 0 && (is_drained_ || local.self < first_rival);
   if (!error.empty() && (is_outdated || has_priority) && now_us < check.retry_until_us) {
-    return run(check, now_us);
+    return run(check, now_us + kCheckRetryUs);
   }
   check.done(error, now_us);
 }

@@ -9,8 +9,8 @@
 namespace kindred::health {
 
 /// Implements RING CANSTOP, RING DRAIN and RING UNDRAIN (docs/design/tools.md). After each call,
-/// and after ClusterHealth::tick(), the owner must put lifecycle() in the node's report before it
-/// sends or answers a query. Times are monotonic microseconds. The class is not thread-safe.
+/// the owner must put lifecycle() in the node's report before the next survey is sent or
+/// answered. Times are monotonic microseconds. The class is not thread-safe.
 class Drain {
  public:
   /// Receives an error reply, or an empty string on success. It is called exactly once.
@@ -44,7 +44,7 @@ class Drain {
     uint64_t least_left = UINT64_MAX;
   };
 
-  void run(Check check, uint64_t now_us);
+  void run(Check check, uint64_t start_us);
   void decide(const Check& check, const Reports& reports, uint64_t now_us);
   void hand_over(bool is_forced, uint64_t now_us, Done done);
 

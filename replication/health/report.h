@@ -39,15 +39,4 @@ struct Report {
   friend bool operator==(const Report&, const Report&) = default;
 };
 
-/// Carries the sender's report. The receiver of a query replies with its own, under the same `id`.
-struct HealthMessage {
-  enum class Kind : uint8_t { kAnnouncement, kQuery, kReply };
-
-  Kind kind = Kind::kAnnouncement;
-  uint64_t id = 0;
-  Report report = {};
-
-  friend bool operator==(const HealthMessage&, const HealthMessage&) = default;
-};
-
 }  // namespace kindred::health

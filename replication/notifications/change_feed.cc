@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred::notifications {
+#include "replication/base/fields.h"
+#include "replication/keyspace/full_key.h"
 
+namespace kindred::notifications {
 namespace {
 
 constexpr NodeId kLocalVoter = 0;
@@ -23,14 +25,42 @@ uint64_t ms_of(Now now) {
 
 }  // namespace
 
-void ChangeFeed::set_peers(const std::vector<NotificationPeer>& peers, Now now) {
+bool ExpiryVotes::add(NodeId voter, const ExpiryVote& vote, uint64_t now_ms) {
+  if (vote.at_ms + kLateMsMax < now_ms) {
+    return false;
+  }
+  forget_old(now_ms);
+  const uint64_t id = std::hash<std::string>()(vote.key) + vote.at_ms * kDatabases + vote.database;
+  const auto [at, is_new] = votes_.try_emplace(id);
+  if (is_new) {
+    order_.emplace_back(vote.at_ms, id);
+  }
+  Votes& votes = at->second;
+  if (votes.is_decided || std::ranges::find(votes.voters, voter) != votes.voters.end()) {
+    return false;
+  }
+  votes.voters.push_back(voter);
+  votes.is_decided = votes.voters.size() >= vote.needed;
+  return votes.is_decided;
+}
+
+void ExpiryVotes::forget_old(uint64_t now_ms) {
+  while (!order_.empty() &&
+         (order_.size() >= kKeysMax || order_.front().first + kLateMsMax < now_ms)) {
+    votes_.erase(order_.front().second);
+    order_.pop_front();
+  }
+}
+
+void ChangeFeed::peers_changed(Now now) {
+  const std::vector<survey::Peer>& peers = surveys_.peers();
   bool any_gone = false;
   std::erase_if(peers_, [&](const auto& entry) {
-    const auto listed = std::ranges::find(peers, entry.first, &NotificationPeer::id);
+    const auto listed = std::ranges::find(peers, entry.first, &survey::Peer::id);
     any_gone = any_gone || (entry.second.member.is_up && (listed == peers.end() || !listed->is_up));
     return listed == peers.end();
   });
-  for (const NotificationPeer& member : peers) {
+  for (const survey::Peer& member : peers) {
     Peer& peer = peers_[member.id];
     // A peer that has just started does not know this node's subscription, so send it a report.
     if (std::exchange(peer.member, member) != member && member.is_up) {
@@ -81,7 +111,7 @@ void ChangeFeed::report(Peer& peer, Changes changes, Now now) {
     }
   }
   peer.sent_ms = ms_of(now);
-  ports_.send({&peer.member.id, 1}, std::move(message));
+  surveys_.tell({peer.member.id}, survey::Topic::kChanges, codec::encode(message));
 }
 
 void ChangeFeed::send_to_subscribers(const Changes& changes, Now now) {

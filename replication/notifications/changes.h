@@ -29,6 +29,8 @@ struct ChangedKey {
   // The next two fields are not sent to other nodes.
   uint64_t client_id = 0;  // The client that wrote the key, or 0 for none.
   bool is_settled = true;  // True if all later reads are guaranteed to see the change.
+
+  static void fields(auto& io, auto& self) { io(self.key); }
   friend bool operator==(const ChangedKey&, const ChangedKey&) = default;
 };
 
@@ -39,6 +41,8 @@ struct ExpiryVote {
   std::string key;
   uint64_t at_ms = 0;
   uint8_t needed = 1;
+
+  static void fields(auto& io, auto& self) { io(self.database, self.key, self.at_ms, self.needed); }
   friend bool operator==(const ExpiryVote&, const ExpiryVote&) = default;
 };
 
@@ -51,6 +55,9 @@ struct Changes {
   bool all_keys = false;  // True if any key may have changed.
 
   bool empty() const { return votes.empty() && events.empty() && keys.empty() && !all_keys; }
+  static void fields(auto& io, auto& self) {
+    io(self.all_keys, self.events, self.votes, self.keys);
+  }
   friend bool operator==(const Changes&, const Changes&) = default;
 };
 

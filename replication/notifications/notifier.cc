@@ -1,6 +1,11 @@
 #include "replication/notifications/notifier.h"
 
+#include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
+
+#include "replication/base/fields.h"
 
 namespace kindred::notifications {
 
@@ -11,7 +16,28 @@ namespace {
 /// keys.
 constexpr uint64_t kTrackingLingerUs = 10'000'000;
 
+/// The state of a query that waits both for this node's workers and for other nodes.
+struct PollSum {
+  Notifier::Done done;
+  Tally tally = {};
+  bool all_answered = false;
+  int parts_missing = 2;
+
+  void end_part() {
+    if (--parts_missing == 0) {
+      done(std::move(tally), all_answered);
+    }
+  }
+};
+
 }  // namespace
+
+Notifier::Notifier(NotificationPorts& ports, survey::Surveys& surveys, uint64_t run)
+    : ports_(ports), surveys_(surveys), feed_(ports, surveys, run) {
+  surveys.serve(survey::Topic::kWorkers, [this](NodeId, const auto& request, const auto& respond) {
+    this->answer(request, respond);
+  });
+}
 
 void Notifier::configure(const Settings& settings, bool sets_events_for_all, Now now) {
   settings_ = settings;
@@ -19,53 +45,89 @@ void Notifier::configure(const Settings& settings, bool sets_events_for_all, Now
   feed_.set_classes(settings.event_classes, sets_events_for_all, now);
 }
 
-void Notifier::set_peers(std::vector<NotificationPeer> peers, Now now) {
-  if (peers != peers_) {
-    peers_ = std::move(peers);
-    feed_.set_peers(peers_, now);
-    polls_.set_peers(peers_);
-  }
-}
-
-void Notifier::poll(PollQuery query, Now now, Polls::Done done) {
-  polls_.ask(std::move(query), Polls::Scope::kCluster, deadline_ms(now), std::move(done));
+void Notifier::poll(PollQuery query, Now now, Done done) {
+  ask(std::move(query), Scope::kCluster, now, std::move(done));
 }
 
 /// With local quorums, PUBLISH, SCRIPT LOAD and CLIENT TRACKING do not wait for other data centres.
 /// Commands whose purpose is to inspect the cluster still do.
-Polls::Scope Notifier::scope_of(const PollQuery& query) const {
+Notifier::Scope Notifier::scope_of(const PollQuery& query) const {
   using Kind = PollQuery::Kind;
   if (!settings_.has_cluster_scope && query.kind != Kind::kNothing && !query.is_about_scripts()) {
-    return Polls::Scope::kNode;
+    return Scope::kNode;
   }
   const bool may_be_local = query.kind == Kind::kNothing || query.kind == Kind::kPublish ||
                             query.kind == Kind::kReceivers;
-  return settings_.has_local_quorums && may_be_local ? Polls::Scope::kSite : Polls::Scope::kCluster;
+  return settings_.has_local_quorums && may_be_local ? Scope::kSite : Scope::kCluster;
 }
 
-void Notifier::poll_for_client(PollQuery query, Now now, Polls::Done done) {
-  const Polls::Scope scope = scope_of(query);
+void Notifier::poll_for_client(PollQuery query, Now now, Done done) {
+  const Scope scope = scope_of(query);
   // CLIENT TRACKING sends a query without arguments, to wait until the nodes know that this node
   // needs invalidations. The caches are cleared when a node that was not awaited confirms that.
   if (query.kind == PollQuery::Kind::kNothing && query.words.empty()) {
     tracked_us_ = now.mono_us;
     feed_.set_tracks(true, now);
-    return polls_.ask(std::move(query), scope, deadline_ms(now),
-                      [this, reply = std::move(done)](Tally tally, bool all_answered) {
-                        feed_.mark_caches_active();
-                        reply(std::move(tally), all_answered);
-                      });
+    return ask(std::move(query), scope, now,
+               [this, reply = std::move(done)](Tally tally, bool all_answered) {
+                 feed_.mark_caches_active();
+                 reply(std::move(tally), all_answered);
+               });
   }
-  polls_.ask(std::move(query), scope, deadline_ms(now), std::move(done));
+  ask(std::move(query), scope, now, std::move(done));
 }
 
-void Notifier::receive(NodeId from, NotificationMessage message, Now now) {
-  if (auto* report = std::get_if<ChangeReport>(&message)) {
-    feed_.receive(from, std::move(*report), now);
-  } else if (auto* request = std::get_if<PollRequest>(&message)) {
-    polls_.receive(from, std::move(*request));
+/// The peers that the result does not include still receive the query, because it may be a message
+/// for their clients. This node's own workers are awaited without a deadline.
+void Notifier::ask(PollQuery query, Scope scope, Now now, Done done) {
+  const bool is_for_peers = scope != Scope::kNode || query.kind == PollQuery::Kind::kPublish;
+  std::vector<NodeId> awaited;
+  std::vector<NodeId> others;
+  for (const survey::Peer& peer : surveys_.peers()) {
+    if (is_for_peers && peer.is_up) {
+      const bool counts = scope == Scope::kCluster || (scope == Scope::kSite && !peer.is_remote);
+      (counts && !surveys_.is_overdue(peer.id) ? awaited : others).push_back(peer.id);
+    }
+  }
+  if (!others.empty()) {
+    surveys_.tell(std::move(others), survey::Topic::kWorkers, codec::encode(query),
+                  query.large_message);
+  }
+  const size_t peers = surveys_.peers().size();
+  const auto sum = std::make_shared<PollSum>(PollSum{std::move(done)});
+  const auto add_answers = [sum, peers](const survey::Answers& answers, uint64_t /*now_us*/) {
+    size_t valid = 0;
+    for (const auto& [node, bytes] : answers) {
+      if (const std::optional<Tally> tally = codec::decode<Tally>(bytes)) {
+        add_to(&sum->tally, *tally);
+        ++valid;
+      }
+    }
+    sum->all_answered = valid == peers;
+    sum->end_part();
+  };
+  if (awaited.empty()) {
+    add_answers({}, now.mono_us);
   } else {
-    polls_.receive(from, std::get<PollReply>(message));
+    surveys_.ask({.topic = survey::Topic::kWorkers,
+                  .body = codec::encode(query),
+                  .attachment = query.large_message,
+                  .nodes = std::move(awaited),
+                  .deadline_us =
+                      now.mono_us + 2 * distance_us_ + uint64_t{settings_.poll_timeout_ms} * 1000},
+                 add_answers);
+  }
+  ports_.ask_workers(std::move(query), [sum](const Tally& tally) {
+    add_to(&sum->tally, tally);
+    sum->end_part();
+  });
+}
+
+void Notifier::answer(const survey::Request& request, const survey::Respond& respond) {
+  if (std::optional<PollQuery> query = codec::decode<PollQuery>(request.body)) {
+    query->large_message = request.attachment;
+    ports_.ask_workers(std::move(*query),
+                       [respond](const Tally& tally) { respond(codec::encode(tally)); });
   }
 }
 
@@ -75,7 +137,6 @@ void Notifier::tick(bool has_tracking_clients, Now now) {
   } else if (now.mono_us > tracked_us_ + kTrackingLingerUs) {
     feed_.set_tracks(false, now);
   }
-  polls_.tick(now.mono_us / 1000);
   if (!feed_.is_idle()) {
     feed_.tick(now);
   }

@@ -10,8 +10,8 @@
 
 namespace kindred::notifications {
 
-/// A query that Polls sends to every worker of every reachable node. Its arguments are in `words`
-/// and `number`.
+/// A query that a Notifier sends to every worker of every reachable node. Its arguments are in
+/// `words` and `number`.
 struct PollQuery {
   enum class Kind : uint8_t {
     /// Does nothing, so its answer only confirms that all earlier messages have been processed. If
@@ -66,6 +66,14 @@ struct PollQuery {
     const bool is_large = bytes.size() >= kLargeValueBytes;
     large_message = is_large ? Value::copied(bytes) : Value();
     words.emplace_back(is_large ? std::string_view() : bytes);
+  }
+  /// `large_message` is not encoded. It travels as the attachment of the survey's request.
+  static void fields(auto& io, auto& self) {
+    io.choice(self.kind, Kind::kLargeKeys);
+    io(self.of_shard_channels, self.words);
+    io.varint(self.number);
+    io.check(self.kind != Kind::kPublish || self.words.size() == 2);
+    io.check(!self.takes_one_word() || self.words.size() == 1);
   }
   friend bool operator==(const PollQuery&, const PollQuery&) = default;
 };

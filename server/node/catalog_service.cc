@@ -5,6 +5,7 @@
 
 #include "protocol/scripts/catalog_bytes.h"
 #include "server/io/loop.h"
+#include "server/io/random_number.h"
 #include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
@@ -13,7 +14,8 @@ namespace {
 
 /// How long a change of the libraries waits for the live members. This is enough to send the
 /// largest change, and to find out that a silent member is down.
-constexpr uint64_t kConfirmationTimeoutMs = 30'000;
+constexpr uint64_t kConfirmationTimeoutUs = 30'000'000;
+constexpr uint64_t kCompareUs = 1'000'000;
 
 const char* catalog_file(catalog::CatalogKind kind) {
   return kind == catalog::CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
@@ -24,6 +26,23 @@ std::string catalog_noun(catalog::CatalogKind kind) {
 }
 
 }  // namespace
+
+CatalogService::CatalogService(const NodeDirectory& directory, survey::Surveys& surveys,
+                               TaskRunner& tasks, logging::Log& log,
+                               std::function<void()> on_script_flush)
+    : directory_(directory),
+      surveys_(surveys),
+      tasks_(tasks),
+      log_(log),
+      on_script_flush_(std::move(on_script_flush)) {
+  surveys.serve(survey::Topic::kCatalog, [this](NodeId from, const auto& request, const auto&) {
+    this->receive(from, request);
+  });
+  surveys.serve(survey::Topic::kLibraries,
+                [this](NodeId, const auto& request, const auto& respond) {
+                  this->confirm_libraries(request, respond);
+                });
+}
 
 void CatalogService::load() {
   for (const catalog::CatalogKind kind : catalog::kCatalogKinds) {
@@ -75,21 +94,20 @@ void CatalogService::save(catalog::CatalogKind kind, Done done) {
   });
 }
 
-void CatalogService::send(NodeId to, catalog::CatalogSync::Messages messages) {
-  for (catalog::CatalogMessage& message : messages) {
-    channel_.send_frame(to, peer::control_frame(channel_.origin(), std::move(message)));
+void CatalogService::send(NodeId to, const catalog::CatalogSync::Messages& messages) {
+  for (const catalog::CatalogMessage& message : messages) {
+    surveys_.tell({to}, survey::Topic::kCatalog, codec::encode(message));
   }
 }
 
 void CatalogService::replicate(const catalog::CatalogUpdate& update) {
-  for (const NodeId peer : channel_.live_peers()) {
+  for (const NodeId peer : surveys_.live_peers()) {
     send(peer, sync_.push(peer, update, io::Loop::mono_us()));
   }
   save(update.kind, ignore_result);
 }
 
-void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
-                                         ClusterQueries& queries, Done done) {
+void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update, Done done) {
   replicate(update);
   // A command that repeats another node's change has no entries, but must wait for that change.
   catalog::CatalogInventory wanted{.listed = update};
@@ -100,32 +118,32 @@ void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
   for (auto& [name, entry] : wanted.listed.entries) {
     entry.source = nullptr;
   }
-  queries.survey(
-      peer::SurveyTopic::kLibraries, codec::encode(wanted),
-      [this, reply = std::move(done)](const session::SurveyResult& result) {
-        reply(confirmation_error(result));
-      },
-      kConfirmationTimeoutMs);
+  surveys_.ask(
+      {.topic = survey::Topic::kLibraries,
+       .body = codec::encode(wanted),
+       .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
+      [this, reply = std::move(done)](const survey::Answers& answers, uint64_t /*now_us*/) {
+        reply(confirmation_error(answers));
+      });
 }
 
-void CatalogService::confirm_libraries(std::string_view request, Surveys::Respond respond) {
-  const auto wanted = codec::decode<catalog::CatalogInventory>(request);
+void CatalogService::confirm_libraries(const survey::Request& request,
+                                       const survey::Respond& respond) {
+  const auto wanted = codec::decode<catalog::CatalogInventory>(request.body);
   if (wanted && store_->with_lock([&wanted](const catalog::Catalog& catalog) {
         return catalog::has_changes(catalog, wanted->listed);
       })) {
-    save(catalog::CatalogKind::kLibraries, std::move(respond));
+    save(catalog::CatalogKind::kLibraries, respond);
   }
 }
 
 /// Each answer is the error of that member's save, or empty.
-std::string CatalogService::confirmation_error(const session::SurveyResult& result) const {
-  const size_t members = result.answers.size() + result.missing.size();
-  const auto saved = static_cast<size_t>(std::ranges::count_if(
-      result.answers, [](const session::SurveyAnswer& answer) { return answer.bytes.empty(); }));
-  const auto has_answered = [&](NodeId peer) {
-    return std::ranges::count(result.answers, peer, &session::SurveyAnswer::node) != 0;
-  };
-  if (saved > members / 2 && std::ranges::all_of(channel_.live_peers(), has_answered)) {
+std::string CatalogService::confirmation_error(const survey::Answers& answers) const {
+  const size_t members = surveys_.peers().size() + 1;
+  const auto saved = static_cast<size_t>(
+      std::ranges::count_if(answers, [](const auto& answer) { return answer.second.empty(); }));
+  const auto has_answered = [&](NodeId peer) { return answers.contains(peer); };
+  if (saved > members / 2 && std::ranges::all_of(surveys_.live_peers(), has_answered)) {
     return {};
   }
   return "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
@@ -134,7 +152,7 @@ std::string CatalogService::confirmation_error(const session::SurveyResult& resu
 }
 
 void CatalogService::compare_with(NodeId peer) {
-  if (peer != channel_.self_id()) {
+  if (peer != surveys_.self()) {
     send(peer, store_->with_lock(catalog::CatalogSync::compare));
   }
 }
@@ -144,19 +162,26 @@ void CatalogService::resync(NodeId peer) {
   compare_with(peer);
 }
 
-bool CatalogService::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
-  const auto* received = std::get_if<catalog::CatalogMessage>(&message);
-  if (received == nullptr) {
-    return false;
+void CatalogService::compare_periodically() {
+  const std::vector<NodeId>& peers = surveys_.live_peers();
+  if (!peers.empty() && io::Loop::mono_us() >= compared_us_ + kCompareUs) {
+    compared_us_ = io::Loop::mono_us();
+    compare_with(peers[io::random_number() % peers.size()]);
   }
-  if (const auto* update = std::get_if<catalog::CatalogUpdate>(received)) {
+}
+
+void CatalogService::receive(NodeId from, const survey::Request& request) {
+  const auto message = codec::decode<catalog::CatalogMessage>(request.body);
+  if (!message) {
+    return;
+  }
+  if (const auto* update = std::get_if<catalog::CatalogUpdate>(&*message)) {
     merge(*update);
   } else {
-    send(from.node, store_->with_lock([&](const catalog::Catalog& catalog) {
-      return sync_.answer(catalog, from.node, *received, io::Loop::mono_us());
+    send(from, store_->with_lock([&](const catalog::Catalog& catalog) {
+      return sync_.answer(catalog, from, *message, io::Loop::mono_us());
     }));
   }
-  return true;
 }
 
 void CatalogService::merge(const catalog::CatalogUpdate& update) {

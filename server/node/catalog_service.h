@@ -7,11 +7,9 @@
 #include <string_view>
 #include <utility>
 
-#include "protocol/peer/control/peer_messages.h"
 #include "replication/catalog/catalog_sync.h"
+#include "replication/survey/surveys.h"
 #include "server/log/log.h"
-#include "server/node/cluster/cluster_queries.h"
-#include "server/node/cluster/control_channel.h"
 #include "server/node/disk/node_directory.h"
 #include "server/node/task_runner.h"
 #include "server/scripting/shared_catalog.h"
@@ -26,13 +24,8 @@ class CatalogService {
   using Done = std::function<void(const std::string& error)>;
 
   /// `on_script_flush` is called after a SCRIPT FLUSH from another node has been applied.
-  CatalogService(const NodeDirectory& directory, ControlChannel& channel, TaskRunner& tasks,
-                 logging::Log& log, std::function<void()> on_script_flush)
-      : directory_(directory),
-        channel_(channel),
-        tasks_(tasks),
-        log_(log),
-        on_script_flush_(std::move(on_script_flush)) {}
+  CatalogService(const NodeDirectory& directory, survey::Surveys& surveys, TaskRunner& tasks,
+                 logging::Log& log, std::function<void()> on_script_flush);
 
   const std::shared_ptr<scripting::SharedCatalog>& store() const { return store_; }
   /// Loads the catalog from disk. Missing entries are fetched from other nodes later.
@@ -44,32 +37,34 @@ class CatalogService {
   void replicate(const catalog::CatalogUpdate& update);
   /// Replicates a change of the libraries. `done` receives an error reply unless every live member
   /// has applied the change and a majority of the members has saved it.
-  void replicate_libraries(const catalog::CatalogUpdate& update, ClusterQueries& queries,
-                           Done done);
-  /// Answers the survey of replicate_libraries() if this node has the change, once it is saved.
-  void confirm_libraries(std::string_view request, Surveys::Respond respond);
+  void replicate_libraries(const catalog::CatalogUpdate& update, Done done);
   /// Starts a comparison, after which both nodes have each other's changes.
   void compare_with(NodeId peer);
   /// Starts a comparison with a member that has come back up.
   void resync(NodeId peer);
-  /// Handles a catalog message. Returns false for any other message.
-  bool receive(const peer::LinkHello& from, const peer::ControlMessage& message);
+  /// Compares the catalog with that of a random peer about once a second, to recover updates that
+  /// were missed while a link or node was down. Call it at least that often.
+  void compare_periodically();
 
  private:
   static void ignore_result(const std::string& /*error*/) {}
   uint64_t version(catalog::CatalogKind kind) const;
-  std::string confirmation_error(const session::SurveyResult& result) const;
+  /// Answers the survey of replicate_libraries() if this node has the change, once it is saved.
+  void confirm_libraries(const survey::Request& request, const survey::Respond& respond);
+  std::string confirmation_error(const survey::Answers& answers) const;
+  void receive(NodeId from, const survey::Request& request);
   void merge(const catalog::CatalogUpdate& update);
   void save(catalog::CatalogKind kind, Done done);
-  void send(NodeId to, catalog::CatalogSync::Messages messages);
+  void send(NodeId to, const catalog::CatalogSync::Messages& messages);
 
   const NodeDirectory& directory_;
-  ControlChannel& channel_;
+  survey::Surveys& surveys_;
   TaskRunner& tasks_;
   logging::Log& log_;
   std::function<void()> on_script_flush_;
   std::shared_ptr<scripting::SharedCatalog> store_ = std::make_shared<scripting::SharedCatalog>();
   catalog::CatalogSync sync_;
+  uint64_t compared_us_ = 0;
   /// The version of each section on disk. After startup, only the background thread uses this.
   std::map<catalog::CatalogKind, uint64_t> saved_versions_;
 };

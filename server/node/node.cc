@@ -25,8 +25,6 @@ namespace {
 constexpr uint64_t kReadyCheckMs = 20;
 constexpr uint64_t kReadyWaitUsMax = 2'000'000;
 constexpr uint64_t kStopSlackMs = 500;
-/// The interval at which a node compares its libraries and scripts with a random peer.
-constexpr uint64_t kCompareUs = 1'000'000;
 
 /// Returns the number of worker threads. A persistent engine with one instance per worker divides
 /// its data by worker for good, although a log group must be on one worker. It therefore gets one
@@ -85,7 +83,7 @@ Node::Node(Setup setup)
       keyspaces_(context_, channel_, membership_, views_, notifications_, resolvers_),
       runtime_config_(context_, config_,
                       {channel_, storage_, monitor_, listeners_, membership_, users_, *access_log_,
-                       notifications_, keyspaces_, memory_notices_}) {}
+                       notifications_, keyspaces_, health_}) {}
 
 std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
@@ -146,7 +144,7 @@ std::string Node::start_users(const membership::NodeRecord& record) {
 // Creates the components that need the open data directory.
 void Node::make_components() {
   TaskRunner& tasks = *this;
-  catalog_.emplace(storage_.directory(), channel_, tasks, log_, [this] {
+  catalog_.emplace(storage_.directory(), channel_.surveys(), tasks, log_, [this] {
     workers_.post_to_all(
         [](worker::Worker& worker) { worker.hub().scripts().engine().close_idle_runners(); });
   });
@@ -169,16 +167,12 @@ void Node::make_components() {
   sources.scripts_file = [this] { return catalog_->file_contents(catalog::CatalogKind::kScripts); };
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
-  queries_.emplace(context_, channel_, views_, *backups_);
-  queries_->serve(peer::SurveyTopic::kLibraries,
-                  std::bind_front(&CatalogService::confirm_libraries, &*catalog_));
-  local_reporter_.emplace(context_, *queries_,
-                          LocalReporter::Sources{version_, started_us_, membership_.state(),
-                                                 health_, *backups_, channel_});
-  cluster_reporter_.emplace(context_, *queries_, membership_.state(), health_.state());
-  dispatcher_.emplace(context_, channel_,
-                      PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
-                                                notifications_, *catalog_, memory_notices_});
+  local_reporter_.emplace(
+      context_, LocalReporter::Sources{version_, started_us_, membership_.state(), health_,
+                                       *backups_, channel_});
+  cluster_reporter_.emplace(context_, channel_.surveys(), views_, membership_.state(),
+                            health_.state());
+  dispatcher_.emplace(context_, channel_, data_frames_, membership_, *catalog_);
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
                                       *checkpoints_, *backups_, listeners_, *catalog_,
@@ -190,7 +184,7 @@ void Node::make_workers() {
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
-      membership_,   health_, *queries_,       *cluster_reporter_, keyspaces_, notifications_,
+      membership_,   health_, *backups_,       *cluster_reporter_, keyspaces_, notifications_,
       *checkpoints_, users_,  runtime_config_, *status_,           *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
     log_.write_limited(static_cast<config::LogVerbosity>(level), text);
@@ -434,7 +428,7 @@ void Node::alive_changed(NodeId member, bool is_up) {
       catalog_->resync(member);
     } else {
       channel_.links().drop_large(*address);
-      memory_notices_.member_down(member);
+      health_.member_down(member);
     }
   }
   workers_.run_on_all([member, is_up](worker::Worker& worker) { worker.set_alive(member, is_up); });
@@ -463,9 +457,16 @@ void Node::membership_stepped() {
       ready_timer_.start(0, kReadyCheckMs);
     }
   }
+  std::vector<survey::Peer> peers;
+  for (const membership::MemberView& member : membership_.state().others()) {
+    peers.push_back({member.id, member.is_up, member.distance.is_remote()});
+  }
+  if (channel_.surveys().set_members(channel_.self_id(), std::move(peers))) {
+    notifications_.peers_changed();
+  }
+  notifications_.set_distance(membership_.state().farthest_us());
   health_.refresh();
-  refresh_notifications_peers();
-  compare_catalogs();
+  catalog_->compare_periodically();
 }
 
 void Node::left(std::string_view why, bool restarts_empty) {
@@ -480,31 +481,6 @@ void Node::fatal(std::string_view text) {
   log_.warning("Fatal: " + std::string(text));
   state_.has_failed = true;
   workers_.main_loop().stop();
-}
-
-void Node::refresh_notifications_peers() {
-  std::vector<notifications::NotificationPeer> peers;
-  for (const membership::MemberView& member : membership_.state().others()) {
-    peers.push_back({member.id, member.is_up, member.distance.is_remote()});
-  }
-  notifications_.set_peers(std::move(peers));
-  notifications_.set_distance(membership_.state().farthest_us());
-}
-
-/// Compares libraries and scripts with a random peer, to recover updates that were missed while a
-/// link or node was down.
-void Node::compare_catalogs() {
-  const uint64_t now_us = io::Loop::mono_us();
-  if (now_us < catalogs_compared_us_ + kCompareUs ||
-      channel_.cluster_config()->members.size() == 1) {
-    return;
-  }
-  catalogs_compared_us_ = now_us;
-  const std::vector<NodeId> live_peers = channel_.live_peers();
-  if (!live_peers.empty()) {
-    const NodeId peer = live_peers[io::random_number() % live_peers.size()];
-    catalog_->compare_with(peer);
-  }
 }
 
 void Node::publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) {

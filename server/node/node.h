@@ -10,12 +10,10 @@
 
 #include "server/node/admin_port.h"
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/data_frame_router.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/memory_notices.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/cluster/peer_dispatcher.h"
 #include "server/node/cluster/view_publisher.h"
@@ -94,8 +92,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void membership_stepped() override;
   void left(std::string_view why, bool restarts_empty) override;
   void fatal(std::string_view text) override;
-  void refresh_notifications_peers();
-  void compare_catalogs();
 
   // TaskRunner and UserDirectoryPorts.
   bool has_background_thread() const override { return background_.has_value(); }
@@ -143,9 +139,8 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   HealthHost health_{context_, channel_, membership_.state(), [this] { views_.refresh(); }};
   ViewPublisher views_{context_, channel_, membership_.state(), health_.state()};
   NotificationService notifications_{
-      workers_, shared_, channel_,
+      workers_, shared_, channel_.surveys(),
       std::bind_front(&RuntimeConfig::adopt_event_classes, &runtime_config_)};
-  MemoryNotices memory_notices_{context_, channel_};
   KeyspaceChanges keyspaces_;
   RuntimeConfig runtime_config_;
 
@@ -153,7 +148,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::optional<CatalogService> catalog_;
   std::optional<Checkpoints> checkpoints_;
   std::optional<Backups> backups_;
-  std::optional<ClusterQueries> queries_;
   std::optional<LocalReporter> local_reporter_;
   std::optional<ClusterReporter> cluster_reporter_;
   std::optional<PeerDispatcher> dispatcher_;
@@ -166,7 +160,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   uint64_t startup_scan_done_us_ = 0;
   /// The number of replicas restored at startup without scanning their records.
   uint64_t restored_replicas_ = 0;
-  uint64_t catalogs_compared_us_ = 0;
   std::optional<NextRun> next_run_;
   bool has_logged_damage_ = false;
   std::optional<io::BackgroundThread> background_;

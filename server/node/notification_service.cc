@@ -1,20 +1,29 @@
 #include "server/node/notification_service.h"
 
+#include <memory>
 #include <utility>
+#include <vector>
 
-#include "protocol/peer/control/notification_bytes.h"
+#include "replication/base/fields.h"
 #include "server/io/random_number.h"
 
 namespace kindred::node {
 
 NotificationService::NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared,
-                                         PeerChannel& channel, AdoptClasses adopt)
+                                         survey::Surveys& surveys, AdoptClasses adopt)
     : workers_(workers),
       shared_(shared),
-      channel_(channel),
       adopt_classes_(std::move(adopt)),
-      notifier_(*this, io::random_number()),
-      tick_(workers.main_loop(), [this] { tick(); }) {}
+      notifier_(*this, surveys, io::random_number()),
+      tick_(workers.main_loop(), [this] { tick(); }) {
+  surveys.serve(survey::Topic::kChanges,
+                [this](NodeId from, const survey::Request& request, const survey::Respond&) {
+                  if (auto report = codec::decode<notifications::ChangeReport>(request.body)) {
+                    notifier_.feed().receive(from, std::move(*report), now());
+                    keep_ticking();
+                  }
+                });
+}
 
 void NotificationService::set_config(const config::Config& config, bool sets_events_for_all) {
   notifier_.configure({config.is_pubsub_of_cluster, config.notify_events,
@@ -23,13 +32,8 @@ void NotificationService::set_config(const config::Config& config, bool sets_eve
   keep_ticking();
 }
 
-void NotificationService::set_peers(std::vector<notifications::NotificationPeer> peers) {
-  notifier_.set_peers(std::move(peers), now());
-}
-
-void NotificationService::poll(notifications::PollQuery query, notifications::Polls::Done done) {
+void NotificationService::poll(notifications::PollQuery query, notifications::Notifier::Done done) {
   notifier_.poll(std::move(query), now(), std::move(done));
-  keep_ticking();
 }
 
 void NotificationService::poll(worker::Requester requester, notifications::PollQuery query) {
@@ -49,33 +53,6 @@ void NotificationService::publish_changes(notifications::Changes changes) {
   notifier_.feed().publish(changes, now());
   post_changes(std::move(changes), /*with_keys=*/false);
   keep_ticking();
-}
-
-bool NotificationService::receive(NodeId from, std::string_view payload) {
-  std::optional<notifications::NotificationMessage> message = peer::decode_notifications(payload);
-  if (!message) {
-    return false;
-  }
-  notifier_.receive(from, std::move(*message), now());
-  keep_ticking();
-  return true;
-}
-
-void NotificationService::send(std::span<const NodeId> nodes,
-                               const notifications::NotificationMessage& message) {
-  const std::string bytes = peer::encode_notifications(message);
-  const auto* request = std::get_if<notifications::PollRequest>(&message);
-  for (const NodeId node : nodes) {
-    if (request != nullptr && request->query.large_message.size() != 0) {
-      channel_.send_large(
-          node, peer::large_frame_of(peer::FrameKind::kPublication, channel_.origin(), bytes,
-                                     request->query.large_message));
-    } else {
-      std::string frame;
-      peer::encode_frame(peer::FrameKind::kPublication, channel_.origin(), bytes, &frame);
-      channel_.send_frame(node, frame);
-    }
-  }
 }
 
 void NotificationService::ask_workers(notifications::PollQuery query,
@@ -117,7 +94,7 @@ bool NotificationService::is_advertised_here(uint8_t database, std::string_view 
 
 void NotificationService::tick() {
   notifier_.tick(shared_.sessions.tracking_clients != 0, now());
-  if (notifier_.is_idle()) {
+  if (notifier_.feed().is_idle()) {
     tick_.stop();
   }
 }

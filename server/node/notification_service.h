@@ -1,41 +1,36 @@
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <string_view>
-#include <vector>
 
 #include "replication/notifications/notifier.h"
 #include "server/io/loop.h"
-#include "server/node/cluster/peer_channel.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/worker_pool.h"
 
 namespace kindred::node {
 
-/// Connects the node's Notifier to the clock, the workers and the peer links. It runs on worker 0's
+/// Connects the node's Notifier to the clock and the workers. It runs on worker 0's
 /// thread.
 class NotificationService final : private notifications::NotificationPorts {
  public:
   /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
   using AdoptClasses = std::function<void(uint32_t classes)>;
 
-  /// `workers`, `shared` and `channel` must outlive this object.
-  NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared, PeerChannel& channel,
-                      AdoptClasses adopt);
+  /// `workers`, `shared` and `surveys` must outlive this object.
+  NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared,
+                      survey::Surveys& surveys, AdoptClasses adopt);
 
   /// Applies the settings. `sets_events_for_all` is true if a client set notify-keyspace-events,
   /// which then spreads to all nodes.
   void set_config(const config::Config& config, bool sets_events_for_all);
-  void set_peers(std::vector<notifications::NotificationPeer> peers);
+  void peers_changed() { notifier_.feed().peers_changed(now()); }
   void set_distance(uint64_t distance_us) { notifier_.set_distance(distance_us); }
   /// Sends a query to all members.
-  void poll(notifications::PollQuery query, notifications::Polls::Done done);
+  void poll(notifications::PollQuery query, notifications::Notifier::Done done);
   /// Sends a query on behalf of a client, and delivers the summed answers to the client's worker.
   void poll(worker::Requester requester, notifications::PollQuery query);
   void publish_changes(notifications::Changes changes);
-  /// Handles a peer's kPublication payload. Returns false if it is malformed.
-  [[nodiscard]] bool receive(NodeId from, std::string_view payload);
 
  private:
   Now now() { return workers_.main().state().refresh_now(); }
@@ -43,8 +38,6 @@ class NotificationService final : private notifications::NotificationPorts {
   void tick();
   void keep_ticking();
 
-  void send(std::span<const NodeId> nodes,
-            const notifications::NotificationMessage& message) override;
   void ask_workers(notifications::PollQuery query,
                    std::function<void(notifications::Tally)> done) override;
   void deliver(notifications::Changes changes) override {
@@ -56,7 +49,6 @@ class NotificationService final : private notifications::NotificationPorts {
 
   worker::WorkerPool& workers_;
   worker::NodeShared& shared_;
-  PeerChannel& channel_;
   const AdoptClasses adopt_classes_;
   notifications::Notifier notifier_;
   io::Timer tick_;

@@ -179,7 +179,7 @@ void RuntimeConfig::adopt_cluster_settings() {
   }
   config_ = std::move(changed);
   publish();
-  parts_.memory.refresh();
+  parts_.health.check_memory();
 }
 
 void RuntimeConfig::rewrite(worker::Requester requester) {

@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/memory_notices.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/disk/storage_monitor.h"
 #include "server/node/listeners.h"
@@ -34,7 +34,7 @@ class RuntimeConfig {
     access::AccessLog& access_log;
     NotificationService& notifications;
     KeyspaceChanges& keyspaces;
-    MemoryNotices& memory;
+    HealthHost& health;
   };
 
   RuntimeConfig(const NodeContext& context, std::shared_ptr<const config::Config>& config,

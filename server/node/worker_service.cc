@@ -21,14 +21,6 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
   });
 }
 
-void WorkerService::survey(ClientToken token, peer::SurveyTopic topic, std::string request) {
-  on_main([=, this] {
-    node_.queries.survey(topic, request, [this, token](session::SurveyResult result) {
-      workers_.reply(requester(token), &session::ServiceClient::survey_done, std::move(result));
-    });
-  });
-}
-
 void WorkerService::save(ClientToken token, bool in_background) {
   on_main([=, this] {
     node_.checkpoints.save(in_background, [this, token](const std::string& error) {
@@ -67,10 +59,9 @@ void WorkerService::publish_changes(notifications::Changes changes) {
 void WorkerService::replicate_libraries(ClientToken token,
                                         std::shared_ptr<const catalog::CatalogUpdate> update) {
   on_main([=, this] {
-    node_.catalog.replicate_libraries(*update, node_.queries,
-                                      [this, token](const std::string& error) {
-                                        workers_.reply_status(requester(token), error);
-                                      });
+    node_.catalog.replicate_libraries(*update, [this, token](const std::string& error) {
+      workers_.reply_status(requester(token), error);
+    });
   });
 }
 

@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
+#include "server/node/disk/backups.h"
 #include "server/node/disk/checkpoints.h"
 #include "server/node/node_status.h"
 #include "server/node/notification_service.h"
@@ -32,7 +32,7 @@ class WorkerService final : public session::NodeService {
   struct NodeParts {
     MembershipHost& membership;
     HealthHost& health;
-    ClusterQueries& queries;
+    Backups& backups;
     ClusterReporter& reporter;
     KeyspaceChanges& keyspaces;
     NotificationService& notifications;
@@ -60,10 +60,12 @@ class WorkerService final : public session::NodeService {
     worker_.requests().note_use(partition, use);
   }
   void count_keys(ClientToken token, DatabaseId database) override {
-    on_main([=, this] { node_.queries.count_keys(requester(token), database); });
+    on_main([=, this] { node_.reporter.count_keys(requester(token), database); });
   }
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void survey(ClientToken token, peer::SurveyTopic topic, std::string request) override;
+  void survey(ClientToken token, survey::Topic topic, std::string request) override {
+    on_main([=, this] { node_.reporter.ask_all(requester(token), topic, request); });
+  }
   void report_cluster(ClientToken token, resp::RespVersion version, bool with_partitions) override {
     on_main([=, this] { node_.reporter.answer({requester(token), version, with_partitions}); });
   }
@@ -103,7 +105,7 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { node_.keyspaces.change_keyspaces(requester(token), request); });
   }
   void backup(ClientToken token, session::BackupRequest request) override {
-    on_main([=, this] { node_.queries.backup(request, metrics_reply(token)); });
+    on_main([=, this] { node_.backups.begin(request.name, metrics_reply(token)); });
   }
   void save(ClientToken token, bool in_background) override;
   uint64_t last_save_s() override {

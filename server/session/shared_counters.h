@@ -33,7 +33,7 @@ struct SharedCounters {
   alignas(64) std::atomic<uint64_t> live_bytes{0};
   /// The number of workers that have keys to evict, or are still looking for some.
   std::atomic<uint32_t> evicting_workers{0};
-  /// The worst condition that another member has reported. See MemoryNotices.
+  /// The worst condition that another member has reported. See ClusterHealth.
   std::atomic<health::MemoryPressure> peer_pressure{health::MemoryPressure::kNone};
   alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;

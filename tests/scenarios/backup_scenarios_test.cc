@@ -2,11 +2,12 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <random>
+#include <span>
 
-#include "replication/snapshot/backup_coordinator.h"
-#include "replication/snapshot/backup_participant.h"
-#include "replication/snapshot/backup_schedule.h"
+#include "replication/base/fields.h"
+#include "replication/snapshot/backup.h"
 #include "tests/scenarios/transaction_cluster.h"
 
 namespace kindred::leader_test {
@@ -16,15 +17,22 @@ class BackupScenario : public TransactionCluster {
  protected:
   using Step = snapshot::Step;
 
-  struct Member final : snapshot::ClusterPorts, snapshot::LocalSteps {
-    Member(BackupScenario& scenario, NodeId node) : test(scenario), id(node) {}
+  struct Member final : snapshot::LocalSteps {
+    Member(BackupScenario& scenario, NodeId node) : test(scenario), id(node) {
+      surveys.serve(survey::Topic::kBackupStep, [this](NodeId from, const survey::Request& request,
+                                                       const survey::Respond& respond) {
+        participant.receive(from, codec::decode<snapshot::Request>(request.body).value(), respond,
+                            test.now_ms());
+      });
+    }
 
-    std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+    std::shared_ptr<const membership::ClusterConfig> cluster_config() {
       return std::make_shared<membership::ClusterConfig>(test.shard(id).cluster());
     }
-    bool is_up(NodeId node) override { return !test.absent_.contains(node); }
-    void send(NodeId to, const snapshot::BackupMessage& message) override {
-      test.mail_.push_back({id, to, message});
+    void send(std::span<const NodeId> nodes, const survey::Message& message) {
+      for (const NodeId to : nodes) {
+        test.mail_.push_back({id, to, message});
+      }
     }
     void perform(Step step, const snapshot::Plan& plan, const Done& done) override {
       shard::Shard& own = test.shard(id);
@@ -45,7 +53,8 @@ class BackupScenario : public TransactionCluster {
 
     BackupScenario& test;
     const NodeId id;
-    snapshot::BackupParticipant participant{*this, *this};
+    survey::Surveys surveys{0, std::bind_front(&Member::send, this)};
+    snapshot::BackupParticipant participant{surveys, [this] { return cluster_config(); }, *this};
   };
 
   BackupScenario() {
@@ -55,8 +64,18 @@ class BackupScenario : public TransactionCluster {
   }
 
   void begin() {
-    coordinator_.emplace(members_[2], snapshot::Plan{.id = 1, .lease_ms = 2000},
-                         core::QuorumDefaults{}, now_ms());
+    for (Member& member : members_) {
+      std::vector<survey::Peer> peers;
+      for (const Member& other : members_) {
+        if (other.id != member.id) {
+          peers.push_back({other.id, !absent_.contains(other.id)});
+        }
+      }
+      member.surveys.set_members(member.id, peers);
+    }
+    coordinator_.emplace(members_[2].surveys, members_[2].cluster_config(),
+                         snapshot::Plan{.id = 1, .lease_ms = 2000}, core::QuorumDefaults{},
+                         now_ms());
   }
   /// Advances the protocol. Unless `is_reliable_`, its messages are delayed, repeated and lost.
   void exchange() {
@@ -67,14 +86,11 @@ class BackupScenario : public TransactionCluster {
       if (!is_reliable_ && random_() % 3 == 0) {
         continue;
       }
-      if (const auto* request = std::get_if<snapshot::Request>(&mail.message)) {
-        members_[mail.to - 1].participant.receive(mail.from, *request, now_ms());
-      } else if (coordinator_) {
-        coordinator_->receive(mail.from, std::get<snapshot::Reply>(mail.message), now_ms());
-      }
+      members_[mail.to - 1].surveys.receive(mail.from, mail.message, now_ms() * 1000);
     }
     for (Member& member : members_) {
       member.participant.tick(now_ms());
+      member.surveys.tick(now_ms() * 1000);
     }
     if (coordinator_) {
       coordinator_->tick(now_ms());
@@ -85,7 +101,7 @@ class BackupScenario : public TransactionCluster {
     const auto has_ended = [this] {
       do {
         exchange();
-      } while (is_reliable_ && !mail_.empty());
+      } while (is_reliable_ && (!mail_.empty() || members_[2].surveys.next_deadline_us() == 0));
       return coordinator_ && coordinator_->has_ended();
     };
     return run_until(has_ended, limit_ms);
@@ -101,7 +117,7 @@ class BackupScenario : public TransactionCluster {
   struct Mail {
     NodeId from = 0;
     NodeId to = 0;
-    snapshot::BackupMessage message;
+    survey::Message message;
   };
   std::deque<Member> members_;
   std::optional<snapshot::BackupCoordinator> coordinator_;

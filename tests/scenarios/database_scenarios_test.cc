@@ -12,7 +12,7 @@
 #include "replication/colocation/key_layout.h"
 #include "replication/colocation/migrating_page.h"
 #include "replication/membership/changes/key_edits.h"
-#include "replication/notifications/expiry_votes.h"
+#include "replication/notifications/change_feed.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred {

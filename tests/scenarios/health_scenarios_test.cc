@@ -4,9 +4,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <random>
+#include <span>
 
 #include "replication/health/drain.h"
 #include "replication/health/readiness.h"
@@ -137,16 +140,35 @@ TEST_F(SiteStopCheck, SingleNodeSitesStopOneAtATime) {
 class HealthCluster {
  public:
   struct Peer final : HealthPorts {
-    Peer(HealthCluster& owner, NodeId self) : cluster(owner), id(self) {}
+    Peer(HealthCluster& owner, NodeId self) : cluster(owner), id(self) {
+      for (const survey::Topic topic : {survey::Topic::kCondition, survey::Topic::kHealth}) {
+        surveys.serve(topic, std::bind_front(&Peer::receive, this));
+      }
+    }
 
-    void send(NodeId to, const HealthMessage& message) override {
-      cluster.packets_.push_back({id, to, message});
+    void send(std::span<const NodeId> nodes, const survey::Message& message) {
+      for (const NodeId to : nodes) {
+        cluster.packets_.push_back({id, to, message});
+      }
+    }
+    void receive(NodeId from, const survey::Request& request, const survey::Respond& respond) {
+      health.receive(from, request.body, cluster.now_us_);
+      if (request.topic == survey::Topic::kHealth) {
+        respond(health.condition());
+      }
     }
     void yield(bool) override {}
     void set_departing(const std::vector<NodeId>&) override {}
     void catch_up(std::function<void()> done) override { caught_up = std::move(done); }
 
-    void update() {
+    void refresh() override {
+      std::vector<survey::Peer> others;
+      for (NodeId other = 1; other <= 5; ++other) {
+        if (other != id) {
+          others.push_back({other, std::ranges::count(report.unreachable, other) == 0});
+        }
+      }
+      surveys.set_members(id, others);
       report.lifecycle = drain.lifecycle();
       health.update({cluster.config_, id, {}, report}, cluster.now_us_);
     }
@@ -159,7 +181,8 @@ class HealthCluster {
     const NodeId id;
     Report report;
     Handover left;
-    ClusterHealth health{*this, 0};
+    survey::Surveys surveys{0, std::bind_front(&Peer::send, this)};
+    ClusterHealth health{*this, surveys};
     Drain drain{health, *this};
     Readiness readiness{health, *this};
     std::function<void()> caught_up;
@@ -178,11 +201,12 @@ class HealthCluster {
   void pass_ms(uint64_t ms) {
     for (const uint64_t end_us = now_us_ + ms * 1000; now_us_ < end_us; now_us_ += 20'000) {
       for (Peer& peer : peers_) {
-        peer.update();
+        peer.refresh();
         peer.readiness.tick(now_us_);
         peer.health.tick(now_us_);
+        peer.surveys.tick(now_us_);
         peer.drain.on_progress(peer.left, now_us_);
-        peer.update();
+        peer.refresh();
       }
       for (const Packet& packet : std::exchange(packets_, {})) {
         carry(packet);
@@ -194,7 +218,7 @@ class HealthCluster {
   struct Packet {
     NodeId from;
     NodeId to;
-    HealthMessage message;
+    survey::Message message;
   };
 
   void carry(const Packet& packet) {
@@ -203,11 +227,7 @@ class HealthCluster {
       packets_.push_back(packet);
     }
     if (fate != 0 && random_() % 100 >= loss_percent_) {
-      ClusterHealth& receiver = (*this)[packet.to].health;
-      receiver.receive(packet.from, packet.message, now_us_);
-      if (packet.message.kind == HealthMessage::Kind::kQuery) {
-        receiver.answer(packet.from, packet.message.id);
-      }
+      (*this)[packet.to].surveys.receive(packet.from, packet.message, now_us_);
     }
   }
 
@@ -263,6 +283,16 @@ TEST(Draining, ReportsAStalledHandoverAndAFailureDuringIt) {
   cluster[1].left = {};
   cluster.pass_ms(2000);
   EXPECT_THAT(cluster[1].reply.value(), StartsWith("UNSAFE"));
+}
+
+TEST(MemoryPressure, ReachesThePeersAndExpiresUnlessItIsRepeated) {
+  HealthCluster cluster;
+  cluster.pass_ms(20);
+  cluster[1].health.set_memory_pressure(MemoryPressure::kFull, 20'000);
+  cluster.pass_ms(400);
+  EXPECT_EQ(cluster[2].health.peer_memory_pressure(420'000), MemoryPressure::kFull);
+  EXPECT_EQ(cluster[1].health.peer_memory_pressure(420'000), MemoryPressure::kNone);
+  EXPECT_EQ(cluster[2].health.peer_memory_pressure(1'420'000), MemoryPressure::kNone);
 }
 
 TEST(NodeReadiness, WaitsForItsBootstrapItsPeersAndItsMissedWrites) {

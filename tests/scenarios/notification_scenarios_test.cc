@@ -1,10 +1,13 @@
 #include <gtest/gtest.h>
+
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 
-#include "protocol/peer/control/notification_bytes.h"
+#include "replication/base/fields.h"
 #include "replication/notifications/notifier.h"
 #include "tests/scenarios/faulty_network.h"
 
@@ -47,19 +50,26 @@ class NotifierCluster {
     NotifierNode(NotifierCluster& owner, NodeId self) : cluster(owner), id(self) {}
 
     void start() {
-      notifier.emplace(*this, ++runs);
+      notifier.reset();
+      surveys.emplace(++runs << 32, std::bind_front(&NotifierNode::send, this));
+      surveys->serve(survey::Topic::kChanges,
+                     [this](NodeId from, const survey::Request& request, const survey::Respond&) {
+                       notifier->feed().receive(
+                           from, codec::decode<ChangeReport>(request.body).value(), cluster.now());
+                     });
+      notifier.emplace(*this, *surveys, runs);
       configure(0, false);
-      notifier->set_peers({{id % 3 + 1, true}, {(id + 1) % 3 + 1, true}}, cluster.now());
+      surveys->set_members(id, {{id % 3 + 1, true}, {(id + 1) % 3 + 1, true}});
+      notifier->feed().peers_changed(cluster.now());
     }
     void configure(uint32_t wanted, bool for_all) {
       classes = wanted;
       notifier->configure({true, wanted, 500}, for_all, cluster.now());
     }
-    void send(std::span<const NodeId> nodes, const NotificationMessage& message) override {
+    void send(std::span<const NodeId> nodes, const survey::Message& message) {
       for (const NodeId to : nodes) {
-        cluster.network_.send(id, to, [this, to, bytes = peer::encode_notifications(message)] {
-          cluster.nodes_[to - 1].notifier->receive(id, peer::decode_notifications(bytes).value(),
-                                                   cluster.now());
+        cluster.network_.send(id, to, [this, to, message] {
+          cluster.nodes_[to - 1].surveys->receive(id, message, cluster.now().mono_us);
         });
       }
     }
@@ -82,6 +92,7 @@ class NotifierCluster {
     NodeId id;
     uint64_t runs = 0;
     uint32_t classes = 0;
+    std::optional<survey::Surveys> surveys;
     std::optional<Notifier> notifier;
     std::map<std::string, uint64_t> stale_since_ms;
   };
@@ -116,6 +127,7 @@ class NotifierCluster {
     for (uint64_t passed = 0; passed < ms; passed += Notifier::kTickMs) {
       network_.advance(Notifier::kTickMs);
       for (NotifierNode& node : nodes_) {
+        node.surveys->tick(now().mono_us);
         node.notifier->tick(node.id == 1, now());
       }
       for (const auto& [key, since_ms] : nodes_[0].stale_since_ms) {

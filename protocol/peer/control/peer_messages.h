@@ -6,14 +6,10 @@
 #include <variant>
 
 #include "protocol/peer/framing/frame.h"
-#include "protocol/peer/survey_topic.h"
-#include "replication/catalog/messages.h"
 #include "replication/causal/dot.h"
-#include "replication/health/memory_pressure.h"
-#include "replication/health/report.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
-#include "replication/snapshot/messages.h"
+#include "replication/survey/surveys.h"
 
 namespace kindred::peer {
 
@@ -27,19 +23,6 @@ struct LinkHello {
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 
-/// Asks a peer for its part of a cluster-wide result. A peer ignores topics that it does not know.
-struct SurveyRequest {
-  uint64_t id = 0;
-  SurveyTopic topic = SurveyTopic::kStatus;
-  std::string bytes;
-  friend bool operator==(const SurveyRequest&, const SurveyRequest&) = default;
-};
-struct SurveyReply {
-  uint64_t id = 0;
-  std::string bytes;
-  friend bool operator==(const SurveyReply&, const SurveyReply&) = default;
-};
-
 /// Reports that the large request or key identified by `id` is still being processed. See
 /// LargeRequests.
 struct ProgressNotice {
@@ -47,24 +30,18 @@ struct ProgressNotice {
   friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
-/// Reports whether the sender is over `maxmemory`.
-struct MemoryNotice {
-  health::MemoryPressure pressure = health::MemoryPressure::kNone;
-  friend bool operator==(const MemoryNotice&, const MemoryNotice&) = default;
-};
-
 /// A message between nodes that is neither data replication nor membership traffic.
-using ControlMessage =
-    std::variant<SurveyRequest, SurveyReply, health::HealthMessage, snapshot::BackupMessage,
-                 ProgressNotice, catalog::CatalogMessage, MemoryNotice>;
+using ControlMessage = std::variant<survey::Message, ProgressNotice>;
 
-/// These functions encode and decode the payloads of kHello and kControl frames. The decoders
-/// return false for malformed input.
+/// These functions encode and decode the payloads of kHello, kControl and kPublication frames. The
+/// decoders return false for malformed input. The attachment of a survey::Request is not encoded,
+/// to avoid copying it, so the caller must send it directly after the returned bytes.
 std::string encode_hello(const LinkHello& hello);
 [[nodiscard]] bool decode_hello(std::string_view bytes, LinkHello* hello);
 std::string encode_control(const ControlMessage& message);
 [[nodiscard]] bool decode_control(std::string_view bytes, ControlMessage* message);
-/// Returns a complete kControl frame that contains the message.
+/// Returns a complete frame that contains the message. Ordered topics get a kPublication frame,
+/// which never overtakes others and may be dropped if the link is overloaded.
 std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
 
 }  // namespace kindred::peer

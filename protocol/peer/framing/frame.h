@@ -17,7 +17,7 @@ enum class FrameKind : uint8_t {
   kData,         // A batch of replication messages; see MessageReader.
   kControl,      // Server-level queries between nodes, and their replies.
   kPart,         // One chunk of a large frame. Other frames can be sent between chunks.
-  kPublication,  // A pub/sub message or other notification (`NotificationMessage`).
+  kPublication,  // Like kControl, for pub/sub messages and other notifications for clients.
   /// kChallenge, kAnswer and kWelcome authenticate a link with the cluster secret; see
   /// LinkHandshake.
   kChallenge,

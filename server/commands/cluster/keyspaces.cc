@@ -157,7 +157,7 @@ void write_advice(Call& call, const session::SurveyResult& result) {
 }
 
 void run_keyspace_advice(Call& call) {
-  survey_nodes(call, peer::SurveyTopic::kColocation, "", write_advice);
+  survey_nodes(call, survey::Topic::kColocation, "", write_advice);
 }
 
 constexpr CommandFlags kKeyspaceQueryFlags = {CommandFlag::kAdmin, CommandFlag::kStale};

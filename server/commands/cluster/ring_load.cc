@@ -120,7 +120,7 @@ void run_ranking(Call& call, load::Query query) {
   }
   if (parse_ranking_options(call, &query)) {
     query.user_rules = call.hub().scripts().rules_of(call.session().auth().user());
-    survey_nodes(call, peer::SurveyTopic::kLoad, codec::encode(query),
+    survey_nodes(call, survey::Topic::kLoad, codec::encode(query),
                  std::bind_front(render_ranking, query));
   }
 }

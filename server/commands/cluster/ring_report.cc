@@ -113,7 +113,7 @@ void run_ring_report(Call& call) {
 
 void run_ring_history(Call& call) {
   if (const auto since_ms = sole_number_option(call, "since", 0)) {
-    survey_nodes(call, peer::SurveyTopic::kHistory, codec::encode(*since_ms),
+    survey_nodes(call, survey::Topic::kHistory, codec::encode(*since_ms),
                  [asked_ms = call.now_ms()](Call& later, session::SurveyResult& result) {
                    write_history(later, result, asked_ms);
                  });
@@ -142,7 +142,7 @@ void run_ring_slowlog(Call& call) {
   }
   // More entries are needed if some of them may be hidden from the user.
   const auto per_node = static_cast<uint8_t>(user.may_use_all_keys() ? *count : kSlowEntriesMax);
-  survey_nodes(call, peer::SurveyTopic::kSlowLog, codec::encode(per_node),
+  survey_nodes(call, survey::Topic::kSlowLog, codec::encode(per_node),
                [count](Call& later, session::SurveyResult& result) {
                  write_cluster_slow_log(later, result, *count);
                });

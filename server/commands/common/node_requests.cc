@@ -73,7 +73,7 @@ void request_ring_metrics(Call& call, ServiceRequest request,
   start_service_task(call, std::move(request), {.ring_metrics = std::move(render)});
 }
 
-void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
+void survey_nodes(Call& call, survey::Topic topic, std::string request,
                   ResultRenderer<session::SurveyResult> render) {
   const auto ask = [topic, request = std::move(request)](session::NodeService& service,
                                                          ClientToken token) {

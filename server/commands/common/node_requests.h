@@ -29,7 +29,7 @@ void request_ring_metrics(Call& call, ServiceRequest request,
                           ResultRenderer<session::RingMetrics> render);
 
 /// Puts a question to all nodes, and passes the answers that arrive within a second to `render`.
-void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
+void survey_nodes(Call& call, survey::Topic topic, std::string request,
                   ResultRenderer<session::SurveyResult> render);
 
 /// Calls `visit` on every worker thread, and passes the strings that it returns to `render`.

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "protocol/peer/control/peer_messages.h"
-#include "server/io/random_number.h"
+#include "server/config/cluster_directives.h"
 #include "server/worker/settings.h"
 #include "server/worker/shard/shard_driver.h"
 
@@ -14,16 +13,22 @@ namespace {
 constexpr uint64_t kHealthBusyTickMs = 20;
 constexpr uint64_t kHealthIdleTickMs = 250;
 constexpr uint64_t kStopAnnouncementUs = 500'000;
+constexpr uint64_t kMemoryCheckMs = 10;
+constexpr uint64_t kFullWarningIntervalUs = 60'000'000;
 
 }  // namespace
 
-HealthHost::HealthHost(const NodeContext& context, ControlChannel& channel,
+HealthHost::HealthHost(const NodeContext& context, PeerChannel& channel,
                        const membership::Membership& membership, std::function<void()> changed)
     : context_(context),
       channel_(channel),
       membership_(membership),
       changed_(std::move(changed)),
-      health_(*this, io::random_number()) {}
+      health_(*this, channel.surveys()) {
+  for (const survey::Topic topic : {survey::Topic::kCondition, survey::Topic::kHealth}) {
+    channel.surveys().serve(topic, std::bind_front(&HealthHost::receive, this));
+  }
+}
 
 void HealthHost::refresh() {
   const uint64_t now_us = io::Loop::mono_us();
@@ -32,10 +37,8 @@ void HealthHost::refresh() {
     readiness_.tick(now_us);
   }
   health_.tick(now_us);
-  health_.update(local_view(), now_us);  // A finished survey may have started or refused a drain.
 
-  const bool is_busy =
-      health_.is_surveying() || drain_.is_handing_over() || (context_.state.is_ready && !shards_);
+  const bool is_busy = drain_.is_handing_over() || (context_.state.is_ready && !shards_);
   // A tick examines every member, so a large cluster ticks less often.
   const uint64_t busy_ms =
       std::clamp<uint64_t>(2 * membership_.others().size(), kHealthBusyTickMs, kHealthIdleTickMs);
@@ -46,13 +49,47 @@ void HealthHost::refresh() {
   changed_();
 }
 
-void HealthHost::receive(NodeId from, const health::HealthMessage& message) {
+void HealthHost::check_memory() {
+  using enum health::MemoryPressure;
+  const uint64_t now_us = io::Loop::mono_us();
+  const CacheSettings cache = config::cache_settings(*context_.config);
+  session::SharedCounters& counters = context_.shared.sessions;
+
+  const bool is_serving = context_.state.is_ready && !context_.state.is_stopping;
+  const health::MemoryPressure own = is_serving ? counters.own_pressure(cache) : kNone;
+  if (own == kFull && now_us >= next_memory_warning_us_) {
+    next_memory_warning_us_ = now_us + kFullWarningIntervalUs;
+    context_.log.warning(
+        "This node is over maxmemory and can evict nothing, so commands that add data fail with "
+        "OOM; delete keys, raise maxmemory or change maxmemory-policy");
+  }
+  health_.set_memory_pressure(own, now_us);
+
+  const health::MemoryPressure worst = health_.peer_memory_pressure(now_us);
+  counters.peer_pressure.store(worst, std::memory_order_relaxed);
+  if (cache.maxmemory != 0 || worst != kNone) {
+    memory_timer_.start(kMemoryCheckMs);
+  }
+}
+
+void HealthHost::member_down(NodeId member) {
+  const membership::Member* down = channel_.cluster_config()->find_member(member);
+  if (down != nullptr && context_.state.is_ready &&
+      config::cache_settings(*context_.config).evicts()) {
+    context_.log.warning("The tombstones of evicted keys will accumulate while " + down->name +
+                         " is unreachable; restart it, or remove it with RING REMOVE");
+  }
+}
+
+void HealthHost::receive(NodeId from, const survey::Request& request,
+                         const survey::Respond& respond) {
   health_.update(local_view(), io::Loop::mono_us());
-  health_.receive(from, message, io::Loop::mono_us());
+  health_.receive(from, request.body, io::Loop::mono_us());
   refresh();
-  if (message.kind == health::HealthMessage::Kind::kQuery) {
+  check_memory();
+  if (request.topic == survey::Topic::kHealth) {
     // Each worker takes its sample after it has learned whether the sender is departing.
-    sample([this, from, id = message.id] { health_.answer(from, id); });
+    sample([this, respond] { respond(health_.condition()); });
   }
 }
 
@@ -157,10 +194,6 @@ void HealthHost::tick() {
     is_sampling_ = false;
     drain_.on_progress(shards_ ? shards_->handover : health::Handover{}, io::Loop::mono_us());
   });
-}
-
-void HealthHost::send(NodeId to, const health::HealthMessage& message) {
-  channel_.send_frame(to, peer::control_frame(channel_.origin(), message));
 }
 
 void HealthHost::yield(bool yields) {

@@ -9,7 +9,7 @@
 #include "replication/health/drain.h"
 #include "replication/health/readiness.h"
 #include "replication/membership/membership.h"
-#include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
 
 namespace kindred::node {
@@ -19,7 +19,7 @@ namespace kindred::node {
 class HealthHost final : private health::HealthPorts {
  public:
   /// `changed` is called whenever state() may have changed.
-  HealthHost(const NodeContext& context, ControlChannel& channel,
+  HealthHost(const NodeContext& context, PeerChannel& channel,
              const membership::Membership& membership, std::function<void()> changed);
 
   const health::ClusterHealth& state() const { return health_; }
@@ -27,8 +27,11 @@ class HealthHost final : private health::HealthPorts {
   bool is_joining() const { return readiness_.is_joining(); }
 
   /// Call this when the cluster configuration, the members' liveness or the RunState has changed.
-  void refresh();
-  void receive(NodeId from, const health::HealthMessage& message);
+  void refresh() override;
+  /// Tells the peers if this node is over `maxmemory`, and passes their memory pressure to the
+  /// sessions. Call this at startup and when `maxmemory` has changed. It then repeats as needed.
+  void check_memory();
+  void member_down(NodeId member);
 
   void can_stop(worker::Requester requester, std::string node);
   void drain(worker::Requester requester, bool is_forced);
@@ -48,15 +51,15 @@ class HealthHost final : private health::HealthPorts {
   static Sample sample_of(worker::Worker& worker);
   void sample(std::function<void()> then);
   health::LocalView local_view() const;
+  void receive(NodeId from, const survey::Request& request, const survey::Respond& respond);
   void tick();
 
-  void send(NodeId to, const health::HealthMessage& message) override;
   void yield(bool yields) override;
   void set_departing(const std::vector<NodeId>& members) override;
   void catch_up(std::function<void()> done) override;
 
   const NodeContext& context_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   const membership::Membership& membership_;
   const std::function<void()> changed_;
   health::ClusterHealth health_;
@@ -66,6 +69,8 @@ class HealthHost final : private health::HealthPorts {
   bool is_sampling_ = false;      // True while the sample that tick() requested is outstanding.
   uint64_t tick_ms_ = 0;
   io::Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
+  uint64_t next_memory_warning_us_ = 0;
+  io::Timer memory_timer_{context_.workers.main_loop(), [this] { check_memory(); }};
 };
 
 }  // namespace kindred::node

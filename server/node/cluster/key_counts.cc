@@ -2,144 +2,166 @@
 
 #include <algorithm>
 #include <iterator>
+#include <list>
+#include <map>
+#include <memory>
 #include <numeric>
+#include <set>
+#include <string>
 #include <utility>
 
-namespace kindred::node {
+#include "replication/base/fields.h"
 
+namespace kindred::node {
 namespace {
-constexpr std::string_view kNoLiveReplica =
+
+constexpr uint64_t kRecountPauseUs = 50'000;
+constexpr char kNoLiveReplica[] =
     "NOREPLICAS DBSIZE needs a read quorum of every partition; check RING MEMBERS";
-constexpr std::string_view kStillCounting =
+constexpr char kStillCounting[] =
     "LOADING the replicas of some keys are still being copied or counted; retry later";
+
+/// The state of one DBSIZE, which its open surveys keep alive.
+class ClusterKeyCount : public std::enable_shared_from_this<ClusterKeyCount> {
+ public:
+  ClusterKeyCount(survey::Surveys& surveys, KeyCountPlan plan, uint64_t now_us,
+                  std::function<void(const Result<uint64_t>&)> done)
+      : surveys_(surveys),
+        plan_(std::move(plan)),
+        done_(std::move(done)),
+        began_us_(now_us),
+        postponed_(plan_.quorums.size()) {
+    std::iota(postponed_.begin(), postponed_.end(), uint16_t{0});
+  }
+
+  /// Asks for the partitions that have not been counted yet, if there are any.
+  void begin_round(uint64_t start_us) {
+    start_us_ = start_us;
+    is_redirected_ = false;
+    if (postponed_.empty()) {
+      done_(keys_);
+    } else if (start_us > began_us_ + plan_.counting_wait_us) {
+      fail(kStillCounting);
+    } else if (!ask(std::exchange(postponed_, {}))) {
+      fail(kNoLiveReplica);
+    }
+  }
+
+ private:
+  struct Query {
+    NodeId holder = 0;
+    std::vector<uint16_t> partitions;
+    uint64_t survey_id = 0;
+  };
+
+  uint64_t timeout_us() const { return uint64_t{plan_.timeout_ms} * 1000; }
+
+  NodeId holder_of(uint16_t partition) const {
+    std::vector<NodeId> owners = plan_.reachable_replicas(partition);
+    std::erase_if(owners, [this](NodeId owner) { return unresponsive_.contains(owner); });
+    if (owners.empty() || owners.size() < plan_.quorums[partition]) {
+      return 0;
+    }
+    const auto counted =
+        std::ranges::find_if(owners, [this](NodeId owner) { return !counting_.contains(owner); });
+    return counted != owners.end() ? *counted : owners.front();
+  }
+
+  /// Returns false and sends nothing if a partition has too few responsive replicas.
+  bool ask(const std::vector<uint16_t>& partitions) {
+    std::map<NodeId, std::vector<uint16_t>> by_holder;
+    for (const uint16_t partition : partitions) {
+      by_holder[holder_of(partition)].push_back(partition);
+    }
+    if (by_holder.contains(0)) {
+      return false;
+    }
+    for (const auto& [holder, asked] : by_holder) {
+      const auto query = open_.insert(open_.begin(), Query{holder, asked});
+      query->survey_id = surveys_.ask(
+          {.topic = survey::Topic::kKeyCount,
+           .body = codec::encode(KeyCountRequest{plan_.database, asked}),
+           .nodes = {holder},
+           .deadline_us = start_us_ + timeout_us(),
+           .send_at_us = start_us_,
+           .repeat_us = std::min(survey::kDefaultRepeatUs, timeout_us() / 4),
+           .on_send = [self = shared_from_this()](
+                          std::string*, uint64_t now_us) { self->redirect_if_late(now_us); }},
+          std::bind_front(&ClusterKeyCount::query_ended, shared_from_this(), query));
+    }
+    return true;
+  }
+
+  /// A query for which no other replica is available stays with its original node.
+  void redirect_if_late(uint64_t now_us) {
+    if (now_us < start_us_ + timeout_us() / 2 || std::exchange(is_redirected_, true)) {
+      return;
+    }
+    for (const Query& query : open_) {
+      unresponsive_.insert(query.holder);
+    }
+    // ask() adds queries at the front, so this loop does not visit them.
+    for (auto query = open_.begin(); query != open_.end();) {
+      if (ask(query->partitions)) {
+        surveys_.cancel(query->survey_id);
+        query = open_.erase(query);
+      } else {
+        ++query;
+      }
+    }
+  }
+
+  void query_ended(std::list<Query>::iterator ended, const survey::Answers& answers,
+                   uint64_t now_us) {
+    const Query query = std::move(*ended);
+    open_.erase(ended);
+    const auto keys =
+        answers.empty() ? std::nullopt : codec::decode<KeyCountAnswer>(answers.begin()->second);
+    if (!keys && now_us >= start_us_ + timeout_us()) {
+      return fail("NOQUORUM read R=1 answered=0 within " + std::to_string(plan_.timeout_ms) +
+                  " ms for some of the keys");
+    }
+    if (!keys) {  // The node has gone down.
+      unresponsive_.insert(query.holder);
+      return ask(query.partitions) ? void() : fail(kNoLiveReplica);
+    }
+    unresponsive_.erase(query.holder);
+    if (!keys->has_value()) {
+      counting_.insert(query.holder);
+      std::ranges::copy(query.partitions, std::back_inserter(postponed_));
+    }
+    keys_ += keys->value_or(0);
+    if (open_.empty()) {
+      begin_round(now_us + kRecountPauseUs);
+    }
+  }
+
+  void fail(std::string error) {
+    for (const Query& query : open_) {
+      surveys_.cancel(query.survey_id);
+    }
+    done_(make_error(std::move(error)));
+  }
+
+  survey::Surveys& surveys_;
+  const KeyCountPlan plan_;
+  const std::function<void(const Result<uint64_t>&)> done_;
+  const uint64_t began_us_;
+  uint64_t start_us_ = 0;       // When the current round began.
+  bool is_redirected_ = false;  // Whether the round has turned away from its slow nodes.
+  uint64_t keys_ = 0;
+  std::list<Query> open_;
+  std::set<NodeId> unresponsive_;
+  std::set<NodeId> counting_;        // The nodes that have answered that they are still counting.
+  std::vector<uint16_t> postponed_;  // The partitions that are left to the next round.
+};
+
 }  // namespace
 
-void KeyCounts::Count::restart_timeout(uint64_t now_us) {
-  retry_at_us = now_us + uint64_t{timeout_ms} * 500;
-  deadline_us = now_us + uint64_t{timeout_ms} * 1000;
-}
-
-void KeyCounts::begin(worker::Requester requester, DatabaseId database,
-                      std::vector<uint8_t> quorums, uint32_t timeout_ms, uint64_t now_us) {
-  const auto at = counts_.try_emplace(++last_number_).first;
-  Count& count = at->second;
-  count.requester = requester;
-  count.database = database;
-  count.timeout_ms = timeout_ms;
-  count.began_us = now_us;
-  count.restart_timeout(now_us);
-  count.quorums = std::move(quorums);
-  std::vector<uint16_t> all(count.quorums.size());
-  std::iota(all.begin(), all.end(), uint16_t{0});
-  if (!ask(count, all)) {
-    fail(at, kNoLiveReplica);
-  }
-}
-
-NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
-  std::vector<NodeId> owners = ports_.reachable_replicas(partition);
-  std::erase_if(owners, [&](NodeId owner) { return count.unresponsive.contains(owner); });
-  if (owners.empty() || owners.size() < count.quorums[partition]) {
-    return 0;
-  }
-  const auto counted =
-      std::ranges::find_if(owners, [&](NodeId owner) { return !count.counting.contains(owner); });
-  return counted != owners.end() ? *counted : owners.front();
-}
-
-/// Requests counts for `partitions`. Returns false and sends nothing if a partition has too few
-/// responsive replicas.
-bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
-  std::map<NodeId, std::vector<uint16_t>> by_holder;
-  for (const uint16_t partition : partitions) {
-    const NodeId holder = holder_of(count, partition);
-    if (holder == 0) {
-      return false;
-    }
-    by_holder[holder].push_back(partition);
-  }
-  for (auto& [holder, asked] : by_holder) {
-    const uint64_t query_id = ++last_number_;
-    count.open[query_id] = {holder, asked};
-    ports_.ask_count(holder, query_id, count.database, std::move(asked));
-  }
-  return true;
-}
-
-void KeyCounts::answered(uint64_t query_id, std::optional<uint64_t> keys) {
-  for (auto at = counts_.begin(); at != counts_.end(); ++at) {
-    Count& count = at->second;
-    const auto query = count.open.extract(query_id);
-    if (query.empty()) {
-      continue;
-    }
-    count.unresponsive.erase(query.mapped().holder);
-    if (!keys) {
-      count.counting.insert(query.mapped().holder);
-      std::ranges::copy(query.mapped().partitions, std::back_inserter(count.postponed));
-    }
-    count.keys += keys.value_or(0);
-    if (count.open.empty() && count.postponed.empty()) {
-      ports_.counted(count.requester, count.keys);
-      counts_.erase(at);
-    }
-    return;
-  }
-}
-
-/// Redirects the queries that were sent to the nodes in `unresponsive` to other
-/// replicas. A query for which no other replica is available stays with its original node. Returns
-/// false if that node is down, because the count can then never complete.
-bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& unresponsive) {
-  count.unresponsive.insert(unresponsive.begin(), unresponsive.end());
-  std::vector<uint64_t> unanswered;
-  for (const auto& [query_id, asked] : count.open) {
-    if (unresponsive.contains(asked.holder)) {
-      unanswered.push_back(query_id);
-    }
-  }
-  for (const uint64_t query_id : unanswered) {
-    const Query asked = count.open[query_id];
-    if (ask(count, asked.partitions)) {
-      count.open.erase(query_id);
-    } else if (!ports_.is_node_reachable(asked.holder)) {
-      return false;
-    }
-  }
-  return true;
-}
-
-void KeyCounts::tick(uint64_t now_us, uint64_t counting_wait_us) {
-  for (auto at = counts_.begin(); at != counts_.end();) {
-    Count& count = at->second;
-    if (count.open.empty()) {  // Only postponed partitions remain.
-      count.restart_timeout(now_us);
-      const bool is_late = now_us >= count.began_us + counting_wait_us;
-      if (is_late || !ask(count, std::exchange(count.postponed, {}))) {
-        at = fail(at, is_late ? kStillCounting : kNoLiveReplica);
-        continue;
-      }
-    }
-    if (now_us >= count.deadline_us) {
-      at = fail(at, "NOQUORUM read R=1 answered=0 within " + std::to_string(count.timeout_ms) +
-                        " ms for some of the keys");
-      continue;
-    }
-    const bool is_retry_due = now_us >= count.retry_at_us;
-    std::set<NodeId> unresponsive;
-    for (const auto& [query_id, open] : count.open) {
-      if (is_retry_due || !ports_.is_node_reachable(open.holder)) {
-        unresponsive.insert(open.holder);
-      }
-    }
-    count.retry_at_us = is_retry_due ? count.deadline_us : count.retry_at_us;
-    at = ask_others(count, unresponsive) ? std::next(at) : fail(at, kNoLiveReplica);
-  }
-}
-
-KeyCounts::CountMap::iterator KeyCounts::fail(CountMap::iterator at, std::string_view error) {
-  ports_.count_failed(at->second.requester, error);
-  return counts_.erase(at);
+void count_cluster_keys(survey::Surveys& surveys, KeyCountPlan plan, uint64_t now_us,
+                        std::function<void(const Result<uint64_t>&)> done) {
+  std::make_shared<ClusterKeyCount>(surveys, std::move(plan), now_us, std::move(done))
+      ->begin_round(now_us);
 }
 
 }  // namespace kindred::node

@@ -274,7 +274,7 @@ void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_firs
 }
 
 NodeId KeyspaceChanges::driver_for(NodeId named) {
-  return channel_.is_node_reachable(named) ? named : std::ranges::min(views_.live_members().live);
+  return channel_.surveys().is_live(named) ? named : std::ranges::min(views_.live_members().live);
 }
 
 void KeyspaceChanges::ask_members(uint64_t epoch,

@@ -9,8 +9,8 @@
 
 #include "replication/colocation/auto_colocation.h"
 #include "replication/colocation/migration_driver.h"
-#include "server/node/cluster/control_channel.h"
 #include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/cluster/view_publisher.h"
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
@@ -23,7 +23,7 @@ namespace kindred::node {
 class KeyspaceChanges final : private colocation::MigrationDriverPorts,
                               private colocation::AutoColocationPorts {
  public:
-  KeyspaceChanges(const NodeContext& context, ControlChannel& channel, MembershipHost& membership,
+  KeyspaceChanges(const NodeContext& context, PeerChannel& channel, MembershipHost& membership,
                   const ViewPublisher& views, NotificationService& notifications,
                   const plugins::ResolverRegistry& resolvers)
       : context_(context),
@@ -81,7 +81,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   void colocate(Colocations wanted, std::function<void(std::string_view error)> done) override;
 
   const NodeContext& context_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   MembershipHost& membership_;
   const ViewPublisher& views_;
   NotificationService& notifications_;

@@ -1,7 +1,8 @@
 #include "server/node/cluster/peer_channel.h"
 
-#include <algorithm>
+#include <functional>
 #include <utility>
+
 #include "replication/atomic/progress_ids.h"
 #include "replication/core/backlog_detector.h"
 #include "replication/core/sites.h"
@@ -9,8 +10,14 @@
 #include "server/access/password.h"
 #include "server/config/listening.h"
 #include "server/config/resources.h"
+#include "server/io/random_number.h"
 
 namespace kindred::node {
+
+PeerChannel::PeerChannel(const NodeContext& context)
+    : context_(context),
+      surveys_(io::random_number(), std::bind_front(&PeerChannel::send_survey, this),
+               std::bind_front(&PeerChannel::wake_surveys, this)) {}
 
 void PeerChannel::open(peers::PeerLinkEvents& events) {
   links_.emplace(context_.workers.main_loop(), context_.config->bind.front(), events);
@@ -113,12 +120,6 @@ const membership::Address* PeerChannel::route_to(NodeId peer) {
   return address != nullptr && links_->set_recipient(*address, peer) ? address : nullptr;
 }
 
-bool PeerChannel::is_node_reachable(NodeId node) {
-  return std::ranges::any_of(member_statuses(), [node](const session::MemberStatus& status) {
-    return status.id == node && status.up;
-  });
-}
-
 const membership::Address* PeerChannel::peer_address_of(NodeId peer) const {
   const auto found = peer_addresses_.find(peer);
   return found != peer_addresses_.end() ? &found->second : nullptr;
@@ -140,6 +141,28 @@ void PeerChannel::send_large(NodeId to, peer::LargeFrame frame) {
   if (const membership::Address* address = route_to(to)) {
     links_->send_large(*address, std::move(frame));
   }
+}
+
+void PeerChannel::send_survey(std::span<const NodeId> nodes, survey::Message message) {
+  const auto* request = std::get_if<survey::Request>(&message);
+  const Value attachment = request != nullptr ? request->attachment : Value();
+  if (attachment.size() != 0) {
+    const std::string begin = peer::encode_control(std::move(message));
+    for (const NodeId node : nodes) {
+      send_large(node,
+                 peer::large_frame_of(peer::FrameKind::kPublication, origin(), begin, attachment));
+    }
+    return;
+  }
+  const std::string frame = peer::control_frame(origin(), std::move(message));
+  for (const NodeId node : nodes) {
+    send_frame(node, frame);
+  }
+}
+
+void PeerChannel::wake_surveys(uint64_t deadline_us) {
+  const uint64_t now_us = io::Loop::mono_us();
+  survey_timer_.start(deadline_us > now_us ? (deadline_us - now_us) / 1000 + 1 : 0);
 }
 
 void PeerChannel::send_progress_notice(NodeId waiter, MessageId id) {

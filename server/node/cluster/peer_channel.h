@@ -4,24 +4,26 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
-#include <vector>
 
-#include "server/node/cluster/control_channel.h"
+#include "replication/survey/surveys.h"
 #include "server/node/cluster/stall_watchdog.h"
 #include "server/node/node_context.h"
 #include "server/peers/peer_links.h"
 
 namespace kindred::node {
 
-/// Sends frames to other nodes by node ID. It owns the links and knows the peers' addresses.
-class PeerChannel final : public ControlChannel, public worker::PeerSender {
+/// Sends frames to other nodes by node ID. It owns the links and the node's surveys, and knows the
+/// peers' addresses. Use it on the main thread.
+class PeerChannel final : public worker::PeerSender {
  public:
   /// Limits the size of the per-peer tables, because nodes that are not cluster members can add
   /// entries to them too.
   static constexpr size_t kPeersKnownMax = 4096;
 
-  explicit PeerChannel(const NodeContext& context) : context_(context) {}
+  explicit PeerChannel(const NodeContext& context);
 
   void open(peers::PeerLinkEvents& events);
   /// Enables progress reports to the peers. Call this just before the main loop runs.
@@ -39,6 +41,7 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   void update_watchdog();
   /// Returns the links, which exist between open() and close().
   peers::PeerLinks& links() { return *links_; }
+  survey::Surveys& surveys() { return surveys_; }
 
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self);
   /// Passes a member's measured round-trip time to its link.
@@ -52,15 +55,13 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   /// Returns a peer's address, or null if it is unknown.
   const membership::Address* peer_address_of(NodeId peer) const;
 
-  NodeId self_id() const override { return self_; }
-  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+  NodeId self_id() const { return self_; }
+  /// Returns the cluster configuration, or null if the node has not joined a cluster.
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() const {
     return cluster_config_;
   }
-  std::vector<session::MemberStatus> member_statuses() const override {
-    return context_.shared.member_statuses();
-  }
-  bool is_node_reachable(NodeId node) override;
-  peer::FrameOrigin origin() const override;
+  /// Returns the cluster identity to put in outgoing frames.
+  peer::FrameOrigin origin() const;
   void send_frame(NodeId to, std::string_view frame) override;
   void send_large(NodeId to, peer::LargeFrame frame) override;
   void send_progress_notice(NodeId waiter, MessageId id) override;
@@ -75,6 +76,8 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   /// Prepares the link to a peer and returns its address, or null if nothing can be sent.
   const membership::Address* route_to(NodeId peer);
   void update_remote_peers();
+  void send_survey(std::span<const NodeId> nodes, survey::Message message);
+  void wake_surveys(uint64_t deadline_us);
 
   const NodeContext& context_;
   std::optional<peers::PeerLinks> links_;
@@ -86,6 +89,9 @@ class PeerChannel final : public ControlChannel, public worker::PeerSender {
   NodeId self_ = 0;
   uint64_t reported_busy_us_ = 0;
   std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.
+  survey::Surveys surveys_;
+  io::Timer survey_timer_{context_.workers.main_loop(),
+                          [this] { surveys_.tick(io::Loop::mono_us()); }};
 };
 
 }  // namespace kindred::node

@@ -13,10 +13,10 @@ bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Fram
   if (cluster != nullptr && !known_peers_.contains(from.node) &&
       cluster->find_member(from.node) != nullptr &&
       known_peers_.size() < PeerChannel::kPeersKnownMax && known_peers_.insert(from.node).second) {
-    receivers_.catalog.compare_with(from.node);
+    catalog_.compare_with(from.node);
   }
   if (frame.header.kind == peer::FrameKind::kData) {
-    receivers_.data.receive(from, frame);
+    data_.receive(from, frame);
     return true;
   }
   if (frame.header.kind != peer::FrameKind::kMembership && !channel_.admit(from)) {
@@ -24,17 +24,10 @@ bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Fram
   }
   switch (frame.header.kind) {
     case peer::FrameKind::kMembership:
-      return receivers_.membership.receive(from, frame.payload);
-    case peer::FrameKind::kControl: {
-      peer::ControlMessage message;
-      if (!peer::decode_control(frame.payload, &message)) {
-        return false;
-      }
-      receive_control(from, message);
-      return true;
-    }
+      return membership_.receive(from, frame.payload);
+    case peer::FrameKind::kControl:
     case peer::FrameKind::kPublication:
-      return receivers_.notifications.receive(from.node, frame.payload);
+      return receive_control(from.node, frame.payload);
     case peer::FrameKind::kData:  // Handled above.
     case peer::FrameKind::kHello:
     case peer::FrameKind::kPart:
@@ -52,7 +45,7 @@ bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Fram
 
 bool PeerDispatcher::large_frame_arrived(const peer::LinkHello& from, const peer::Frame& frame,
                                          const boost::intrusive_ptr<ByteBlock>& assembled) {
-  return receivers_.data.receive_large(from, frame, assembled) || frame_arrived(from, frame);
+  return data_.receive_large(from, frame, assembled) || frame_arrived(from, frame);
 }
 
 void PeerDispatcher::frame_rejected(const std::string& from, std::string_view why) {
@@ -60,23 +53,24 @@ void PeerDispatcher::frame_rejected(const std::string& from, std::string_view wh
                        std::string(channel_.refuses_all_peers() ? config::kUsersNeedSecret : why));
 }
 
-void PeerDispatcher::receive_control(const peer::LinkHello& from,
-                                     const peer::ControlMessage& message) {
-  if (const auto* condition = std::get_if<health::HealthMessage>(&message)) {
-    receivers_.health.receive(from.node, *condition);
-  } else if (const auto* memory = std::get_if<peer::MemoryNotice>(&message)) {
-    receivers_.memory.receive(from.node, memory->pressure);
-  } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
-    if (work->id == atomic::kBusyProgressId) {
-      receivers_.membership.note_busy(from.node);
-      channel_.links().note_busy(from.node);
-      return channel_.note_busy(from.node);
-    }
+bool PeerDispatcher::receive_control(NodeId from, std::string_view payload) {
+  peer::ControlMessage message;
+  if (!peer::decode_control(payload, &message)) {
+    return false;
+  }
+  const auto* work = std::get_if<peer::ProgressNotice>(&message);
+  if (work == nullptr) {
+    channel_.surveys().receive(from, std::get<survey::Message>(std::move(message)),
+                               io::Loop::mono_us());
+  } else if (work->id == atomic::kBusyProgressId) {
+    membership_.note_busy(from);
+    channel_.links().note_busy(from);
+    channel_.note_busy(from);
+  } else {
     context_.shared.transfers.record(work->id, io::Loop::mono_us());
     context_.shared.transfers.record(LargeRecordPorts::kAnyKey, io::Loop::mono_us());
-  } else if (!receivers_.catalog.receive(from, message)) {
-    receivers_.queries.receive(from, message);
   }
+  return true;
 }
 
 }  // namespace kindred::node

@@ -5,47 +5,32 @@
 #include <string_view>
 
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/data_frame_router.h"
-#include "server/node/cluster/health_host.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/memory_notices.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
-#include "server/node/notification_service.h"
 
 namespace kindred::node {
 
 /// Passes each frame and event from the peer links to the part of the node that handles it.
 class PeerDispatcher final : public peers::PeerLinkEvents {
  public:
-  struct Receivers {
-    DataFrameRouter& data;
-    MembershipHost& membership;
-    HealthHost& health;
-    ClusterQueries& queries;
-    NotificationService& notifications;
-    CatalogService& catalog;
-    MemoryNotices& memory;
-  };
-
-  PeerDispatcher(const NodeContext& context, PeerChannel& channel, const Receivers& receivers)
-      : context_(context), channel_(channel), receivers_(receivers) {}
+  PeerDispatcher(const NodeContext& context, PeerChannel& channel, DataFrameRouter& data,
+                 MembershipHost& membership, CatalogService& catalog)
+      : context_(context),
+        channel_(channel),
+        data_(data),
+        membership_(membership),
+        catalog_(catalog) {}
 
  private:
   bool frame_arrived(const peer::LinkHello& from, const peer::Frame& frame) override;
   bool large_frame_arrived(const peer::LinkHello& from, const peer::Frame& frame,
                            const boost::intrusive_ptr<ByteBlock>& assembled) override;
   void frame_rejected(const std::string& from, std::string_view why) override;
-  void link_up(const membership::Address& to) override {
-    receivers_.membership.link_changed(to, true);
-  }
-  void link_down(const membership::Address& to) override {
-    receivers_.membership.link_changed(to, false);
-  }
-  void link_refused(const membership::Address& to) override {
-    receivers_.membership.link_refused(to);
-  }
+  void link_up(const membership::Address& to) override { membership_.link_changed(to, true); }
+  void link_down(const membership::Address& to) override { membership_.link_changed(to, false); }
+  void link_refused(const membership::Address& to) override { membership_.link_refused(to); }
   void link_busy(NodeId peer) override { channel_.report_busy_link(peer); }
   void note_key_progress(uint64_t key_hash) override { channel_.note_key_progress(key_hash); }
   void note_frame_progress(MessageId id) override {
@@ -55,11 +40,13 @@ class PeerDispatcher final : public peers::PeerLinkEvents {
     return context_.shared.large_value_throttle.pause_ms(bytes, io::Loop::mono_us());
   }
 
-  void receive_control(const peer::LinkHello& from, const peer::ControlMessage& message);
+  bool receive_control(NodeId from, std::string_view payload);
 
   const NodeContext& context_;
   PeerChannel& channel_;
-  const Receivers receivers_;
+  DataFrameRouter& data_;
+  MembershipHost& membership_;
+  CatalogService& catalog_;
   std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
 };
 

@@ -7,7 +7,7 @@
 #include "replication/core/sites.h"
 #include "replication/health/cluster_health.h"
 #include "replication/membership/membership.h"
-#include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
 #include "server/session/pubsub/sentinel.h"
 
@@ -24,7 +24,7 @@ class ViewPublisher {
     friend bool operator==(const LiveMembers&, const LiveMembers&) = default;
   };
 
-  ViewPublisher(const NodeContext& context, ControlChannel& channel,
+  ViewPublisher(const NodeContext& context, PeerChannel& channel,
                 const membership::Membership& membership, const health::ClusterHealth& health)
       : context_(context), channel_(channel), membership_(membership), health_(health) {}
 
@@ -46,7 +46,7 @@ class ViewPublisher {
   LiveMembers in_own_site(LiveMembers members) const;
 
   const NodeContext& context_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   const membership::Membership& membership_;
   const health::ClusterHealth& health_;
   core::Sites sites_;

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "replication/snapshot/backup_coordinator.h"
+#include "replication/snapshot/backup.h"
 #include "server/backup/part_writer.h"
 #include "server/backup/retention.h"
 #include "server/node/disk/backup_files.h"

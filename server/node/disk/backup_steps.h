@@ -5,8 +5,8 @@
 #include <string>
 
 #include "replication/shard/shard.h"
-#include "replication/snapshot/ports.h"
-#include "server/node/cluster/control_channel.h"
+#include "replication/snapshot/backup.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/disk/checkpoints.h"
 #include "server/node/node_context.h"
 
@@ -20,7 +20,7 @@ class BackupSteps final : public snapshot::LocalSteps {
   using Confirmed = std::function<void(const snapshot::Plan&)>;
 
   BackupSteps(const NodeContext& context, const StorageLifecycle& storage, Checkpoints& checkpoints,
-              ControlChannel& channel, Confirmed confirmed)
+              PeerChannel& channel, Confirmed confirmed)
       : context_(context),
         storage_(storage),
         checkpoints_(checkpoints),
@@ -55,7 +55,7 @@ class BackupSteps final : public snapshot::LocalSteps {
   const NodeContext& context_;
   const StorageLifecycle& storage_;
   Checkpoints& checkpoints_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   const Confirmed confirmed_;
   std::shared_ptr<Job> job_;  // The current backup, or null. The checkpoint thread shares it.
   uint64_t last_pause_ms_ = 0;

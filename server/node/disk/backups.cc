@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "protocol/peer/control/peer_messages.h"
+#include "replication/base/fields.h"
 #include "server/io/random_number.h"
 #include "server/worker/settings.h"
 
@@ -25,7 +25,7 @@ uint64_t backup_clock_ms() {
 }  // namespace
 
 Backups::Backups(const NodeContext& context, const StorageLifecycle& storage,
-                 Checkpoints& checkpoints, ControlChannel& channel)
+                 Checkpoints& checkpoints, PeerChannel& channel)
     : context_(context),
       directory_(storage.directory()),
       checkpoints_(checkpoints),
@@ -33,7 +33,11 @@ Backups::Backups(const NodeContext& context, const StorageLifecycle& storage,
       steps_(context, storage, checkpoints, channel, [this](const snapshot::Plan& plan) {
         schedule_.note_success(plan, cluster_ms());
         save_history();
-      }) {}
+      }) {
+  for (const survey::Topic topic : {survey::Topic::kBackupStep, survey::Topic::kLastBackup}) {
+    channel.surveys().serve(topic, std::bind_front(&Backups::receive, this));
+  }
+}
 
 void Backups::start() {
   load_history();
@@ -64,31 +68,23 @@ void Backups::begin(const std::string& name, Done done) {
   context_.log.notice("Backup '" + plan.name + "' started");
   done_ = std::move(done);
   schedule_.note_attempt(now_ms);
-  snapshot::ClusterPorts& ports = *this;
-  coordinator_.emplace(ports, std::move(plan), worker::quorum_defaults(config), backup_clock_ms());
+  coordinator_.emplace(channel_.surveys(), channel_.cluster_config(), std::move(plan),
+                       worker::quorum_defaults(config), backup_clock_ms());
   after_event();
 }
 
-void Backups::send(NodeId to, const snapshot::BackupMessage& message) {
-  if (to == channel_.self_id()) {
-    context_.tasks.run_on_main([this, to, message] { receive(to, message); });
-  } else {
-    channel_.send_frame(to, peer::control_frame(channel_.origin(), message));
-  }
-}
-
-void Backups::receive(NodeId from, const snapshot::BackupMessage& message) {
-  if (const auto* request = std::get_if<snapshot::Request>(&message)) {
-    if (request->step != snapshot::Step::kConfirm) {
+void Backups::receive(NodeId from, const survey::Request& request, const survey::Respond& respond) {
+  if (request.topic == survey::Topic::kLastBackup) {
+    if (const auto history = codec::decode<snapshot::History>(request.body)) {
+      merge_history(from, *history);
+    }
+  } else if (const auto wanted = codec::decode<snapshot::Request>(request.body)) {
+    if (wanted->step != snapshot::Step::kConfirm) {
       schedule_.note_attempt(cluster_ms());
     }
-    participant_.receive(from, *request, backup_clock_ms());
-  } else if (const auto* history = std::get_if<snapshot::History>(&message)) {
-    merge_history(from, *history);
-  } else if (coordinator_) {
-    coordinator_->receive(from, std::get<snapshot::Reply>(message), backup_clock_ms());
+    participant_.receive(from, *wanted, respond, backup_clock_ms());
+    after_event();
   }
-  after_event();
 }
 
 void Backups::tick() {
@@ -120,7 +116,7 @@ void Backups::finish() {
     context_.log.warning("Backup '" + coordinator_->plan().name +
                          "' failed: " + result.backup_error);
   }
-  const auto cluster = cluster_config();
+  const auto cluster = channel_.cluster_config();
   const bool is_partial = snapshot::is_partial(*cluster, coordinator_->plan().participants);
   for (const membership::Member& member : cluster->members) {
     result.backups.push_back({member.name, coordinator_->directory_of(member.id), is_partial});
@@ -135,9 +131,10 @@ void Backups::check_schedule() {
       (interval_ms == 0 && schedule_.history().success_ms == 0)) {
     return;
   }
-  const std::vector<NodeId> peers = channel_.live_peers();
+  const std::vector<NodeId> peers = channel_.surveys().live_peers();
   if (!peers.empty()) {
-    send(peers[schedule_checks_ % peers.size()], schedule_.history());
+    channel_.surveys().tell({peers[schedule_checks_ % peers.size()]}, survey::Topic::kLastBackup,
+                            codec::encode(schedule_.history()));
   }
   const auto rank = static_cast<size_t>(
       std::ranges::count_if(peers, [this](NodeId peer) { return peer < channel_.self_id(); }));
@@ -156,7 +153,7 @@ void Backups::merge_history(NodeId from, const snapshot::History& history) {
   if (schedule_.history() != before) {
     save_history();
   } else if (before.success_ms > history.success_ms) {
-    send(from, before);
+    channel_.surveys().tell({from}, survey::Topic::kLastBackup, codec::encode(before));
   }
 }
 

@@ -4,9 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "replication/snapshot/backup_coordinator.h"
-#include "replication/snapshot/backup_participant.h"
-#include "replication/snapshot/backup_schedule.h"
+#include "replication/snapshot/backup.h"
 #include "server/metrics/metrics.h"
 #include "server/node/disk/backup_steps.h"
 #include "server/session/service/ring_metrics.h"
@@ -15,13 +13,13 @@ namespace kindred::node {
 
 /// Implements RING BACKUP and scheduled backups, by connecting the protocol in replication/snapshot
 /// to the node's clock, peers and disk. Use it on the main thread.
-class Backups final : private snapshot::ClusterPorts {
+class Backups {
  public:
   /// Receives RingMetrics::backup_error, or one result per member in RingMetrics::backups.
   using Done = std::function<void(session::RingMetrics&&)>;
 
   Backups(const NodeContext& context, const StorageLifecycle& storage, Checkpoints& checkpoints,
-          ControlChannel& channel);
+          PeerChannel& channel);
 
   /// Call this after the checkpoint thread has started.
   void start();
@@ -31,7 +29,6 @@ class Backups final : private snapshot::ClusterPorts {
   /// Backs up the cluster. If `name` is empty, the backup is named after the time, and retention
   /// applies to it.
   void begin(const std::string& name, Done done);
-  void receive(NodeId from, const snapshot::BackupMessage& message);
 
   metrics::BackupMetrics metrics() const;
   /// Returns why the last backup that this node began failed, or an empty string if none has failed
@@ -41,16 +38,9 @@ class Backups final : private snapshot::ClusterPorts {
   }
 
  private:
-  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
-    return channel_.cluster_config();
-  }
-  bool is_up(NodeId node) override {
-    return node == channel_.self_id() || channel_.is_node_reachable(node);
-  }
-  void send(NodeId to, const snapshot::BackupMessage& message) override;
-
   bool is_running() const { return coordinator_ || participant_.is_active(); }
   uint64_t cluster_ms() const;
+  void receive(NodeId from, const survey::Request& request, const survey::Respond& respond);
   void tick();
   void after_event();
   void finish();
@@ -62,9 +52,10 @@ class Backups final : private snapshot::ClusterPorts {
   const NodeContext& context_;
   const NodeDirectory& directory_;
   Checkpoints& checkpoints_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   BackupSteps steps_;
-  snapshot::BackupParticipant participant_{*this, steps_};
+  snapshot::BackupParticipant participant_{channel_.surveys(),
+                                           [this] { return channel_.cluster_config(); }, steps_};
   std::optional<snapshot::BackupCoordinator> coordinator_;  // Set while this node leads a backup.
   Done done_;
   snapshot::BackupSchedule schedule_;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "replication/base/fields.h"
+#include "server/node/cluster/key_counts.h"
 #include "server/report/report_reply.h"
 #include "server/worker/settings.h"
 
@@ -11,8 +12,53 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kReportLifetimeUs = 500'000;
+constexpr uint64_t kReportSurveyUs = 1'000'000;
+constexpr uint64_t kCountingWaitUs = 60'000'000;
+constexpr uint64_t kRecountWaitUs = 500'000;
 
 }  // namespace
+
+void ClusterReporter::ask_all(worker::Requester requester, survey::Topic topic, std::string body) {
+  const auto name_nodes = [this, requester](survey::Answers answers, uint64_t /*now_us*/) {
+    session::SurveyResult result;
+    if (const auto cluster = membership_.cluster_config()) {
+      for (const membership::Member& member : cluster->members) {
+        if (answers.contains(member.id)) {
+          result.answers.push_back({member.name, std::move(answers.at(member.id))});
+        } else {
+          result.missing.push_back(member.name);
+        }
+      }
+    } else if (!answers.empty()) {
+      result.answers.push_back({"", std::move(answers.begin()->second)});
+    }
+    context_.workers.reply(requester, &session::ServiceClient::survey_done, std::move(result));
+  };
+  surveys_.ask({.topic = topic,
+                .body = std::move(body),
+                .deadline_us = io::Loop::mono_us() + kReportSurveyUs},
+               name_nodes);
+}
+
+void ClusterReporter::count_keys(worker::Requester requester, DatabaseId database) {
+  const auto cluster = membership_.cluster_config();
+  worker::ShardDriver* driver = context_.workers.main().driver();
+  std::vector<uint8_t> quorums;
+  if (driver != nullptr) {
+    quorums = driver->shard().scan_quorums(database);
+  }
+  // The shard may not have heard of new partitions yet.
+  quorums.resize(cluster != nullptr ? cluster->ring.partition_count() : 0, 1);
+  // The recount after a key migration can take minutes, so DBSIZE soon gives up and scans instead.
+  const bool may_recount = cluster != nullptr && cluster->placement() != 0;
+  count_cluster_keys(
+      surveys_,
+      {database, std::move(quorums), std::bind_front(&ViewPublisher::reachable_replicas, &views_),
+       context_.config->request_timeout_ms, may_recount ? kRecountWaitUs : kCountingWaitUs},
+      io::Loop::mono_us(), [this, requester](const Result<uint64_t>& keys) {
+        context_.workers.reply_number(requester, keys ? "" : keys.error(), keys.value_or(0));
+      });
+}
 
 void ClusterReporter::answer(const Request& request) {
   if (is_report_current()) {
@@ -20,8 +66,9 @@ void ClusterReporter::answer(const Request& request) {
   }
   waiting_.push_back(request);
   if (waiting_.size() == 1) {
-    queries_.survey(peer::SurveyTopic::kStatus, "",
-                    std::bind_front(&ClusterReporter::surveyed, this));
+    surveys_.ask(
+        {.topic = survey::Topic::kStatus, .deadline_us = io::Loop::mono_us() + kReportSurveyUs},
+        std::bind_front(&ClusterReporter::surveyed, this));
   }
 }
 
@@ -30,9 +77,9 @@ bool ClusterReporter::is_report_current() const {
          reported_view_ == health_.local();
 }
 
-void ClusterReporter::surveyed(const session::SurveyResult& result) {
-  report_ = std::make_unique<report::ClusterReport>(observe(result), report_.get());
-  reported_us_ = io::Loop::mono_us();
+void ClusterReporter::surveyed(const survey::Answers& answers, uint64_t now_us) {
+  report_ = std::make_unique<report::ClusterReport>(observe(answers), report_.get());
+  reported_us_ = now_us;
   reported_view_ = health_.local();
   replies_.clear();
   for (const Request& request : std::exchange(waiting_, {})) {
@@ -40,7 +87,7 @@ void ClusterReporter::surveyed(const session::SurveyResult& result) {
   }
 }
 
-report::Observation ClusterReporter::observe(const session::SurveyResult& result) const {
+report::Observation ClusterReporter::observe(const survey::Answers& answers) const {
   const Now now = context_.workers.main().state().refresh_now();
   report::Observation seen;
   seen.cluster = health_.local().cluster;
@@ -66,10 +113,10 @@ report::Observation ClusterReporter::observe(const session::SurveyResult& result
       seen.silent_ms[member.id] = (now.mono_us - member.answered_us) / 1000;
     }
   }
-  for (const session::SurveyAnswer& answer : result.answers) {
+  for (const auto& [node, bytes] : answers) {
     // A node whose answer is malformed is reported as unresponsive.
-    if (auto decoded = codec::decode<report::NodeReport>(answer.bytes)) {
-      seen.answers[answer.node] = std::move(*decoded);
+    if (auto decoded = codec::decode<report::NodeReport>(bytes)) {
+      seen.answers[node] = std::move(*decoded);
     }
   }
   return seen;

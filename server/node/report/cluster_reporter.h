@@ -7,14 +7,13 @@
 
 #include "replication/health/cluster_health.h"
 #include "replication/membership/membership.h"
-#include "server/node/cluster/cluster_queries.h"
+#include "server/node/cluster/view_publisher.h"
 #include "server/report/cluster_report.h"
 
 namespace kindred::node {
 
-/// Implements RING REPORT (docs/design/tools.md). Requests share one survey and its result, so the
-/// cost to the cluster does not grow with the number of clients that poll. Use it on the main
-/// thread.
+/// Runs the commands that collect answers from all nodes, such as RING REPORT and DBSIZE
+/// (docs/design/tools.md). Use it on the main thread.
 class ClusterReporter {
  public:
   struct Request {
@@ -23,21 +22,31 @@ class ClusterReporter {
     bool with_partitions = false;
   };
 
-  ClusterReporter(const NodeContext& context, ClusterQueries& queries,
+  ClusterReporter(const NodeContext& context, survey::Surveys& surveys, ViewPublisher& views,
                   const membership::Membership& membership, const health::ClusterHealth& health)
-      : context_(context), queries_(queries), membership_(membership), health_(health) {}
+      : context_(context),
+        surveys_(surveys),
+        views_(views),
+        membership_(membership),
+        health_(health) {}
 
-  /// Passes the encoded reply to the requester's text_done() within about a second.
+  /// Implements RING REPORT. It passes the encoded reply to the requester's text_done() within
+  /// about a second. Requests share one survey and its result, so the cost to the cluster does not
+  /// grow with the number of clients that poll.
   void answer(const Request& request);
+  /// Puts a question to all nodes, and passes the result to the requester's survey_done().
+  void ask_all(worker::Requester requester, survey::Topic topic, std::string body);
+  void count_keys(worker::Requester requester, DatabaseId database);
 
  private:
   bool is_report_current() const;
-  void surveyed(const session::SurveyResult& result);
-  report::Observation observe(const session::SurveyResult& result) const;
+  void surveyed(const survey::Answers& answers, uint64_t now_us);
+  report::Observation observe(const survey::Answers& answers) const;
   void reply(const Request& request);
 
   const NodeContext& context_;
-  ClusterQueries& queries_;
+  survey::Surveys& surveys_;
+  ViewPublisher& views_;
   const membership::Membership& membership_;
   const health::ClusterHealth& health_;
 

@@ -1,6 +1,7 @@
 #include "server/node/report/local_reporter.h"
 
 #include <unistd.h>
+
 #include <filesystem>
 #include <fstream>
 #include <numeric>
@@ -8,7 +9,9 @@
 #include "replication/base/fields.h"
 #include "server/config/cluster_directives.h"
 #include "server/config/machine.h"
+#include "server/node/cluster/key_counts.h"
 #include "server/node/report/site_statuses.h"
+#include "server/worker/rankings.h"
 #include "server/worker/reports.h"
 
 namespace kindred::node {
@@ -89,16 +92,23 @@ report::NodeReport with_workers(report::NodeReport node, const session::RingMetr
 
 }  // namespace
 
-LocalReporter::LocalReporter(const NodeContext& context, ClusterQueries& queries,
-                             const Sources& sources)
+LocalReporter::LocalReporter(const NodeContext& context, const Sources& sources)
     : context_(context), sources_(sources), memory_limit_bytes_(config::usable_memory_bytes()) {
-  queries.serve(peer::SurveyTopic::kStatus, std::bind_front(&LocalReporter::answer_status, this));
-  queries.serve(peer::SurveyTopic::kHistory, std::bind_front(&LocalReporter::answer_history, this));
-  queries.serve(peer::SurveyTopic::kSlowLog,
-                std::bind_front(&LocalReporter::answer_slow_log, this));
+  const auto serve = [this](survey::Topic topic, auto answer) {
+    sources_.channel.surveys().serve(topic, [this, answer](NodeId, const survey::Request& request,
+                                                           const survey::Respond& respond) {
+      (this->*answer)(request.body, respond);
+    });
+  };
+  serve(survey::Topic::kStatus, &LocalReporter::answer_status);
+  serve(survey::Topic::kHistory, &LocalReporter::answer_history);
+  serve(survey::Topic::kSlowLog, &LocalReporter::answer_slow_log);
+  serve(survey::Topic::kColocation, &LocalReporter::answer_colocation);
+  serve(survey::Topic::kLoad, &LocalReporter::answer_load);
+  serve(survey::Topic::kKeyCount, &LocalReporter::answer_key_count);
 }
 
-void LocalReporter::answer_status(std::string_view, const Surveys::Respond& respond) {
+void LocalReporter::answer_status(std::string_view, const survey::Respond& respond) {
   if (!context_.state.is_ready) {  // Workers that are loading data could take minutes to answer.
     return respond(codec::encode(describe_node()));
   }
@@ -115,13 +125,13 @@ void LocalReporter::answer_status(std::string_view, const Surveys::Respond& resp
   });
 }
 
-void LocalReporter::answer_history(std::string_view request, const Surveys::Respond& respond) {
+void LocalReporter::answer_history(std::string_view request, const survey::Respond& respond) {
   if (const auto since_ms = codec::decode<uint64_t>(request)) {
     respond(sampler_.history().encode_since(*since_ms));
   }
 }
 
-void LocalReporter::answer_slow_log(std::string_view request, const Surveys::Respond& respond) {
+void LocalReporter::answer_slow_log(std::string_view request, const survey::Respond& respond) {
   using Commands = std::vector<session::SlowCommand>;
   const auto wanted = codec::decode<uint8_t>(request);
   if (!wanted) {
@@ -142,6 +152,36 @@ void LocalReporter::answer_slow_log(std::string_view request, const Surveys::Res
         std::ranges::sort(all, std::greater(), &session::SlowCommand::id);
         all.resize(std::min(count, all.size()));
         respond(codec::encode(all));
+      });
+}
+
+void LocalReporter::answer_colocation(std::string_view, const survey::Respond& respond) {
+  respond(codec::encode(context_.shared.sessions.advisor.patterns()));
+}
+
+void LocalReporter::answer_load(std::string_view request, const survey::Respond& respond) {
+  worker::answer_load_query(context_.workers, request, respond);
+}
+
+void LocalReporter::answer_key_count(std::string_view request, const survey::Respond& respond) {
+  const auto asked = codec::decode<KeyCountRequest>(request);
+  if (!asked) {
+    return;
+  }
+  context_.workers.gather<KeyCountAnswer>(
+      [asked](worker::Worker& worker, const auto& answer) {
+        worker::ShardDriver* driver = worker.driver();
+        answer(driver != nullptr
+                   ? driver->shard().replicas().count_live_keys(asked->database, asked->partitions,
+                                                                worker.state().now.cluster_ms)
+                   : std::nullopt);
+      },
+      [respond](const std::vector<KeyCountAnswer>& counts) {
+        KeyCountAnswer sum = 0;
+        for (const KeyCountAnswer& keys : counts) {
+          sum = sum && keys ? std::optional(*sum + *keys) : std::nullopt;
+        }
+        respond(codec::encode(sum));
       });
 }
 

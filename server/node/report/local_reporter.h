@@ -3,15 +3,14 @@
 #include <string>
 #include <string_view>
 
-#include "server/node/cluster/cluster_queries.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/peer_channel.h"
+#include "server/node/disk/backups.h"
 #include "server/node/report/activity_sampler.h"
 
 namespace kindred::node {
 
-/// Gives this node's answers to the surveys of RING REPORT, RING HISTORY and RING SLOWLOG. Use it
-/// on the main thread.
+/// Gives this node's answers to the surveys of ClusterReporter. Use it on the main thread.
 class LocalReporter {
  public:
   struct Sources {
@@ -23,16 +22,18 @@ class LocalReporter {
     PeerChannel& channel;
   };
 
-  /// Registers the new object with `queries`.
-  LocalReporter(const NodeContext& context, ClusterQueries& queries, const Sources& sources);
+  LocalReporter(const NodeContext& context, const Sources& sources);
 
   /// Starts recording the history. The workers must exist.
   void start() { sampler_.start(); }
 
  private:
-  void answer_status(std::string_view request, const Surveys::Respond& respond);
-  void answer_history(std::string_view request, const Surveys::Respond& respond);
-  void answer_slow_log(std::string_view request, const Surveys::Respond& respond);
+  void answer_status(std::string_view request, const survey::Respond& respond);
+  void answer_history(std::string_view request, const survey::Respond& respond);
+  void answer_slow_log(std::string_view request, const survey::Respond& respond);
+  void answer_colocation(std::string_view request, const survey::Respond& respond);
+  void answer_load(std::string_view request, const survey::Respond& respond);
+  void answer_key_count(std::string_view request, const survey::Respond& respond);
   /// Returns the part of the report that needs no help from the workers.
   report::NodeReport describe_node(const core::SiteBacklogs& backlogs = {}) const;
   int64_t clock_offset_ms() const;

@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/survey_topic.h"
 #include "protocol/resp/writer.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/gossip/rumours.h"
@@ -17,6 +16,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
+#include "replication/survey/topic.h"
 #include "server/access/users.h"
 #include "server/session/service/keyspace_request.h"
 #include "server/session/service/ring_metrics.h"
@@ -73,7 +73,7 @@ class NodeService {
   /// keys_done().
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
   /// Puts a question to all nodes. Completes with survey_done() within about a second.
-  virtual void survey(ClientToken token, peer::SurveyTopic topic, std::string request) = 0;
+  virtual void survey(ClientToken token, survey::Topic topic, std::string request) = 0;
   /// Implements RING REPORT. text_done() receives the encoded reply.
   virtual void report_cluster(ClientToken token, resp::RespVersion version,
                               bool with_partitions) = 0;

@@ -3,12 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "replication/ring/ring.h"
-
 namespace kindred::session {
 
 struct SurveyAnswer {
-  NodeId node = 0;
   std::string name;   // The node's name, which is empty if it has not joined a cluster.
   std::string bytes;  // The encoding depends on the topic, and has not been validated.
 };

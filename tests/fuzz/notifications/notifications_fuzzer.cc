@@ -1,15 +1,29 @@
 // Fuzzes notification messages from peers. A decoded message must survive a round trip.
 #include <cstdint>
 #include <cstdlib>
+#include <string_view>
 
-#include "protocol/peer/control/notification_bytes.h"
+#include "replication/base/fields.h"
+#include "replication/notifications/change_feed.h"
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const auto message =
-      kindred::peer::decode_notifications({reinterpret_cast<const char*>(data), size});
-  if (message && kindred::peer::decode_notifications(
-                     kindred::peer::encode_notifications(*message)) != message) {
+namespace kindred {
+namespace {
+
+template <typename Body>
+void check_round_trip(std::string_view bytes) {
+  const auto body = codec::decode<Body>(bytes);
+  if (body && codec::decode<Body>(codec::encode(*body)) != body) {
     std::abort();
   }
+}
+
+}  // namespace
+}  // namespace kindred
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  kindred::check_round_trip<kindred::notifications::ChangeReport>(bytes);
+  kindred::check_round_trip<kindred::notifications::PollQuery>(bytes);
+  kindred::check_round_trip<kindred::notifications::Tally>(bytes);
   return 0;
 }

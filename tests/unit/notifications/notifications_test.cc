@@ -3,13 +3,14 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "protocol/peer/control/notification_bytes.h"
-#include "replication/notifications/change_feed.h"
-#include "replication/notifications/polls.h"
+#include "protocol/peer/control/peer_messages.h"
+#include "replication/base/fields.h"
+#include "replication/notifications/notifier.h"
 
 namespace kindred {
 
@@ -24,28 +25,26 @@ using Texts = std::vector<std::string>;
 class NotificationsBetweenNodes : public testing::Test {
  protected:
   struct TestNode final : NotificationPorts {
-    TestNode(NotificationsBetweenNodes& of, NodeId self) : test(of), id(self) {}
-    void send(std::span<const NodeId> nodes, const NotificationMessage& message) override {
-      for (const NodeId to : nodes) {
-        send_bytes(to, peer::encode_notifications(message));
-      }
+    TestNode(NotificationsBetweenNodes& of, NodeId self) : test(of), id(self) {
+      surveys.serve(survey::Topic::kChanges, [this](NodeId from, const survey::Request& request,
+                                                    const survey::Respond&) {
+        feed->receive(from, codec::decode<ChangeReport>(request.body).value(), test.now_);
+      });
     }
-    void send_bytes(NodeId to, std::string_view message) {
-      ++test.messages_;
-      if (id != test.mute_) {
-        test.later_.emplace_back(
-            [this, to, bytes = std::string(message)] { test.at(to).receive(id, bytes); });
+    void send(std::span<const NodeId> nodes, const survey::Message& message) {
+      for (const NodeId to : nodes) {
+        ++test.messages_;
+        if (id != test.mute_) {
+          test.later_.emplace_back([this, to, bytes = peer::encode_control(message)] {
+            test.at(to).receive(id, bytes);
+          });
+        }
       }
     }
     void receive(NodeId from, const std::string& bytes) {
-      const NotificationMessage message = peer::decode_notifications(bytes).value();
-      if (const auto* report = std::get_if<ChangeReport>(&message)) {
-        feed->receive(from, *report, test.now_);
-      } else if (const auto* ask = std::get_if<PollRequest>(&message)) {
-        polls.receive(from, *ask);
-      } else {
-        polls.receive(from, std::get<PollReply>(message));
-      }
+      peer::ControlMessage message;
+      ASSERT_TRUE(peer::decode_control(bytes, &message));
+      surveys.receive(from, std::get<survey::Message>(message), test.now_.mono_us);
     }
     void deliver(Changes changes) override {
       for (const KeyEvent& event : changes.events) {
@@ -65,8 +64,9 @@ class NotificationsBetweenNodes : public testing::Test {
 
     NotificationsBetweenNodes& test;
     NodeId id;
-    std::optional<ChangeFeed> feed;
-    Polls polls{*this, 0};
+    survey::Surveys surveys{0, std::bind_front(&TestNode::send, this)};
+    std::optional<Notifier> notifier;
+    ChangeFeed* feed = nullptr;
     Texts delivered;
     uint32_t wanted = 0;
     uint32_t classes = 0;
@@ -81,16 +81,17 @@ class NotificationsBetweenNodes : public testing::Test {
   }
   TestNode& at(NodeId id) { return nodes_[id - 1]; }
   void start(NodeId id) {
-    at(id).feed.emplace(at(id), ++runs_);
+    at(id).feed = &at(id).notifier.emplace(at(id), at(id).surveys, ++runs_).feed();
+    at(id).notifier->configure({.poll_timeout_ms = 500}, false, now_);
     see_down(id, 0);
   }
   void see_down(NodeId id, NodeId down) {
-    std::vector<NotificationPeer> peers;
+    std::vector<survey::Peer> peers;
     for (const NodeId other : {id % 3 + 1, (id + 1) % 3 + 1}) {
       peers.push_back({other, other != down});
     }
-    at(id).feed->set_peers(peers, now_);
-    at(id).polls.set_peers(peers);
+    at(id).surveys.set_members(id, peers);
+    at(id).feed->peers_changed(now_);
   }
   void pass_ms(uint64_t ms) {
     for (uint64_t passed = 0; passed < ms; passed += 50) {
@@ -99,7 +100,7 @@ class NotificationsBetweenNodes : public testing::Test {
       }
       now_ = {now_.mono_us + 50'000, now_.cluster_ms + 50};
       for (TestNode& node : nodes_) {
-        node.polls.tick(now_.mono_us / 1000);
+        node.surveys.tick(now_.mono_us);
         node.feed->is_idle() ? void() : node.feed->tick(now_);
       }
     }
@@ -120,10 +121,7 @@ class NotificationsBetweenNodes : public testing::Test {
   /// Polls the cluster. Returns the sum of the replies and whether all nodes replied.
   std::pair<uint64_t, bool> polled_within(uint64_t ms) {
     polled_ = {};
-    at(1).polls.ask({}, Polls::Scope::kCluster, now_.mono_us / 1000 + 500,
-                    [this](Tally tally, bool all) {
-                      polled_ = {tally[""], all};
-                    });
+    at(1).notifier->poll({}, now_, [this](Tally tally, bool all) { polled_ = {tally[""], all}; });
     pass_ms(ms);
     return polled_;
   }
@@ -206,26 +204,27 @@ TEST_F(NotificationsBetweenNodes, AnUnresponsiveMemberHoldsUpOnePoll) {
   EXPECT_EQ(polled_within(50), std::pair(6UL, true));
 }
 
-TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
-  const NotificationMessage messages[] = {
-      ChangeReport{1,
-                   2,
-                   {3, 4, true},
-                   {5, 6, false},
-                   {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
-                   {11, 12}},
-      PollRequest{7, {PollQuery::Kind::kPublish, true, {"channel", "text"}, 8}},
-      PollReply{7, {{"a", 1}, {"b", 2}}}};
-  for (const NotificationMessage& message : messages) {
-    const std::string bytes = peer::encode_notifications(message);
-    EXPECT_TRUE(peer::decode_notifications(bytes) == message);
-    for (size_t size = 0; size < bytes.size(); ++size) {
-      EXPECT_FALSE(peer::decode_notifications(bytes.substr(0, size)).has_value());
-    }
+template <typename Body>
+void expect_exact_encoding(const Body& body) {
+  const std::string bytes = codec::encode(body);
+  EXPECT_TRUE(codec::decode<Body>(bytes) == body);
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(codec::decode<Body>(bytes.substr(0, size)).has_value());
   }
-  EXPECT_FALSE(peer::decode_notifications(
-                   peer::encode_notifications(PollRequest{7, {PollQuery::Kind::kChannels}}))
-                   .has_value());
+}
+
+TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
+  expect_exact_encoding(ChangeReport{1,
+                                     2,
+                                     {3, 4, true},
+                                     {5, 6, false},
+                                     {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
+                                     {11, 12}});
+  expect_exact_encoding(PollQuery{PollQuery::Kind::kPublish, true, {"channel", "text"}, 8});
+  expect_exact_encoding(Tally{{"a", 1}, {"b", 2}});
+  for (const PollQuery::Kind kind : {PollQuery::Kind::kChannels, PollQuery::Kind::kPublish}) {
+    EXPECT_FALSE(codec::decode<PollQuery>(codec::encode(PollQuery{kind})).has_value());
+  }
 }
 
 }  // namespace

@@ -1,9 +1,12 @@
 // Tests what nodes of different releases rely on. The tests of frames, batches and data messages
 // have recorded samples of their own.
 
-#include "protocol/peer/control/notification_bytes.h"
 #include "protocol/peer/control/peer_messages.h"
 #include "protocol/peer/membership/message_codec.h"
+#include "protocol/scripts/catalog_bytes.h"
+#include "replication/health/report.h"
+#include "replication/notifications/change_feed.h"
+#include "replication/snapshot/backup.h"
 #include "tests/unit/membership/samples.h"
 #include "tests/unit/peer/recorded_wire.h"
 
@@ -31,25 +34,19 @@ TEST(Compatibility, MembershipMessagesMatchTheRecording) {
 }
 
 TEST(Compatibility, ControlMessagesMatchTheRecording) {
-  const ControlMessage messages[] = {
-      SurveyRequest{1, SurveyTopic::kHistory, "request"},
-      SurveyReply{1, "answer"},
-      health::HealthMessage{health::HealthMessage::Kind::kReply,
-                            7,
-                            {1, 9, health::Lifecycle::kDrained, true, {3, 4}, {5}}},
-      snapshot::Request{snapshot::Step::kSettle, {12, "monday", 3, true, 4, 5, 6, 7, {8, 9}}},
-      snapshot::Reply{1, snapshot::Step::kStore, snapshot::StepResult::from_error("no")},
-      snapshot::History{1, 2},
-      ProgressNotice{1},
-      catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 2},
-      catalog::CatalogInventory{true, 2, {}},
-      catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {1, 2}},
-      MemoryNotice{health::MemoryPressure::kEvictionLags}};
-  std::vector<std::string> samples = {
-      encode_hello({1, {"host", 2}, 3, membership::kFirstProtocolVersion})};
-  for (const ControlMessage& message : messages) {
-    samples.push_back(encode_control(message));
-  }
+  const std::vector<std::string> samples = {
+      encode_hello({1, {"host", 2}, 3, membership::kFirstProtocolVersion}),
+      encode_control(survey::Request{1, survey::Topic::kHistory, "request"}),
+      encode_control(survey::Reply{1, survey::Topic::kHistory, "answer"}),
+      encode_control(ProgressNotice{1}),
+      codec::encode(health::Report{1, 9, health::Lifecycle::kDrained, true, {3, 4}, {5}}),
+      codec::encode(
+          snapshot::Request{snapshot::Step::kSettle, {12, "monday", 3, true, 4, 5, 6, 7, {8, 9}}}),
+      codec::encode(snapshot::StepResult{snapshot::StepResult::Status::kFailed, "no"}),
+      codec::encode(snapshot::History{1, 2}),
+      codec::encode(catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 2}),
+      codec::encode(catalog::CatalogInventory{true, 2, {}}),
+      codec::encode(catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {1, 2}})};
   expect_recorded_wire("control", samples);
 }
 
@@ -61,11 +58,10 @@ TEST(Compatibility, NotificationsMatchTheRecording) {
                             {5, 6, false},
                             {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
                             {11, 12}};
-  const PollRequest request{7, {PollQuery::Kind::kPublish, true, {"channel", "text"}, 8}};
-  const PollReply reply{7, {{"a", 1}, {"b", 2}}};
-  expect_recorded_wire(
-      "notifications",
-      {encode_notifications(report), encode_notifications(request), encode_notifications(reply)});
+  const PollQuery query{PollQuery::Kind::kPublish, true, {"channel", "text"}, 8};
+  const Tally tally{{"a", 1}, {"b", 2}};
+  expect_recorded_wire("notifications",
+                       {codec::encode(report), codec::encode(query), codec::encode(tally)});
 }
 
 }  // namespace

@@ -4,8 +4,8 @@
 
 #include <filesystem>
 
+#include "protocol/scripts/catalog_bytes.h"
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/surveys.h"
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/user_directory.h"
@@ -17,23 +17,12 @@ using namespace node;
 namespace {
 
 /// Acts as node 1 of a two-node cluster. Tasks run immediately, and frames are only counted.
-struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts {
-  FakeComponentHost() {
-    for (NodeId id = 1; id <= 2; ++id) {
-      membership::Member& member = cluster->members.emplace_back();
-      member.id = id;
-      member.name = std::to_string(id);
-      session::MemberStatus& status = statuses.emplace_back();
-      status.id = id;
-      status.up = true;
-    }
+struct FakeComponentHost final : TaskRunner, UserDirectoryPorts {
+  FakeComponentHost() { surveys.set_members(1, {{2, true}}); }
+  void receive(const catalog::CatalogMessage& message) {
+    surveys.receive(2, survey::Request{0, survey::Topic::kCatalog, codec::encode(message)}, 0);
   }
-  NodeId self_id() const override { return 1; }
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override { return cluster; }
-  std::vector<session::MemberStatus> member_statuses() const override { return statuses; }
-  bool is_node_reachable(NodeId) override { return true; }
-  peer::FrameOrigin origin() const override { return {}; }
-  void send_frame(NodeId, std::string_view) override { ++frames; }
   bool has_background_thread() const override { return true; }
   void run_in_background(std::function<void()> task) override { task(); }
   void run_on_main(std::function<void()> task) override { task(); }
@@ -47,9 +36,9 @@ struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts 
 
   std::shared_ptr<membership::ClusterConfig> cluster =
       std::make_shared<membership::ClusterConfig>();
-  std::vector<session::MemberStatus> statuses;
   std::function<void()> on_known;
   int frames = 0;
+  survey::Surveys surveys{0, [this](std::span<const NodeId>, const survey::Message&) { ++frames; }};
 };
 
 class NodeComponentsTest : public testing::Test {
@@ -88,84 +77,23 @@ TEST_F(NodeComponentsTest, NodeRecordWriterRetriesAFailedWriteBeforeTheNextOne) 
   EXPECT_EQ(saved, 2);
 }
 
-class SurveysTest : public testing::Test {
- protected:
-  SurveysTest() {
-    surveys_.serve(peer::SurveyTopic::kStatus,
-                   [](std::string_view request, const Surveys::Respond& respond) {
-                     respond(std::string(request));
-                   });
-    surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0,
-                 [this](session::SurveyResult result) { results_.push_back(std::move(result)); });
-  }
-
-  FakeComponentHost host_;
-  Surveys surveys_{host_, /*id_seed=*/6};
-  std::vector<session::SurveyResult> results_;
-};
-
-TEST_F(SurveysTest, EndsOnceWhenAllMembersHaveAnswered) {
-  surveys_.receive(2, peer::SurveyReply{6, "stale"});
-  surveys_.receive(9, peer::SurveyReply{7, "stranger"});
-  EXPECT_TRUE(results_.empty());
-  surveys_.receive(2, peer::SurveyReply{7, "peer"});
-  surveys_.receive(2, peer::SurveyReply{7, "duplicate"});
-  ASSERT_EQ(results_.size(), 1U);
-  ASSERT_EQ(results_[0].answers.size(), 2U);
-  EXPECT_EQ(results_[0].answers[0].bytes, "own");
-  EXPECT_EQ(results_[0].answers[1].bytes, "peer");
-  EXPECT_TRUE(surveys_.idle());
-}
-
-TEST_F(SurveysTest, RepeatsTheRequestAndNamesSilentMembersAtTheDeadline) {
-  surveys_.tick(999'999);
-  EXPECT_EQ(host_.frames, 2);
-  EXPECT_TRUE(results_.empty());
-  surveys_.tick(1'000'000);
-  ASSERT_EQ(results_.size(), 1U);
-  EXPECT_EQ(results_[0].missing, std::vector<std::string>{"2"});
-}
-
-TEST_F(SurveysTest, ASurveyOfOneNodeInvolvesNoOther) {
-  const auto keep = [this](session::SurveyResult result) { results_.push_back(std::move(result)); };
-  surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0, keep, /*only=*/host_.self_id());
-  EXPECT_EQ(host_.frames, 1);
-  EXPECT_EQ(results_.size(), 1U);
-  surveys_.ask(peer::SurveyTopic::kStatus, "own", 1'000'000, 0, keep, /*only=*/2);
-  surveys_.receive(2, peer::SurveyReply{9, "peer"});
-  ASSERT_EQ(results_.size(), 2U);
-  ASSERT_EQ(results_[1].answers.size(), 1U);
-  EXPECT_EQ(results_[1].answers[0].bytes, "peer");
-}
-
-TEST_F(SurveysTest, DoesNotWaitForAMemberThatWentDown) {
-  host_.statuses[1].up = false;
-  surveys_.tick(1);
-  EXPECT_EQ(results_.size(), 1U);
-}
-
 TEST_F(NodeComponentsTest, CatalogServiceAppliesARemoteFlushOnceAndSavesIt) {
   int flushes = 0;
-  CatalogService scripts(*directory_, host_, host_, *log_, [&] { ++flushes; });
-  EXPECT_TRUE(scripts.receive(peer::LinkHello(),
-                              catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}}));
-  EXPECT_TRUE(scripts.receive(peer::LinkHello(),
-                              catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}}));
+  CatalogService scripts(*directory_, host_.surveys, host_, *log_, [&] { ++flushes; });
+  host_.receive(catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}});
+  host_.receive(catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}});
   EXPECT_EQ(flushes, 1);
-  CatalogService restarted(*directory_, host_, host_, *log_, [] {});
+  CatalogService restarted(*directory_, host_.surveys, host_, *log_, [] {});
   restarted.load();
   EXPECT_EQ(restarted.file_contents(catalog::CatalogKind::kScripts),
             scripts.file_contents(catalog::CatalogKind::kScripts));
 }
 
 TEST_F(NodeComponentsTest, CatalogServiceRepliesOnlyToADifferentDigest) {
-  CatalogService libraries(*directory_, host_, host_, *log_, [] {});
-  EXPECT_TRUE(libraries.receive(
-      peer::LinkHello(),
-      catalog::catalog_digest(catalog::Catalog(), catalog::CatalogKind::kLibraries)));
+  CatalogService libraries(*directory_, host_.surveys, host_, *log_, [] {});
+  host_.receive(catalog::catalog_digest(catalog::Catalog(), catalog::CatalogKind::kLibraries));
   EXPECT_EQ(host_.frames, 0);
-  EXPECT_TRUE(libraries.receive(peer::LinkHello(),
-                                catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 1}));
+  host_.receive(catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 1});
   EXPECT_EQ(host_.frames, 1);
 }
 

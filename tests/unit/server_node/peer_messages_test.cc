@@ -14,20 +14,9 @@ TEST(PeerMessages, RoundTrip) {
   ASSERT_TRUE(decode_hello(encode_hello(hello), &read_hello));
   EXPECT_EQ(read_hello, hello);
 
-  const ControlMessage messages[] = {
-      SurveyRequest{10, SurveyTopic::kHistory, "request"},
-      SurveyReply{11, "answer"},
-      health::HealthMessage{health::HealthMessage::Kind::kReply,
-                            7,
-                            {1, 9, health::Lifecycle::kDrained, true, {3, 4}, {5}}},
-      snapshot::Request{snapshot::Step::kSettle, {12, "monday", 3, true, 4, 5, 6, 7, {8, 9}}},
-      snapshot::Reply{13, snapshot::Step::kStore, snapshot::StepResult::from_error("no")},
-      snapshot::History{14, 15},
-      ProgressNotice{14},
-      MemoryNotice{health::MemoryPressure::kFull},
-      catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 15},
-      catalog::CatalogInventory{true, 16, {}},
-      catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {17, 18}}};
+  const ControlMessage messages[] = {survey::Request{10, survey::Topic::kHistory, "request"},
+                                     survey::Reply{11, survey::Topic::kWorkers, "answer"},
+                                     ProgressNotice{14}};
   for (const ControlMessage& message : messages) {
     ControlMessage read;
     ASSERT_TRUE(decode_control(encode_control(message), &read));
@@ -35,8 +24,15 @@ TEST(PeerMessages, RoundTrip) {
   }
 }
 
+TEST(PeerMessages, AnAttachmentFollowsItsRequest) {
+  const survey::Request request{7, survey::Topic::kWorkers, "query", Value::copied("large")};
+  ControlMessage read;
+  ASSERT_TRUE(decode_control(encode_control(request) + "large", &read));
+  EXPECT_TRUE(read == ControlMessage(request));
+}
+
 TEST(PeerMessages, TruncatedOrPaddedInputIsRejected) {
-  const std::string bytes = encode_control(SurveyRequest{7, SurveyTopic::kKeyCount, "request"});
+  const std::string bytes = encode_control(survey::Request{7, survey::Topic::kKeyCount, "request"});
   ControlMessage read;
   for (size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(decode_control(bytes.substr(0, size), &read)) << size;

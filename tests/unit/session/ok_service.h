@@ -39,7 +39,7 @@ class OkService final : public session::NodeService {
   void await(ClientToken, const Await&) override {}
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+  void survey(ClientToken token, survey::Topic, std::string) override {
     client_.survey_done(token, {});
   }
   void report_cluster(ClientToken token, resp::RespVersion, bool) override {

@@ -75,7 +75,7 @@ class ScriptedService final : public session::NodeService {
   void keys_in_slot(ClientToken token, uint16_t, uint32_t) override {
     other_tokens_.push_back(token);
   }
-  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+  void survey(ClientToken token, survey::Topic, std::string) override {
     other_tokens_.push_back(token);
   }
   void report_cluster(ClientToken token, resp::RespVersion, bool) override {
