@@ -101,13 +101,15 @@ void MigrationDriver::start_when_quiet() {
                      ? membership::begin_key_migration(
                            request.wanted, request.colocations.value_or(next->colocations), self,
                            next)
-                     : "TRYAGAIN a flush or another keyspace change ran concurrently; retry the "
-                       "command";
+                     : Result<>(make_error("TRYAGAIN a flush or another keyspace change ran "
+                                           "concurrently; retry the command"));
         },
-        [this](std::string_view error, uint64_t /*epoch*/) {
+        [this](const Result<uint64_t>& epoch) {
           is_waiting_ = false;
           request_->has_begun = true;
-          return error.empty() && !request_->colocations ? void() : answer(error);
+          if (!epoch || request_->colocations) {
+            answer(epoch ? "" : epoch.error());
+          }
         });
   });
 }
@@ -169,14 +171,14 @@ void MigrationDriver::ask_members(std::function<void(const MembersState&)> done)
 
 /// Proposes the next phase. After a failure, tick() retries unless another node has advanced the
 /// phase.
-void MigrationDriver::enter_phase(std::string (*edit)(uint64_t, membership::ClusterConfig*),
+void MigrationDriver::enter_phase(Result<> (*edit)(uint64_t, membership::ClusterConfig*),
                                   uint64_t since_epoch) {
   is_waiting_ = true;
   ports_.edit_cluster_config(
       [edit, since_epoch](membership::ClusterConfig* next) { return edit(since_epoch, next); },
-      [this](std::string_view error, uint64_t /*epoch*/) {
+      [this](const Result<uint64_t>& epoch) {
         is_waiting_ = false;
-        retry_at_ms_ = error.empty() ? 0 : now_ms_ + kMigrationRetryMs;
+        retry_at_ms_ = epoch ? 0 : now_ms_ + kMigrationRetryMs;
       });
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/membership/changes/change.h"
 #include "replication/membership/cluster.h"
 
 namespace kindred::colocation {
@@ -25,16 +26,13 @@ struct MembersState {
 /// called once, possibly synchronously.
 class MigrationDriverPorts {
  public:
-  using Edit = std::function<std::string(membership::ClusterConfig*)>;
-
   virtual ~MigrationDriverPorts() = default;
   virtual std::shared_ptr<const membership::ClusterConfig> cluster_config() = 0;
   /// Returns the node that should drive the migration: `named` if it is up, otherwise the live
   /// member with the lowest ID.
   virtual NodeId driver_for(NodeId named) = 0;
   virtual void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) = 0;
-  virtual void edit_cluster_config(
-      Edit edit, std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
+  virtual void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) = 0;
   /// Scans the store and migrates all remaining keys. `done` receives whether that succeeded and
   /// how many keys were moved.
   virtual void migrate_all(std::function<void(bool ok, uint64_t keys)> done) = 0;
@@ -79,7 +77,7 @@ class MigrationDriver {
   void migrate(const membership::KeyMigration& key_migration);
   void answer_when_swept();
   void ask_members(std::function<void(const MembersState&)> done);
-  void enter_phase(std::string (*edit)(uint64_t, membership::ClusterConfig*), uint64_t since_epoch);
+  void enter_phase(Result<> (*edit)(uint64_t, membership::ClusterConfig*), uint64_t since_epoch);
   void warn(std::string_view text);
   void answer(std::string_view error);
 

@@ -11,7 +11,7 @@
 #include "replication/core/shard_config.h"
 #include "replication/core/sites.h"
 #include "replication/membership/cluster.h"
-#include "replication/membership/gossip/distance.h"
+#include "replication/membership/gossip/response_times.h"
 
 namespace kindred::core {
 

@@ -4,6 +4,7 @@
 #include <span>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/core/quorum.h"
 #include "replication/health/report.h"
 #include "replication/membership/cluster.h"
@@ -55,5 +56,11 @@ class Availability {
   const Reports& reports_;
   const std::vector<std::vector<core::QuorumDefaults>> quorums_;  // The settings in each layer.
 };
+
+/// Decides whether all partitions of `node` keep their quorums without it. `reports` holds the
+/// current report of each member that answered. If not, it returns an UNSAFE error that
+/// names the partitions, the causes and the next step.
+Result<> check_stop(const membership::ClusterConfig& cluster, const core::QuorumDefaults& defaults,
+                    const Reports& reports, const membership::Member& node);
 
 }  // namespace kindred::health

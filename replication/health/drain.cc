@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/health/stop_check.h"
+#include "replication/health/availability.h"
 #include "replication/membership/changes/ring_plan.h"
 
 namespace kindred::health {
@@ -19,7 +19,7 @@ constexpr const char* kDrainCancelled =
 }  // namespace
 
 void Drain::can_stop(std::string node, uint64_t now_us, Done done) {
-  const auto reply = [done = std::move(done)](const std::string& error, uint64_t) { done(error); };
+  const auto reply = [done = std::move(done)](const Result<>& result, uint64_t) { done(result); };
   run({std::move(node), /*is_for_drain=*/false, now_us + kStopSurveyUs, reply}, now_us);
 }
 
@@ -30,13 +30,13 @@ void Drain::start(bool is_forced, uint64_t now_us, Done done) {
   // The request becomes visible before the survey begins. Of two nodes that do this at once, at
   // least one therefore sees the other's request.
   ++requests_;
-  const auto checked = [this, done, before = cancellations_](const std::string& error,
+  const auto checked = [this, done, before = cancellations_](const Result<>& result,
                                                              uint64_t later_us) {
     --requests_;
     if (cancellations_ != before) {
-      return done(kDrainCancelled);
+      return done(make_error(kDrainCancelled));
     }
-    error.empty() ? hand_over(/*is_forced=*/false, later_us, done) : done(error);
+    result ? hand_over(/*is_forced=*/false, later_us, done) : done(result);
   };
   run({"", /*is_for_drain=*/true, now_us + kStopSurveyUs, checked}, now_us);
 }
@@ -47,7 +47,7 @@ void Drain::cancel() {
     ports_.yield(false);
   }
   for (const Waiter& waiter : std::exchange(waiters_, {})) {
-    waiter.done(kDrainCancelled);
+    waiter.done(make_error(kDrainCancelled));
   }
 }
 
@@ -69,7 +69,8 @@ void Drain::decide(const Check& check, const Reports& reports, uint64_t now_us) 
   const membership::Member* node = check.node.empty() ? cluster.find_member(local.self)
                                                       : membership::find_named(cluster, check.node);
   if (node == nullptr) {
-    return check.done("ERR no such member; use a name or peer address from RING MEMBERS", now_us);
+    return check.done(
+        make_error("ERR no such member; use a name or peer address from RING MEMBERS"), now_us);
   }
   bool is_outdated = false;
   NodeId first_rival = 0;  // The peer with the lowest id that is also asking to be drained.
@@ -81,17 +82,19 @@ void Drain::decide(const Check& check, const Reports& reports, uint64_t now_us) 
       first_rival = member;
     }
   }
-  const std::string error =
-      is_outdated ? "TRYAGAIN this node's cluster configuration is out of date; repeat the command"
-                  : why_cannot_stop(cluster, local.quorum, reports, *node);
+  const Result<> result =
+      is_outdated
+          ? Result<>(make_error(
+                "TRYAGAIN this node's cluster configuration is out of date; repeat the command"))
+          : check_stop(cluster, local.quorum, reports, *node);
   // Of several simultaneous requests, one that was already granted, or else the one with the lowest
   // id, waits for the others to withdraw.
   const bool has_priority =
       check.is_for_drain && first_rival != 0 && (is_drained_ || local.self < first_rival);
-  if (!error.empty() && (is_outdated || has_priority) && now_us < check.retry_until_us) {
+  if (!result && (is_outdated || has_priority) && now_us < check.retry_until_us) {
     return run(check, now_us + kCheckRetryUs);
   }
-  check.done(error, now_us);
+  check.done(result, now_us);
 }
 
 void Drain::hand_over(bool is_forced, uint64_t now_us, Done done) {
@@ -103,7 +106,7 @@ void Drain::hand_over(bool is_forced, uint64_t now_us, Done done) {
                  [this, is_forced, done = std::move(done), before = cancellations_](
                      const Reports&, uint64_t later_us) {
                    cancellations_ == before ? waiters_.push_back({is_forced, done, later_us})
-                                            : done(kDrainCancelled);
+                                            : done(make_error(kDrainCancelled));
                  });
 }
 
@@ -118,17 +121,18 @@ void Drain::on_progress(const Handover& left, uint64_t now_us) {
     if (total > 0 && now_us < waiter.progress_us + patience_us) {
       waiters_.push_back(std::move(waiter));
     } else if (waiter.is_forced) {
-      waiter.done("");
+      waiter.done({});
     } else if (left.leaderships > 0) {
-      waiter.done("TRYAGAIN this node still leads " + std::to_string(left.leaderships) +
-                  " partitions, perhaps for a long script or transaction; repeat RING DRAIN, or "
-                  "run RING UNDRAIN to return it to service");
+      waiter.done(
+          make_error("TRYAGAIN this node still leads " + std::to_string(left.leaderships) +
+                     " partitions, perhaps for a long script or transaction; repeat RING DRAIN, or "
+                     "run RING UNDRAIN to return it to service"));
     } else {
       // Hints that nobody accepts stay on disk and need not prevent a restart. However, another
       // member may have failed during the handover.
       const auto checked = [this, done = waiter.done, before = cancellations_](
-                               const std::string& error, uint64_t) {
-        done(cancellations_ == before ? error : kDrainCancelled);
+                               const Result<>& result, uint64_t) {
+        cancellations_ == before ? done(result) : done(make_error(kDrainCancelled));
       };
       run({"", /*is_for_drain=*/true, now_us + kStopSurveyUs, checked}, now_us);
     }

@@ -13,8 +13,8 @@ namespace kindred::health {
 /// answered. Times are monotonic microseconds. The class is not thread-safe.
 class Drain {
  public:
-  /// Receives an error reply, or an empty string on success. It is called exactly once.
-  using Done = std::function<void(const std::string& error)>;
+  /// It is called exactly once. An error is the reply to the client.
+  using Done = std::function<void(const Result<>&)>;
 
   Drain(ClusterHealth& health, HealthPorts& ports) : health_(health), ports_(ports) {}
 
@@ -35,7 +35,7 @@ class Drain {
     std::string node;
     bool is_for_drain = false;
     uint64_t retry_until_us = 0;
-    std::function<void(const std::string& error, uint64_t now_us)> done;
+    std::function<void(const Result<>& result, uint64_t now_us)> done;
   };
   struct Waiter {
     bool is_forced = false;

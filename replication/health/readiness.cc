@@ -1,6 +1,7 @@
 #include "replication/health/readiness.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace kindred::health {
@@ -9,6 +10,15 @@ namespace {
 /// The wait for the members to agree on who is up is limited, because one broken link can keep
 /// them from ever agreeing.
 constexpr uint64_t kMeetPeersUs = 10'000'000;
+
+/// The lowest rank wins. A member's incarnation rises when it recovers from a failure, so clients
+/// are not normally sent back to it.
+auto entry_rank(const EntryCandidate& node) {
+  const bool is_last_resort =
+      node.lifecycle == Lifecycle::kDrained || node.is_leaving || node.refuses_writes;
+  return std::tuple(is_last_resort, node.is_remote, node.is_bootstrapping, node.incarnation,
+                    node.id);
+}
 
 }  // namespace
 
@@ -88,6 +98,18 @@ void Readiness::meet_peers(uint64_t start_us, uint64_t until_us) {
         [this] { phase_ = awaits_bootstrap() ? Phase::kUnableToServe : Phase::kCaughtUp; });
   };
   health_.survey(until_us, done, start_us);
+}
+
+NodeId choose_entry_node(std::span<const EntryCandidate> candidates) {
+  const EntryCandidate* best = nullptr;
+  for (const EntryCandidate& node : candidates) {
+    const bool accepts_commands =
+        node.lifecycle != Lifecycle::kStarting && node.lifecycle != Lifecycle::kStopping;
+    if (accepts_commands && (best == nullptr || entry_rank(node) < entry_rank(*best))) {
+      best = &node;
+    }
+  }
+  return best != nullptr ? best->id : 0;
 }
 
 }  // namespace kindred::health

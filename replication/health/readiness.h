@@ -1,9 +1,12 @@
 #pragma once
 
+#include <cstdint>
 #include <memory>
+#include <span>
 #include <string_view>
 
 #include "replication/health/cluster_health.h"
+#include "replication/health/report.h"
 
 namespace kindred::health {
 
@@ -35,5 +38,20 @@ class Readiness {
   bool is_joining_ = false;  // True while the node receives its first share of the partitions.
   std::shared_ptr<const membership::ClusterConfig> tracked_;  // The source of `is_joining_`.
 };
+
+/// What a node knows about a live member, or about itself.
+struct EntryCandidate {
+  NodeId id = 0;
+  Lifecycle lifecycle = Lifecycle::kRunning;
+  bool refuses_writes = false;
+  bool is_leaving = false;
+  bool is_remote = false;  // True if the member is in another data centre.
+  bool is_bootstrapping = false;
+  uint64_t incarnation = 0;  // The member's SWIM incarnation number.
+};
+
+/// Chooses the node for clients that send all their commands to one node. Returns 0 if no candidate
+/// accepts commands. The order of the candidates does not matter. See docs/design/tools.md.
+[[nodiscard]] NodeId choose_entry_node(std::span<const EntryCandidate> candidates);
 
 }  // namespace kindred::health

@@ -230,6 +230,9 @@ struct ClusterConfig {
   uint64_t epoch_of(PartitionIndex partition) const {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
+  /// Gives all partitions this configuration's epoch, so that a node which has missed it can reach
+  /// a quorum only among others that did.
+  void renew_all_epochs() { epochs.assign(ring.partition_count(), epoch); }
   Database database(DatabaseId id) const {
     return id < databases.size() ? databases[id] : Database{id, flush_stamp};
   }
@@ -309,5 +312,24 @@ bool is_valid(const Member& member);
 /// and a ring that lists only members. Signing keys and ACL users may be absent, because
 /// they are not sent to non-members.
 bool is_valid(const ClusterConfig& config);
+
+// The following functions decide which member a process is. See docs/design/membership.md. Each
+// `config` must hold the members' current addresses.
+
+/// Returns the name of a node for which none is configured.
+std::string generated_name(NodeId node);
+
+/// Returns the member that a node without a cluster configuration is or was, or null if the node is
+/// new. The member is recognized by its id or its name, and by its address only if names cannot
+/// tell.
+const Member* find_predecessor(const ClusterConfig& config, const Member& node);
+
+/// Returns whether `sender` is a member whose peer address is not `from`. Such a process has either
+/// just moved or runs on a copy of the member's directory, and must not be taken for the member.
+bool is_listed_elsewhere(const ClusterConfig& config, NodeId sender, const Address& from);
+
+/// Returns whether the cluster has one member and has never changed. Such a cluster is the usual
+/// result of starting an empty node without its seeds.
+bool is_lone_founder(const ClusterConfig& config);
 
 }  // namespace kindred::membership

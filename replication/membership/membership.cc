@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <type_traits>
 #include <utility>
-#include "replication/membership/addresses/identity.h"
+
 #include "replication/membership/changes/site_plan.h"
+#include "replication/membership/cluster.h"
 
 namespace kindred::membership {
 namespace {
@@ -66,112 +67,74 @@ constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
 
 }  // namespace
 
-Membership::Membership(MembershipConfig settings, MembershipPorts& ports)
-    : settings_(std::move(settings)),
-      ports_(ports),
-      store_(ports, [this] { return clock_offset_ms(); }),
-      self_(store_.view()),
-      clock_sync_(self_, liveness_, ports, [this] { store_.persist(); }),
-      discovery_(settings_, store_, ports, metrics_,
-                 std::bind_front(&Membership::become_member, this)),
-      proposer_(self_, store_.record().acceptor, ports, proposer_callbacks()),
-      sync_(store_, liveness_, proposer_, ports, metrics_,
-            std::bind_front(&Membership::install, this)),
-      voter_(store_, sync_, proposer_, clock_sync_.clock(), ports, metrics_),
-      admissions_(self_, ports),
-      changes_(settings_, store_, census_, admissions_, discovery_, proposer_, sync_, ports),
-      moves_(self_, liveness_, ports, settings_.read_quorum,
-             [this](LocalTime now) { proposer_.propose(now); }),
-      flusher_(self_, liveness_, census_, clock_sync_.clock(), ports, settings_.request_timeout_ms,
-               std::bind_front(&ChangeRequests::submit_change, &changes_)) {}
-
-ConfigProposer::Callbacks Membership::proposer_callbacks() {
-  ConfigProposer::Callbacks callbacks;
-  callbacks.is_running = [this] { return store_.is_running(); };
-  callbacks.compose = [this](LocalTime now) { return compose(now); };
-  callbacks.persist_vote = [this](MembershipMessage vote) {
-    store_.persist([this, vote = std::move(vote)](LocalTime now) {
-      std::visit([&](const auto& each) { on({}, each, now); }, vote);
-    });
-  };
-  callbacks.chosen = [this](const std::shared_ptr<const ClusterConfig>& chosen) {
-    sync_.broadcast_config(chosen);
-    sync_.accept_config(chosen);
-  };
-  callbacks.message_rejected = [this] { ++metrics_.rejected_messages; };
-  return callbacks;
-}
-
 void Membership::start(NodeRecord record, LocalTime now) {
-  clock_sync_.restore(record.clock_offset_ms);
-  store_.open(std::move(record));
+  self_.open(std::move(record));
+  clock_sync_.start();
   discovery_.start(now);
 }
 
 void Membership::set_host(const std::string& host, LocalTime now) {
-  if (host == settings_.peer_address.host) {
+  if (host == self_.settings.peer_address.host) {
     return;
   }
-  settings_.peer_address.host = host;
-  settings_.client_address.host = host;
+  self_.settings.peer_address.host = host;
+  self_.settings.client_address.host = host;
   discovery_.own_address_changed();
-  if (is_running_member()) {
+  if (self_.is_running_member()) {
     addresses_.heartbeat(discovery_.seeds(), now);
   }
 }
 
 void Membership::announce_stop() {
   stopping_.insert(self_.id());
-  for (const MemberView& member : liveness_.views()) {
-    ports_.send(member.peer_address, Goodbye{self_.sender()});
+  for (const MemberView& member : self_.liveness.views()) {
+    self_.ports.send(member.peer_address, Goodbye{self_.sender()});
   }
 }
 
 void Membership::become_member(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
   clock_sync_.set_startup_deadline(now.mono_us + kTimeAwaitedUs);
   install(std::move(config), now);
-  if (!store_.is_running()) {
+  if (!self_.is_running()) {
     return;
   }
-  for (const MemberView& member : liveness_.views()) {
+  for (const MemberView& member : self_.liveness.views()) {
     sync_.offer_config(member.peer_address, true);
   }
   member_heartbeat(now);
   // Add random jitter, so that nodes that started together do not run their heartbeats in lockstep.
-  next_heartbeat_us_ = now.mono_us + kHeartbeatUs / 2 + ports_.random() % (kHeartbeatUs / 2);
+  next_heartbeat_us_ = now.mono_us + kHeartbeatUs / 2 + self_.ports.random() % (kHeartbeatUs / 2);
 }
 
 template <typename Message>
 void Membership::on(const Address& from, const Message& message, LocalTime now) {
   if constexpr (kIsOneOf<Message, Prepare, Accept>) {
-    voter_.receive(from, message, now);
+    consensus_.receive(from, message, now);
   } else if constexpr (kIsOneOf<Message, Prepared, Accepted>) {
     // A late vote may come from a directory that has been replaced since.
-    if (is_running_member() && message.instance > number_of(self_.config())) {
+    if (self_.is_running_member() && message.instance > number_of(self_.config())) {
       admissions_.note_directory(message.sender.node, message.sender.directory, now);
     }
-    proposer_.receive(message);
+    consensus_.receive(message);
   } else if constexpr (kIsOneOf<Message, Refused>) {
-    proposer_.receive(message, now);
+    consensus_.receive(message, now);
   } else if constexpr (kIsOneOf<Message, JoinReply>) {
-    discovery_.receive(message);
+    changes_.receive(message);
   } else if (!is_from_member(message.sender)) {
     return;
   } else if constexpr (kIsOneOf<Message, Goodbye>) {
     stopping_.insert(message.sender.node);
   } else if constexpr (kIsOneOf<Message, ProgressReport>) {
     moves_.receive(message, now);
-  } else if constexpr (kIsOneOf<Message, StampQuery>) {
-    sync_.request_if_newer(from, message.config, now);
-    flusher_.receive(from, message);
   } else {
-    static_assert(kIsOneOf<Message, StampAnswer>);
+    static_assert(kIsOneOf<Message, SurveyMessage>);
+    sync_.request_if_newer(from, message.config, now);
     flusher_.receive(message, now);
   }
 }
 
 void Membership::receive(const Address& from, const MembershipMessage& message, LocalTime now) {
-  if (!store_.is_running() || discovery_.is_storing_identity()) {
+  if (!self_.is_running() || discovery_.is_storing_identity()) {
     return;
   }
   if (screen(from, message, now)) {
@@ -181,8 +144,7 @@ void Membership::receive(const Address& from, const MembershipMessage& message, 
 
 bool Membership::screen(const Address& from, const MembershipMessage& message, LocalTime now) {
   const Sender sender = std::visit([](const auto& each) { return each.sender; }, message);
-  if (!self_.is_member() || sender.cluster != self_.config().cluster_id ||
-      std::holds_alternative<Hello>(message)) {
+  if (!self_.shares_cluster(sender) || std::holds_alternative<Hello>(message)) {
     return true;
   }
   if (sender.node == self_.id()) {
@@ -201,13 +163,13 @@ bool Membership::screen(const Address& from, const MembershipMessage& message, L
 
 void Membership::probe(NodeId member, LocalTime now) {
   SwimEffects effects;
-  liveness_.probe_unless_up(member, now, &effects);
+  self_.liveness.probe_unless_up(member, now, &effects);
   apply_swim_effects(effects, now);
 }
 
 void Membership::on(const Address& from, const AddressUpdate& update, LocalTime now) {
-  if (!self_.is_member() || update.sender.cluster != self_.config().cluster_id) {
-    ++metrics_.foreign_messages;
+  if (!self_.shares_cluster(update.sender)) {
+    ++self_.metrics.foreign_messages;
     return;
   }
   if (const Member* listed = self_.config().find_member(update.sender.node);
@@ -218,8 +180,8 @@ void Membership::on(const Address& from, const AddressUpdate& update, LocalTime 
 }
 
 void Membership::on_moved(std::span<const NodeId> members, LocalTime now) {
-  liveness_.set_addresses(self_.config());
-  ports_.addresses_changed(store_.installed());
+  self_.liveness.set_addresses(self_.config());
+  self_.ports.addresses_changed(self_.installed());
   for (const NodeId member : members) {
     probe(member, now);
   }
@@ -228,7 +190,7 @@ void Membership::on_moved(std::span<const NodeId> members, LocalTime now) {
 void Membership::link_up(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_up(address, now);
-  } else if (is_running_member()) {
+  } else if (self_.is_running_member()) {
     for (const NodeId member : members_at(self_.config(), address)) {
       probe(member, now);
     }
@@ -238,10 +200,10 @@ void Membership::link_up(const Address& address, LocalTime now) {
 void Membership::link_down(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_down(address);
-  } else if (is_running_member()) {
+  } else if (self_.is_running_member()) {
     for (const NodeId member : members_at(self_.config(), address)) {
       SwimEffects effects;
-      liveness_.link_lost(member, now, &effects);
+      self_.liveness.link_lost(member, now, &effects);
       apply_swim_effects(effects, now, "its link broke");
       clock_sync_.await_time(now);
     }
@@ -255,54 +217,54 @@ void Membership::link_refused(const Address& address, LocalTime now) {
 }
 
 void Membership::set_bootstrapped(bool is_bootstrapped, LocalTime now) {
-  liveness_.set_bootstrapped(is_bootstrapped);
+  self_.liveness.set_bootstrapped(is_bootstrapped);
   // Until it is readmitted, a new directory may be unaware of partitions that the old one holds.
-  if (is_running_member() && is_bootstrapped == store_.record().replicas_bootstrapping &&
+  if (self_.is_running_member() && is_bootstrapped == self_.record.replicas_bootstrapping &&
       (!is_bootstrapped || self_.is_voter())) {
-    store_.record().replicas_bootstrapping = !is_bootstrapped;
-    store_.persist();
-    if (self_.config().find_member(self_.id())->is_replacement) {
-      proposer_.propose(now);
+    self_.record.replicas_bootstrapping = !is_bootstrapped;
+    self_.persist();
+    if (self_.entry().is_replacement) {
+      consensus_.propose(now);
     }
   }
 }
 
 void Membership::tick(LocalTime now) {
-  if (!store_.is_running()) {
+  if (!self_.is_running()) {
     return;
   }
   discovery_.tick(now);
-  if (self_.is_member()) {
-    SwimEffects effects;
-    liveness_.tick(now, &effects);
-    apply_swim_effects(effects, now);
-    flusher_.tick(now);
-    if (next_heartbeat_us_ <= now.mono_us + kHeartbeatEarlyUsMax) {
-      member_heartbeat(now);
-    }
-    clock_sync_.await_time(now);
-    moves_.tick(now);
-    changes_.tick(now);
-    proposer_.tick(now);
-    if (admissions_.tick(now)) {
-      proposer_.propose(now);
-    }
+  if (!self_.is_member()) {
+    return changes_.tick(now);
+  }
+  SwimEffects effects;
+  self_.liveness.tick(now, &effects);
+  apply_swim_effects(effects, now);
+  flusher_.tick(now);
+  if (next_heartbeat_us_ <= now.mono_us + kHeartbeatEarlyUsMax) {
+    member_heartbeat(now);
+  }
+  clock_sync_.await_time(now);
+  moves_.tick(now);
+  changes_.tick(now);
+  consensus_.tick(now);
+  if (admissions_.tick(now)) {
+    consensus_.propose(now);
   }
 }
 
 uint64_t Membership::next_deadline_us() const {
   if (discovery_.is_forming()) {
-    return discovery_.next_deadline_us();
+    return std::min(discovery_.next_deadline_us(), changes_.next_deadline_us());
   }
-  if (!is_running_member()) {
+  if (!self_.is_running_member()) {
     return Liveness::kNever;
   }
-  const bool needs_heartbeat = !liveness_.views().empty() || discovery_.has_unchecked_seeds();
-  return std::min({needs_heartbeat ? next_heartbeat_us_ : Liveness::kNever,
-                   liveness_.next_deadline_us(), flusher_.next_deadline_us(),
-                   changes_.next_deadline_us(), proposer_.next_deadline_us(),
-                   admissions_.next_deadline_us(), discovery_.next_deadline_us(),
-                   moves_.next_deadline_us(), clock_sync_.next_deadline_us()});
+  const bool needs_heartbeat = !self_.liveness.views().empty() || discovery_.has_unchecked_seeds();
+  return std::min(
+      {needs_heartbeat ? next_heartbeat_us_ : Liveness::kNever, self_.liveness.next_deadline_us(),
+       flusher_.next_deadline_us(), changes_.next_deadline_us(), consensus_.next_deadline_us(),
+       admissions_.next_deadline_us(), moves_.next_deadline_us(), clock_sync_.next_deadline_us()});
 }
 
 void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
@@ -316,7 +278,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
   if (const Member* listed = find_predecessor(self_.config(), hello.member)) {
     // The secrets let the node become that member, so it must not get them while the member runs.
     const bool has_address = listed->peer_address == hello.member.peer_address;
-    sync_.offer_config(from, has_address || liveness_.is_unreachable(listed->id));
+    sync_.offer_config(from, has_address || self_.liveness.is_unreachable(listed->id));
     return;
   }
   sync_.offer_config(from, false);
@@ -328,7 +290,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
 void Membership::on(const Address& from, const JoinRequest& request, LocalTime now) {
   if (request.member.id != request.sender.node ||
       request.member.directory != request.sender.directory) {
-    ++metrics_.rejected_messages;
+    ++self_.metrics.rejected_messages;
     return;
   }
   changes_.receive(from, request, now);
@@ -337,7 +299,7 @@ void Membership::on(const Address& from, const JoinRequest& request, LocalTime n
 void Membership::on(const Address& from, const ConfigOffer& offer, LocalTime now) {
   if (offer.cluster_config == nullptr || !is_valid(*offer.cluster_config) ||
       offer.cluster_config->cluster_id != offer.sender.cluster) {
-    ++metrics_.rejected_messages;
+    ++self_.metrics.rejected_messages;
   } else if (self_.is_member()) {
     sync_.receive(from, offer, now);
   } else {
@@ -346,8 +308,8 @@ void Membership::on(const Address& from, const ConfigOffer& offer, LocalTime now
 }
 
 void Membership::on(const Address& from, const ConfigRequest& request, LocalTime /*now*/) {
-  if (!self_.is_member() || request.sender.cluster != self_.config().cluster_id) {
-    ++metrics_.foreign_messages;
+  if (!self_.shares_cluster(request.sender)) {
+    ++self_.metrics.foreign_messages;
     return;
   }
   sync_.offer_config(from, self_.config().find_member(request.sender.node) != nullptr);
@@ -365,87 +327,83 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     sync_.answer_foreign(from, now);
     return;
   }
-  const bool books_differ = gossip.address_digest != self_.addresses().digest();
+  const bool books_differ = gossip.address_digest != self_.record.addresses.digest();
   if (gossip.message.kind == SwimKind::kPing && books_differ) {
     addresses_.exchange_with(from);
   }
-  if (liveness_.find(gossip.sender.node) == nullptr) {
-    sync_.reconcile_with_unlisted(from, number_of(gossip.version), now);
+  if (self_.liveness.find(gossip.sender.node) == nullptr) {
+    sync_.reconcile_with_unlisted(from, gossip.version, now);
     return;
   }
   // Check whether the sender's data directory has changed, unless the message has an older
   // configuration version than ours. Such a message may be delayed and name a directory that has
   // since been replaced.
-  if (number_of(gossip.version) >= number_of(self_.config())) {
+  if (gossip.version >= number_of(self_.config())) {
     admissions_.note_directory(gossip.sender.node, gossip.sender.directory, now);
   }
   SwimEffects effects;
   clock_sync_.follow_wall_clock(now);
-  census_.note(gossip);
   upgrade_.note(gossip.sender.node, gossip.newest_protocol);
   if (books_differ) {
     // The sender may reach a member at an address that this node does not use yet.
-    liveness_.receive(with_only_rumours_about(self_.id(), gossip), now, &effects);
+    self_.liveness.receive(with_only_rumours_about(self_.id(), gossip), now, &effects);
   } else {
-    liveness_.receive(gossip, now, &effects);
+    self_.liveness.receive(gossip, now, &effects);
   }
   apply_swim_effects(effects, now);
   clock_sync_.await_time(now);
-  sync_.request_if_newer(from, number_of(gossip.version), now);
+  sync_.request_if_newer(from, gossip.version, now);
 }
 
 bool Membership::is_from_member(const Sender& sender) {
-  if (!self_.is_member() || sender.cluster != self_.config().cluster_id) {
-    ++metrics_.foreign_messages;
+  if (!self_.shares_cluster(sender)) {
+    ++self_.metrics.foreign_messages;
     return false;
   }
-  if (liveness_.find(sender.node) == nullptr) {
-    ++metrics_.rejected_messages;
+  if (self_.liveness.find(sender.node) == nullptr) {
+    ++self_.metrics.rejected_messages;
     return false;
   }
   return true;
 }
 
 void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
-  if (const std::string error = protocol_error(*config, settings_.protocols); !error.empty()) {
-    return store_.fail(error);
+  if (const Result<> compatible = check_protocol(*config, self_.settings.protocols); !compatible) {
+    return self_.fail(compatible.error());
   }
-  const auto before = store_.install(std::move(config));
+  const auto before = self_.install(std::move(config));
   addresses_.config_installed();
   const ClusterConfig& current = self_.config();
-  version_ = {current.generation, current.epoch, current.flush_stamp, ring_hash(current.ring)};
-  for (const MemberView& member : liveness_.views()) {
+  for (const MemberView& member : self_.liveness.views()) {
     if (member.is_up && current.find_member(member.id) == nullptr) {
-      ports_.alive_changed(member.id, false);
+      self_.ports.alive_changed(member.id, false);
     }
   }
   moves_.forget_former_members();
   admissions_.forget_admitted();
-  liveness_.set_members(self_.config(), self_.id(), ports_.random() >> 1);
-  adapt_to_distance();
-  ports_.installed(store_.installed(), self_.id(), store_.record().replicas_bootstrapping);
-  proposer_.schedule(moves_.needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever);
-  const bool is_own = proposer_.config_installed(now);
-  changes_.queue().config_installed(self_.config().epoch, is_own);
+  self_.liveness.set_members(self_.config(), self_.id(), self_.ports.random() >> 1);
+  self_.ports.installed(self_.installed(), self_.id(), self_.record.replicas_bootstrapping);
+  consensus_.schedule(moves_.needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever);
+  changes_.config_installed(consensus_.config_installed(now));
   flusher_.config_installed(now);
   SwimEffects effects;
-  for (const MemberView& member : liveness_.views()) {
+  for (const MemberView& member : self_.liveness.views()) {
     if (before == nullptr) {
-      liveness_.probe_unless_up(member.id, now, &effects);
+      self_.liveness.probe_unless_up(member.id, now, &effects);
     } else if (before->find_member(member.id) == nullptr) {
-      liveness_.expect(member.id, now, &effects);
+      self_.liveness.expect(member.id, now, &effects);
     }
   }
   apply_swim_effects(effects, now);
   if (before != nullptr) {
-    ports_.log(LogLevel::kNotice, describe_change(*before, self_.config()));
+    self_.ports.log(LogLevel::kNotice, describe_change(*before, self_.config()));
   }
   moves_.config_installed(now);
-  proposer_.propose(now);
+  consensus_.propose(now);
 }
 
 void Membership::fetch_config_from(NodeId from, LocalTime now) {
-  const MemberView* member = is_running_member() ? liveness_.find(from) : nullptr;
+  const MemberView* member = self_.is_running_member() ? self_.liveness.find(from) : nullptr;
   if (member != nullptr) {
     sync_.request_config(member->peer_address, now);
   }
@@ -454,12 +412,12 @@ void Membership::fetch_config_from(NodeId from, LocalTime now) {
 void Membership::member_heartbeat(LocalTime now) {
   next_heartbeat_us_ = now.mono_us + kHeartbeatUs;
   if (census_.take_deadlock()) {
-    ports_.log(LogLevel::kWarning, "The cluster has lost its majority: " + census_.advice());
+    self_.ports.log(LogLevel::kWarning, "The cluster has lost its majority: " + census_.advice());
   }
-  const std::string wait = census_.why_replacement_waits(*self_.config().find_member(self_.id()));
+  const std::string wait = census_.why_replacement_waits(self_.entry());
   wait_heartbeats_ = std::exchange(wait_reason_, wait) == wait ? wait_heartbeats_ + 1 : 0;
   if (wait_heartbeats_ == kQuietWaitHeartbeats && !wait.empty()) {
-    ports_.log(LogLevel::kWarning, "This node does not count towards quorums yet: " + wait);
+    self_.ports.log(LogLevel::kWarning, "This node does not count towards quorums yet: " + wait);
   }
   moves_.report_progress(now);
   clock_sync_.update_cluster_clock(now);
@@ -467,46 +425,39 @@ void Membership::member_heartbeat(LocalTime now) {
   discovery_.check_seeds(now);
   addresses_.heartbeat(discovery_.seeds(), now);
   if (upgrade_.due_version() != 0) {
-    proposer_.propose(now);
+    consensus_.propose(now);
   }
 }
 
 void Membership::apply_swim_effects(const SwimEffects& effects, LocalTime now,
                                     std::string_view why_down) {
   for (const SwimEffects::Send& send : effects.sends) {
-    ports_.send(liveness_.find(send.to)->peer_address,
-                Gossip{self_.sender(), now.unix_ms, version_, send.message,
-                       self_.addresses().digest(), settings_.protocols.newest});
+    self_.send(send.to, Gossip{self_.sender(), now.unix_ms, number_of(self_.config()), send.message,
+                               self_.record.addresses.digest(), self_.settings.protocols.newest});
   }
   // Report distances first, so that the first request to a member already allows for them.
   for (const NodeId member : effects.new_distances) {
-    ports_.distance_changed(member, liveness_.find(member)->distance.distance_us());
-    adapt_to_distance();
+    self_.ports.distance_changed(member, self_.liveness.find(member)->distance.distance_us());
   }
   for (const SwimEffects::Change& change : effects.changes) {
     if (change.is_up) {
       on_member_up(change.member, now);
     } else {
-      on_member_down(change.member, why_down.empty() ? liveness_.why_down(change.member) : why_down,
-                     now);
+      on_member_down(change.member,
+                     why_down.empty() ? self_.liveness.why_down(change.member) : why_down, now);
     }
   }
-}
-
-void Membership::adapt_to_distance() {
-  settings_.farthest_us = liveness_.farthest_us();
-  proposer_.set_distance(settings_.farthest_us);
 }
 
 std::string Membership::label_of(NodeId member) const {
   const Member* listed = self_.config().find_member(member);
   const std::string name = listed != nullptr ? listed->name : id_text(member);
-  return "Member " + name + " at " + address_text(liveness_.find(member)->peer_address);
+  return "Member " + name + " at " + address_text(self_.liveness.find(member)->peer_address);
 }
 
 void Membership::on_member_up(NodeId member, LocalTime now) {
-  ports_.log(LogLevel::kNotice, label_of(member) + " is up");
-  ports_.alive_changed(member, true);
+  self_.ports.log(LogLevel::kNotice, label_of(member) + " is up");
+  self_.ports.alive_changed(member, true);
   if (moves_.needs_advance()) {
     moves_.report_progress(now);
   }
@@ -515,11 +466,12 @@ void Membership::on_member_up(NodeId member, LocalTime now) {
 void Membership::on_member_down(NodeId member, std::string_view why, LocalTime now) {
   const bool has_stopped = stopping_.erase(member) != 0;
   // A member that has moved can be up according to gossip while this node tries its old address.
-  const bool has_answered = liveness_.find(member)->answered_us != 0;
+  const bool has_answered = self_.liveness.find(member)->answered_us != 0;
   const bool is_expected = has_stopped || !has_answered || stopping_.contains(self_.id());
-  ports_.log(is_expected ? LogLevel::kNotice : LogLevel::kWarning,
-             label_of(member) + " is down: " + std::string(has_stopped ? "it shut down" : why));
-  ports_.alive_changed(member, false);
+  self_.ports.log(
+      is_expected ? LogLevel::kNotice : LogLevel::kWarning,
+      label_of(member) + " is down: " + std::string(has_stopped ? "it shut down" : why));
+  self_.ports.alive_changed(member, false);
   flusher_.member_down(member, now);
   // If the failed member was coordinating partition moves, its successor needs our progress report.
   moves_.report_progress(now);
@@ -528,10 +480,10 @@ void Membership::on_member_down(NodeId member, std::string_view why, LocalTime n
 std::shared_ptr<const ClusterConfig> Membership::compose(LocalTime now) {
   const ClusterConfig unchanged = next_config(self_.config());
   auto next = std::make_shared<ClusterConfig>(unchanged);
-  changes_.queue().apply(self_.config().epoch, next.get());
+  changes_.apply(next.get());
   admissions_.admit(now, next.get());
   refresh_self(next.get());
-  moves_.apply_advances(proposer_.scheduled_us(), now, next.get());
+  moves_.apply_advances(now, next.get());
   // The version rises in a change of its own, because any other change might add a member.
   if (const ProtocolVersion due = upgrade_.due_version(); due != 0 && *next == unchanged) {
     next->protocol_version = due;
@@ -543,38 +495,15 @@ std::shared_ptr<const ClusterConfig> Membership::compose(LocalTime now) {
   return next;
 }
 
-void Membership::set_progress(MemberProgress progress, LocalTime now) {
-  moves_.set_progress(std::move(progress), is_running_member(), now);
-}
-
-void Membership::set_read_quorum(uint32_t read_quorum, LocalTime now) {
-  moves_.set_read_quorum(read_quorum, is_running_member(), now);
-}
-
 // Updates this node's member entry from its startup settings and the state of its replicas.
 void Membership::refresh_self(ClusterConfig* next) const {
   const auto self = std::ranges::find(next->members, self_.id(), &Member::id);
   if (self != next->members.end()) {
-    self->name = store_.record().name;
-    self->zone = settings_.zone;
-    self->weight = settings_.weight;
-    self->is_replacement = self->is_replacement && store_.record().replicas_bootstrapping;
-    set_datacenter(self->id, settings_.datacenter, next);
-  }
-}
-
-void Membership::request_flush(FlushToken token, LocalTime now, const DatabaseChange& change) {
-  if (!is_running_member()) {
-    ports_.flush_done(
-        token, "LOADING this node is not a member of a cluster yet; run the command on a member");
-    return;
-  }
-  flusher_.begin(token, change, now);
-}
-
-void Membership::stamp_collected(StampToken token, Stamp highest, LocalTime now) {
-  if (is_running_member()) {
-    flusher_.stamp_collected(token, highest, now);
+    self->name = self_.record.name;
+    self->zone = self_.settings.zone;
+    self->weight = self_.settings.weight;
+    self->is_replacement = self->is_replacement && self_.record.replicas_bootstrapping;
+    set_datacenter(self->id, self_.settings.datacenter, next);
   }
 }
 

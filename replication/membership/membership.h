@@ -1,32 +1,26 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include <set>
 #include "replication/membership/addresses/address_sync.h"
 #include "replication/membership/changes/admissions.h"
 #include "replication/membership/changes/change_requests.h"
 #include "replication/membership/changes/move_driver.h"
 #include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/clock/clock_sync.h"
-#include "replication/membership/cluster.h"
-#include "replication/membership/consensus/config_proposer.h"
-#include "replication/membership/consensus/config_sync.h"
-#include "replication/membership/consensus/config_voter.h"
+#include "replication/membership/consensus/consensus.h"
 #include "replication/membership/consensus/voter_census.h"
 #include "replication/membership/flush/flush_coordinator.h"
 #include "replication/membership/formation/discovery.h"
-#include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/messages.h"
-#include "replication/membership/ports.h"
-#include "replication/membership/record_store.h"
-#include "replication/membership/settings.h"
 
 namespace kindred::membership {
 
@@ -47,9 +41,8 @@ class Membership {
   static constexpr uint64_t kHeartbeatEarlyUsMax = kHeartbeatUs / 2;
 
   /// `ports` must outlive this object.
-  Membership(MembershipConfig settings, MembershipPorts& ports);
-  Membership(const Membership&) = delete;
-  Membership& operator=(const Membership&) = delete;
+  Membership(MembershipConfig settings, MembershipPorts& ports)
+      : self_(std::move(settings), ports) {}
 
   /// Must be called first, with the record from the data directory or an empty one.
   void start(NodeRecord record, LocalTime now);
@@ -67,33 +60,34 @@ class Membership {
   /// Reports that the machine at `address` refused a connection, so no node listens there.
   void link_refused(const Address& address, LocalTime now);
   /// Reports that a member is working through a backlog. See Swim::note_busy().
-  void note_busy(NodeId member, LocalTime now) { liveness_.note_busy(member, now); }
-  /// Call this when the MembershipPorts::persist() request with `token`, and all earlier ones, have
-  /// been synced to disk.
-  void persisted(PersistToken token, LocalTime now) { store_.persisted(token, now); }
-  void stamp_collected(StampToken token, Stamp highest, LocalTime now);
+  void note_busy(NodeId member, LocalTime now) { self_.liveness.note_busy(member, now); }
   /// Sets whether all local replicas have finished copying their data from peers. The flag is
   /// gossiped and saved to disk. Do not call this before the state of the replicas is known.
   void set_bootstrapped(bool is_bootstrapped, LocalTime now);
   /// Records which configuration version the local shards have applied and which replicas are still
   /// copying data. This is sent to the member that coordinates partition moves. If this method is
   /// never called, the shards are assumed to be up to date.
-  void set_progress(MemberProgress progress, LocalTime now);
+  void set_progress(MemberProgress progress, LocalTime now) {
+    moves_.set_progress(std::move(progress), now);
+  }
   /// Sets this node's default read quorum, which is reported to the member that coordinates
   /// partition moves. A move may finish only when the old replicas that have not heard of it are
   /// too few to form a read quorum.
-  void set_read_quorum(uint32_t read_quorum, LocalTime now);
+  void set_read_quorum(uint32_t read_quorum, LocalTime now) {
+    moves_.set_read_quorum(read_quorum, now);
+  }
   /// Returns the interface for changing the ring and the rest of the cluster configuration.
   ChangeRequests& changes() { return changes_; }
 
   /// Discards gossip about other members but keeps this node's own observations. Operators use it
   /// to recover from bad gossip. See Swim::clear_gossip().
-  void clear_gossip() { liveness_.clear_gossip(); }
+  void clear_gossip() { self_.liveness.clear_gossip(); }
   /// Requests the cluster configuration from a member that has a newer one.
   void fetch_config_from(NodeId from, LocalTime now);
-  /// Starts a FLUSHALL, FLUSHDB or SWAPDB. MembershipPorts::flush_done() reports the outcome,
-  /// possibly during this call.
-  void request_flush(FlushToken token, LocalTime now, const DatabaseChange& change = {});
+  /// Starts a FLUSHALL, FLUSHDB or SWAPDB.
+  void request_flush(const DatabaseChange& change, FlushCoordinator::Done done, LocalTime now) {
+    flusher_.begin(change, std::move(done), now);
+  }
   /// Runs the timers that are due. Call it at next_deadline_us() or later. Extra calls are
   /// harmless.
   void tick(LocalTime now);
@@ -103,20 +97,20 @@ class Membership {
 
   /// Returns this node's id, or 0 before start().
   NodeId self() const { return self_.id(); }
-  const NodeRecord& record() const { return store_.record(); }
+  const NodeRecord& record() const { return self_.record; }
   /// Returns the installed cluster configuration, or null if the node is not a member yet.
-  std::shared_ptr<const ClusterConfig> cluster_config() const { return store_.installed(); }
+  std::shared_ptr<const ClusterConfig> cluster_config() const { return self_.installed(); }
   /// Returns that configuration as it was committed, without later changes of address.
-  std::shared_ptr<const ClusterConfig> committed_config() const { return store_.committed(); }
+  std::shared_ptr<const ClusterConfig> committed_config() const { return self_.committed(); }
   /// Returns the other members in configuration order. Valid until the next non-const call.
-  std::span<const MemberView> others() const { return liveness_.views(); }
-  std::size_t members_up() const { return self_.is_member() ? liveness_.up_count() : 0; }
+  std::span<const MemberView> others() const { return self_.liveness.views(); }
+  std::size_t members_up() const { return self_.is_member() ? self_.liveness.up_count() : 0; }
   /// Returns the largest distance of any member, or 0 if all are on the same LAN.
-  uint64_t farthest_us() const { return settings_.farthest_us; }
-  uint64_t cluster_ms(LocalTime now) const { return clock_sync_.clock().setting().cluster_ms(now); }
-  const ClockSetting& clock_setting() const { return clock_sync_.clock().setting(); }
-  uint32_t clock_error_ms() const { return clock_sync_.clock().error_ms(); }
-  int64_t clock_offset_ms() const { return clock_sync_.clock().offset_ms(); }
+  uint64_t farthest_us() const { return self_.liveness.farthest_us(); }
+  uint64_t cluster_ms(LocalTime now) const { return self_.clock.setting().cluster_ms(now); }
+  const ClockSetting& clock_setting() const { return self_.clock.setting(); }
+  uint32_t clock_error_ms() const { return self_.clock.error_ms(); }
+  int64_t clock_offset_ms() const { return self_.clock.offset_ms(); }
   /// Returns whether the cluster clock is synchronized. The node must not serve clients earlier,
   /// because it could compute wrong expiry times. This becomes true permanently once a majority has
   /// reported its clocks. The node falls back to its saved offset after kTimeAwaitedUs, or
@@ -132,14 +126,12 @@ class Membership {
   const Progress& progress() const { return moves_.progress(); }
   /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
   std::string_view waiting_reason() const { return discovery_.waiting_reason(); }
-  const MembershipMetrics& metrics() const { return metrics_; }
-  SwimMetrics gossip_metrics() const { return liveness_.metrics(); }
+  const MembershipMetrics& metrics() const { return self_.metrics; }
+  SwimMetrics gossip_metrics() const { return self_.liveness.metrics(); }
   /// Returns this node's SWIM incarnation number.
-  uint64_t incarnation() const { return liveness_.incarnation(); }
+  uint64_t incarnation() const { return self_.liveness.incarnation(); }
 
  private:
-  bool is_running_member() const { return store_.is_running() && self_.is_member(); }
-
   /// Passes a message to its component. Messages that concern several components have an overload.
   template <typename Message>
   void on(const Address& from, const Message& message, LocalTime now);
@@ -165,41 +157,31 @@ class Membership {
                           std::string_view why_down = {});
   /// Formats a monitored member's name and address for the log.
   std::string label_of(NodeId member) const;
-  void adapt_to_distance();
   void on_member_up(NodeId member, LocalTime now);
   void on_member_down(NodeId member, std::string_view why, LocalTime now);
 
-  ConfigProposer::Callbacks proposer_callbacks();
   /// Builds the next configuration from all pending changes. Returns null if there are none.
   std::shared_ptr<const ClusterConfig> compose(LocalTime now);
   void refresh_self(ClusterConfig* next) const;
 
-  MembershipConfig settings_;
-  MembershipPorts& ports_;
-  MembershipMetrics metrics_;
-  ConfigVersion version_;  // The version of the installed configuration.
   uint64_t next_heartbeat_us_ = 0;
   /// The last result of why_replacement_waits() for this node, and the heartbeats it has lasted.
   std::string wait_reason_;
   uint64_t wait_heartbeats_ = 0;
   std::set<NodeId> stopping_;  // The members that have announced a shutdown, possibly this one.
 
-  RecordStore store_;
   LocalMember self_;
-  Liveness liveness_;
-  VoterCensus census_{self_, liveness_};
-  ProtocolUpgrade upgrade_{settings_.protocols, self_, liveness_};
-  ClockSync clock_sync_;
-  Discovery discovery_;
-  ConfigProposer proposer_;
-  ConfigSync sync_;
-  ConfigVoter voter_;
-  Admissions admissions_;
-  ChangeRequests changes_;
-  MoveDriver moves_;
-  FlushCoordinator flusher_;
-  AddressSync addresses_{settings_, store_, liveness_, ports_,
-                         std::bind_front(&Membership::on_moved, this)};
+  VoterCensus census_{self_};
+  ProtocolUpgrade upgrade_{self_};
+  ClockSync clock_sync_{self_};
+  Discovery discovery_{self_, std::bind_front(&Membership::become_member, this)};
+  ConfigSync sync_{self_, consensus_, std::bind_front(&Membership::install, this)};
+  Consensus consensus_{self_, sync_, std::bind_front(&Membership::compose, this)};
+  Admissions admissions_{self_};
+  ChangeRequests changes_{self_, census_, admissions_, discovery_, consensus_, sync_};
+  MoveDriver moves_{self_, consensus_};
+  FlushCoordinator flusher_{self_, census_, changes_};
+  AddressSync addresses_{self_, std::bind_front(&Membership::on_moved, this)};
 };
 
 }  // namespace kindred::membership

@@ -14,6 +14,7 @@
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/node_record.h"
 #include "replication/membership/protocol_version.h"
+#include "replication/survey/surveys.h"
 
 namespace kindred::membership {
 
@@ -26,20 +27,6 @@ struct Sender {
   ClusterId cluster = 0;  // The sender's cluster, or 0 if it has none yet.
   friend bool operator==(const Sender&, const Sender&) = default;
 };
-
-/// The version of a node's cluster configuration. Versions are ordered by `generation`, which a
-/// forced removal raises, and then by `epoch`, which every change increments.
-struct ConfigVersion {
-  uint32_t generation = 0;
-  uint64_t epoch = 0;
-  Stamp flush_stamp = 0;
-  uint64_t ring_hash = 0;
-  friend bool operator==(const ConfigVersion&, const ConfigVersion&) = default;
-};
-
-inline ConfigNumber number_of(const ConfigVersion& version) {
-  return {version.generation, version.epoch};
-}
 
 /// Whether a node without a cluster is willing to join one.
 enum class Joining : uint8_t {
@@ -82,7 +69,7 @@ struct ConfigRequest {
 struct Gossip {
   Sender sender;
   uint64_t unix_ms = 0;  // The sender's wall clock, not adjusted to cluster time.
-  ConfigVersion version;
+  ConfigNumber version;
   SwimMessage message;
   uint64_t address_digest = 0;  // The digest of the sender's AddressBook.
   ProtocolVersion newest_protocol =
@@ -90,20 +77,12 @@ struct Gossip {
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 
-/// Asks a member for its highest write timestamp, in the course of a flush or SWAPDB. The member
-/// answers once all its shards use at least the version `config` of the cluster configuration.
-struct StampQuery {
+/// Carries the surveys of a flush or SWAPDB. Unlike the node's other surveys, they belong to the
+/// membership protocol, because a member that is behind must fetch the sender's configuration.
+struct SurveyMessage {
   Sender sender;
-  uint64_t id = 0;
-  ConfigNumber config = {};
-  std::vector<NodeId> absent = {};  // See MembershipPorts::collect_stamp().
-};
-
-struct StampAnswer {
-  Sender sender;
-  uint64_t query_id = 0;
-  Stamp highest = 0;
-  uint64_t cluster_ms = 0;
+  ConfigNumber config;  // The sender's installed configuration.
+  survey::Message message;
 };
 
 /// Paxos, first phase: asks a voter to accept nothing below the ballot.
@@ -187,10 +166,9 @@ struct AddressUpdate {
   Address running_at{};
 };
 
-using MembershipMessage =
-    std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery, StampAnswer, Prepare,
-                 Prepared, Accept, Accepted, Refused, ProgressReport, JoinRequest, JoinReply,
-                 Goodbye, AddressUpdate>;
+using MembershipMessage = std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, SurveyMessage,
+                                       Prepare, Prepared, Accept, Accepted, Refused, ProgressReport,
+                                       JoinRequest, JoinReply, Goodbye, AddressUpdate>;
 
 struct MembershipMetrics {
   uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.

@@ -74,11 +74,12 @@ std::string CatalogService::file_contents(catalog::CatalogKind kind) const {
 }
 
 /// Saves a section in the background, then calls `done` on this thread.
-void CatalogService::save(catalog::CatalogKind kind, Done done) {
+void CatalogService::save(catalog::CatalogKind kind,
+                          const std::function<void(bool is_saved)>& done) {
   if (!tasks_.has_background_thread()) {
-    return done("the node is shutting down");
+    return done(false);
   }
-  tasks_.run_in_background([this, kind, done = std::move(done)] {
+  tasks_.run_in_background([this, kind, done] {
     // Skip the write if an earlier queued save has already stored this version.
     const uint64_t current = version(kind);
     std::string error;
@@ -90,7 +91,7 @@ void CatalogService::save(catalog::CatalogKind kind, Done done) {
     } else {
       log_.warning("Could not save the " + catalog_noun(kind) + ": " + error);
     }
-    tasks_.run_on_main([done, error] { done(error); });
+    tasks_.run_on_main(std::bind_front(done, error.empty()));
   });
 }
 
@@ -104,7 +105,7 @@ void CatalogService::replicate(const catalog::CatalogUpdate& update) {
   for (const NodeId peer : surveys_.live_peers()) {
     send(peer, sync_.push(peer, update, io::Loop::mono_us()));
   }
-  save(update.kind, ignore_result);
+  save(update.kind);
 }
 
 void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update, Done done) {
@@ -123,7 +124,7 @@ void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update, D
        .body = codec::encode(wanted),
        .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
       [this, reply = std::move(done)](const survey::Answers& answers, uint64_t /*now_us*/) {
-        reply(confirmation_error(answers));
+        reply(check_confirmations(answers));
       });
 }
 
@@ -133,22 +134,25 @@ void CatalogService::confirm_libraries(const survey::Request& request,
   if (wanted && store_->with_lock([&wanted](const catalog::Catalog& catalog) {
         return catalog::has_changes(catalog, wanted->listed);
       })) {
-    save(catalog::CatalogKind::kLibraries, respond);
+    save(catalog::CatalogKind::kLibraries,
+         [respond](bool is_saved) { respond(codec::encode(is_saved)); });
   }
 }
 
-/// Each answer is the error of that member's save, or empty.
-std::string CatalogService::confirmation_error(const survey::Answers& answers) const {
+/// Each answer says whether that member has saved the change.
+Result<> CatalogService::check_confirmations(const survey::Answers& answers) const {
   const size_t members = surveys_.peers().size() + 1;
-  const auto saved = static_cast<size_t>(
-      std::ranges::count_if(answers, [](const auto& answer) { return answer.second.empty(); }));
+  const auto saved = static_cast<size_t>(std::ranges::count_if(answers, [](const auto& answer) {
+    return codec::decode<bool>(answer.second).value_or(false);
+  }));
   const auto has_answered = [&](NodeId peer) { return answers.contains(peer); };
   if (saved > members / 2 && std::ranges::all_of(surveys_.live_peers(), has_answered)) {
     return {};
   }
-  return "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
-         std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
-         ", it may still take effect; check RING MEMBERS and the nodes' logs";
+  return make_error(
+      "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
+      std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
+      ", it may still take effect; check RING MEMBERS and the nodes' logs");
 }
 
 void CatalogService::compare_with(NodeId peer) {
@@ -192,7 +196,7 @@ void CatalogService::merge(const catalog::CatalogUpdate& update) {
                  "function of the same name");
   }
   if (merged.has_changed) {
-    save(update.kind, ignore_result);
+    save(update.kind);
   }
   if (merged.has_flushed && update.kind == catalog::CatalogKind::kScripts) {
     on_script_flush_();

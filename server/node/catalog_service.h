@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "replication/base/result.h"
 #include "replication/catalog/catalog_sync.h"
 #include "replication/survey/surveys.h"
 #include "server/log/log.h"
@@ -20,8 +21,7 @@ namespace kindred::node {
 /// on the main thread.
 class CatalogService {
  public:
-  /// Receives an error message, or an empty string on success.
-  using Done = std::function<void(const std::string& error)>;
+  using Done = std::function<void(const Result<>&)>;
 
   /// `on_script_flush` is called after a SCRIPT FLUSH from another node has been applied.
   CatalogService(const NodeDirectory& directory, survey::Surveys& surveys, TaskRunner& tasks,
@@ -47,14 +47,14 @@ class CatalogService {
   void compare_periodically();
 
  private:
-  static void ignore_result(const std::string& /*error*/) {}
   uint64_t version(catalog::CatalogKind kind) const;
   /// Answers the survey of replicate_libraries() if this node has the change, once it is saved.
   void confirm_libraries(const survey::Request& request, const survey::Respond& respond);
-  std::string confirmation_error(const survey::Answers& answers) const;
+  Result<> check_confirmations(const survey::Answers& answers) const;
   void receive(NodeId from, const survey::Request& request);
   void merge(const catalog::CatalogUpdate& update);
-  void save(catalog::CatalogKind kind, Done done);
+  void save(
+      catalog::CatalogKind kind, const std::function<void(bool is_saved)>& done = [](bool) {});
   void send(NodeId to, const catalog::CatalogSync::Messages& messages);
 
   const NodeDirectory& directory_;

@@ -47,7 +47,9 @@ void check_files_and_addresses(const config::Config& config, config::Problems* p
     }
   }
   access::Users users;
-  problems->add(load_local_users(config, &users));
+  if (const Result<> loaded = load_local_users(config, &users); !loaded) {
+    problems->add(loaded.error());
+  }
   TlsContexts contexts;
   problems->add(load_tls_contexts(config, &contexts));
 }

@@ -87,7 +87,8 @@ Node::Node(Setup setup)
 
 std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
-  *error = node->users_.load();
+  const Result<> users = node->users_.load();
+  *error = users ? "" : users.error();
   if (error->empty()) {
     *error = node->storage_.open(std::bind_front(&Node::start_users, node.get()),
                                  std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));

@@ -104,8 +104,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
     return channel_.cluster_config();
   }
-  void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit,
-                           MembershipHost::ChangeDone done) override {
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
   void publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) override;

@@ -149,13 +149,13 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
         for (const auto& setting : shared) {
           config::commit_setting(changed, setting.first, next);
         }
-        return std::string();
+        return Result<>();
       },
-      [this, requester, local](std::string_view error, uint64_t epoch) {
-        if (!error.empty()) {
-          return context_.workers.reply_status(requester, error);
+      [this, requester, local](const Result<uint64_t>& epoch) {
+        if (!epoch) {
+          return context_.workers.reply_status(requester, epoch.error());
         }
-        parts_.keyspaces.once_known(epoch, [this, requester, local] { set(requester, local); });
+        parts_.keyspaces.once_known(*epoch, [this, requester, local] { set(requester, local); });
       });
 }
 

@@ -15,7 +15,7 @@ namespace kindred::node {
 
 namespace {
 
-constexpr std::string_view kTooManyUsers =
+constexpr char kTooManyUsers[] =
     "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
     "bytes of rules per user; shorten the rules, or reuse an existing user";
 
@@ -36,7 +36,7 @@ std::string load_acl_file(const std::string& path, access::Users* users) {
 
 }  // namespace
 
-std::string load_local_users(const config::Config& config, access::Users* users) {
+Result<> load_local_users(const config::Config& config, access::Users* users) {
   if (!config.requirepass.value.empty()) {
     access::User user = users->default_user();
     user.set_only_password(config.requirepass.value);
@@ -45,21 +45,21 @@ std::string load_local_users(const config::Config& config, access::Users* users)
   for (const auto& words : config.users) {
     const std::string wrong = access::add_configured_user(*users, words);
     if (!wrong.empty()) {
-      return "directive 'user': " + wrong;
+      return make_error("directive 'user': " + wrong);
     }
   }
   if (!config.aclfile.empty()) {
     const std::string wrong = load_acl_file(config.aclfile, users);
     if (!wrong.empty()) {
-      return "directive 'aclfile': " + wrong;
+      return make_error("directive 'aclfile': " + wrong);
     }
   }
   const bool is_exposed =
       users->is_restricted() && config.cluster_secret.value.empty() && !config.seeds.empty();
-  return is_exposed ? std::string(config::kUsersNeedSecret) : "";
+  return is_exposed ? Result<>(make_error(std::string(config::kUsersNeedSecret))) : Result<>();
 }
 
-std::string UserDirectory::load() {
+Result<> UserDirectory::load() {
   auto users = std::make_shared<access::Users>();
   local_users_ = users;
   return load_local_users(*config_, users.get());
@@ -84,28 +84,24 @@ void UserDirectory::refresh(access::Replacement why) {
                                    : why);
 }
 
-std::string UserDirectory::commit(const access::Users& users, std::span<const std::string> names,
-                                  membership::ClusterConfig* next) const {
+Result<> UserDirectory::commit(const access::Users& users, std::span<const std::string> names,
+                               membership::ClusterConfig* next) const {
   if (users.is_restricted() && lacks_secret()) {
-    return "ERR " + std::string(config::kUsersNeedSecret);
+    return make_error("ERR " + std::string(config::kUsersNeedSecret));
   }
-  return access::commit_users(users, names, &next->users) ? std::string()
-                                                          : std::string(kTooManyUsers);
+  return access::commit_users(users, names, &next->users) ? Result<>()
+                                                          : Result<>(make_error(kTooManyUsers));
 }
 
-void UserDirectory::finish(std::string_view error, uint64_t epoch, uint64_t count,
-                           const Done& answer) {
-  if (!error.empty()) {
-    return answer(std::string(error), 0);
-  }
-  ports_.once_known(epoch, [answer, count] { answer("", count); });
+void UserDirectory::finish(const Result<uint64_t>& epoch, uint64_t count, const Done& answer) {
+  epoch ? ports_.once_known(*epoch, [answer, count] { answer(count); }) : answer(epoch);
 }
 
 void UserDirectory::execute(const access::UserChange& change, const Done& answer) {
   const bool is_about_file = change.kind == access::UserChange::Kind::kLoad ||
                              change.kind == access::UserChange::Kind::kSave;
   if (is_about_file && config_->aclfile.empty()) {
-    return answer(std::string(access::kNoAclFile), 0);
+    return answer(make_error(std::string(access::kNoAclFile)));
   }
   if (change.kind == access::UserChange::Kind::kSave) {
     return save_acl_file(answer);
@@ -120,23 +116,21 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
     bytes += word.size() + 1;
   }
   if (change.kind == access::UserChange::Kind::kSet && bytes > kRulesBytesMax) {
-    return answer(std::string(kTooManyUsers), 0);
+    return answer(make_error(kTooManyUsers));
   }
   const auto count = std::make_shared<uint64_t>(0);
   ports_.edit_cluster_config(
-      [this, own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
+      [this, own = local_users_, change, count](membership::ClusterConfig* next) -> Result<> {
         access::Users users = access::with_committed(*own, next->users);
         std::string error = access::apply_change(change, users, count.get());
         if (!error.empty()) {
-          return error;
+          return make_error(error);
         }
         const std::vector<std::string> names =
             change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;
         return commit(users, names, next);
       },
-      [this, answer, count](std::string_view error, uint64_t epoch) {
-        finish(error, epoch, *count, answer);
-      });
+      [this, answer, count](const Result<uint64_t>& epoch) { finish(epoch, *count, answer); });
 }
 
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
@@ -144,11 +138,11 @@ void UserDirectory::load_users_for_all(const Done& answer) {
   auto loaded = std::make_shared<access::Users>();
   const std::string error = load_acl_file(config_->aclfile, loaded.get());
   if (!error.empty()) {
-    return answer("ERR " + error, 0);
+    return answer(make_error("ERR " + error));
   }
   ++acl_loads_;
   ports_.edit_cluster_config(
-      [this, loaded](membership::ClusterConfig* next) -> std::string {
+      [this, loaded](membership::ClusterConfig* next) -> Result<> {
         std::vector<std::string> names = loaded->names();
         for (std::string& name : access::with_committed(*local_users_, next->users).names()) {
           if (loaded->find(name) == nullptr) {
@@ -157,13 +151,13 @@ void UserDirectory::load_users_for_all(const Done& answer) {
         }
         return commit(*loaded, names, next);
       },
-      [this, answer, loaded](std::string_view failure, uint64_t epoch) {
-        if (failure.empty()) {
+      [this, answer, loaded](const Result<uint64_t>& epoch) {
+        if (epoch) {
           local_users_ = loaded;
           refresh();
         }
         --acl_loads_;
-        finish(failure, epoch, 0, answer);
+        finish(epoch, 0, answer);
       });
 }
 
@@ -173,14 +167,12 @@ void UserDirectory::save_acl_file(const Done& answer) {
         const std::string error = replace_file(path, text);
         tasks_.run_on_main([this, answer, error] {
           if (error.empty()) {
-            answer("", 0);
-            return;
+            return answer(uint64_t{0});
           }
           log_.warning("Could not save the ACL file: " + error);
-          answer(
+          answer(make_error(
               "ERR There was an error trying to save the ACLs. Please check the server logs for "
-              "more information",
-              0);
+              "more information"));
         });
       });
 }

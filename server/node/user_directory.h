@@ -2,10 +2,10 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
-#include <string_view>
 
-#include "replication/membership/cluster.h"
+#include "replication/membership/changes/change.h"
 #include "server/access/users.h"
 #include "server/config/config.h"
 #include "server/log/log.h"
@@ -13,9 +13,8 @@
 
 namespace kindred::node {
 
-/// Reads the users that the directives and the ACL file define. Returns an error message, or an
-/// empty string on success.
-std::string load_local_users(const config::Config& config, access::Users* users);
+/// Reads the users that the directives and the ACL file define.
+Result<> load_local_users(const config::Config& config, access::Users* users);
 
 /// The operations that UserDirectory needs from the cluster and the workers.
 class UserDirectoryPorts {
@@ -23,9 +22,7 @@ class UserDirectoryPorts {
   virtual ~UserDirectoryPorts() = default;
   /// Returns the cluster configuration, or null if the node has not joined a cluster.
   virtual std::shared_ptr<const membership::ClusterConfig> cluster_config() = 0;
-  virtual void edit_cluster_config(
-      std::function<std::string(membership::ClusterConfig*)> edit,
-      std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
+  virtual void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) = 0;
   /// Sends the users to every worker.
   virtual void publish_users(std::shared_ptr<const access::Users> users,
                              access::Replacement why) = 0;
@@ -40,15 +37,15 @@ class UserDirectoryPorts {
 /// users that ACL commands store in the cluster configuration.
 class UserDirectory {
  public:
-  /// Receives an error reply, or an empty string and the number of users affected.
-  using Done = std::function<void(const std::string& error, uint64_t count)>;
+  /// Receives the number of users affected, or an error reply.
+  using Done = std::function<void(const Result<uint64_t>& count)>;
 
   UserDirectory(const std::shared_ptr<const config::Config>& config, UserDirectoryPorts& ports,
                 TaskRunner& tasks, logging::Log& log)
       : config_(config), ports_(ports), tasks_(tasks), log_(log) {}
 
-  /// Reads the local users. Returns an error message, or an empty string on success.
-  std::string load();
+  /// Reads the local users.
+  Result<> load();
   /// Sets the initial users from the cluster configuration saved on disk, which may be null.
   void start(const membership::ClusterConfig* saved) { users_ = effective_users(saved); }
   /// Returns the users in effect, or null before start().
@@ -66,9 +63,9 @@ class UserDirectory {
  private:
   std::shared_ptr<const access::Users> effective_users(
       const membership::ClusterConfig* cluster_config) const;
-  std::string commit(const access::Users& users, std::span<const std::string> names,
-                     membership::ClusterConfig* next) const;
-  void finish(std::string_view error, uint64_t epoch, uint64_t count, const Done& answer);
+  Result<> commit(const access::Users& users, std::span<const std::string> names,
+                  membership::ClusterConfig* next) const;
+  void finish(const Result<uint64_t>& epoch, uint64_t count, const Done& answer);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
 

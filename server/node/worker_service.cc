@@ -56,23 +56,22 @@ void WorkerService::publish_changes(notifications::Changes changes) {
   });
 }
 
-void WorkerService::replicate_libraries(ClientToken token,
-                                        std::shared_ptr<const catalog::CatalogUpdate> update) {
-  on_main([=, this] {
-    node_.catalog.replicate_libraries(*update, [this, token](const std::string& error) {
-      workers_.reply_status(requester(token), error);
-    });
-  });
-}
-
 void WorkerService::run_in_background(ClientToken token, std::function<void()> job) {
   // The page threads do not make one client's short job wait for another's long one.
   worker_.shard_host().run_page_work(std::move(job),
                                      [this, token](Now) { worker_.hub().number_done(token, 0); });
 }
 
-std::function<void(std::string_view, uint64_t)> WorkerService::number_reply(ClientToken token) {
-  return std::bind_front(&worker::WorkerPool::reply_number, &workers_, requester(token));
+std::function<void(const Result<>&)> WorkerService::status_reply(ClientToken token) {
+  return [this, token](const Result<>& result) {
+    workers_.reply_status(requester(token), result ? "" : result.error());
+  };
+}
+
+std::function<void(const Result<uint64_t>&)> WorkerService::number_reply(ClientToken token) {
+  return [this, token](const Result<uint64_t>& number) {
+    workers_.reply_number(requester(token), number ? "" : number.error(), number.value_or(0));
+  };
 }
 
 worker::MetricsAnswer WorkerService::metrics_reply(ClientToken token) {

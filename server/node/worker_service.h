@@ -60,7 +60,7 @@ class WorkerService final : public session::NodeService {
     worker_.requests().note_use(partition, use);
   }
   void count_keys(ClientToken token, DatabaseId database) override {
-    on_main([=, this] { node_.reporter.count_keys(requester(token), database); });
+    on_main([=, this] { node_.reporter.count_keys(database, number_reply(token)); });
   }
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void survey(ClientToken token, survey::Topic topic, std::string request) override {
@@ -70,29 +70,35 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { node_.reporter.answer({requester(token), version, with_partitions}); });
   }
   void flush(ClientToken token, DatabaseSet databases) override {
-    on_main([=, this] { node_.membership.flush(requester(token), {.flushed = databases}); });
+    on_main([=, this] { node_.membership.flush({.flushed = databases}, status_reply(token)); });
   }
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override {
     on_main([=, this] {
-      node_.membership.flush(requester(token), {.swapped = std::pair(one, other)});
+      node_.membership.flush({.swapped = std::pair(one, other)}, status_reply(token));
     });
   }
   void info(ClientToken token, std::vector<std::string> sections) override {
     on_main([=, this] { node_.status.report_info(requester(token), sections); });
   }
   void can_stop(ClientToken token, std::string node) override {
-    on_main([=, this] { node_.health.can_stop(requester(token), node); });
+    on_main([=, this] { node_.health.can_stop(node, status_reply(token)); });
   }
   void drain(ClientToken token, bool is_forced) override {
-    on_main([=, this] { node_.health.drain(requester(token), is_forced); });
+    on_main([=, this] { node_.health.drain(is_forced, status_reply(token)); });
   }
   void undrain(ClientToken token) override {
-    on_main([=, this] { node_.health.undrain(requester(token)); });
+    on_main([=, this] {
+      node_.health.undrain();
+      workers_.reply_status(requester(token), "");
+    });
   }
   void clear_gossip(ClientToken token) override {
-    on_main([=, this] { node_.membership.clear_gossip(requester(token)); });
+    on_main([=, this] {
+      node_.membership.clear_gossip();
+      workers_.reply_status(requester(token), "");
+    });
   }
-  void change_ring(ClientToken token, session::RingRequest request) override {
+  void change_ring(ClientToken token, membership::RingChange request) override {
     on_main([=, this] { node_.membership.change_ring(request, number_reply(token)); });
   }
   void ring_metrics(ClientToken token) override {
@@ -102,7 +108,7 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { worker::repair_partitions(workers_, partition, metrics_reply(token)); });
   }
   void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override {
-    on_main([=, this] { node_.keyspaces.change_keyspaces(requester(token), request); });
+    on_main([=, this] { node_.keyspaces.change_keyspaces(request, number_reply(token)); });
   }
   void backup(ClientToken token, session::BackupRequest request) override {
     on_main([=, this] { node_.backups.begin(request.name, metrics_reply(token)); });
@@ -134,7 +140,9 @@ class WorkerService final : public session::NodeService {
     on_main([=, this] { node_.catalog.replicate(update); });
   }
   void replicate_libraries(ClientToken token,
-                           std::shared_ptr<const catalog::CatalogUpdate> update) override;
+                           std::shared_ptr<const catalog::CatalogUpdate> update) override {
+    on_main([=, this] { node_.catalog.replicate_libraries(*update, status_reply(token)); });
+  }
   void run_in_background(ClientToken token, std::function<void()> job) override;
   void shut_down() override { on_main(node_.stop); }
   std::shared_ptr<const membership::ClusterConfig> cluster() override {
@@ -161,7 +169,8 @@ class WorkerService final : public session::NodeService {
   void on_main(std::function<void()> job) { workers_.main().post_job(std::move(job)); }
   worker::Requester requester(ClientToken token) const { return {worker_.index(), token}; }
   // These return callbacks that complete the request `token` from any thread.
-  std::function<void(std::string_view, uint64_t)> number_reply(ClientToken token);
+  std::function<void(const Result<>&)> status_reply(ClientToken token);
+  std::function<void(const Result<uint64_t>&)> number_reply(ClientToken token);
   worker::MetricsAnswer metrics_reply(ClientToken token);
 
   worker::Worker& worker_;

@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "replication/health/stop_check.h"
+#include "replication/health/availability.h"
 #include "server/report/transfer_meter.h"
 
 namespace kindred::report {
@@ -33,11 +33,11 @@ NodeState state_of(const membership::Member& member, const NodeReport& report) {
 }
 
 /// Turns an error reply such as "UNSAFE without n1, ..." into a sentence.
-std::string sentence_of_error(const std::string& error) {
-  if (error.empty()) {
+std::string sentence_of_error(const Result<>& result) {
+  if (result) {
     return "";
   }
-  std::string sentence = error.substr(error.find(' ') + 1) + ".";
+  std::string sentence = result.error().substr(result.error().find(' ') + 1) + ".";
   sentence[0] = static_cast<char>(std::toupper(sentence[0]));
   return sentence;
 }
@@ -167,8 +167,8 @@ void ClusterReport::check_quorums(const ClusterReport* previous) {
   for (size_t i = 0; i < nodes_.size(); ++i) {
     nodes_[i].why_cannot_stop =
         is_unchanged ? previous->nodes_[i].why_cannot_stop
-                     : sentence_of_error(health::why_cannot_stop(cluster(), observed_.quorum,
-                                                                 answered_, *nodes_[i].member));
+                     : sentence_of_error(health::check_stop(cluster(), observed_.quorum, answered_,
+                                                            *nodes_[i].member));
   }
 }
 

@@ -112,9 +112,8 @@ TEST_F(Databases, TheConfigurationListsDatabasesOnlyIfTheyDiffer) {
   EXPECT_EQ(listed(), 0U);
   membership::swap_databases(0, 3, &cluster_config);
   EXPECT_EQ(cluster_config.database_numbered(0), 3);
-  ASSERT_EQ(
-      membership::begin_key_migration({{.pattern = "k*", .together = 2}}, {}, 1, &cluster_config),
-      "");
+  ASSERT_TRUE(
+      membership::begin_key_migration({{.pattern = "k*", .together = 2}}, {}, 1, &cluster_config));
   EXPECT_EQ(listed(), kDatabases);
 }
 
@@ -155,18 +154,16 @@ class MigratedVersions : public Databases {
   void begin() {
     membership::ClusterConfig& cluster_config = world_.cluster_config;
     ++cluster_config.epoch;
-    ASSERT_EQ(
-        membership::begin_key_migration({{.pattern = "k*", .together = 0}}, {}, 1, &cluster_config),
-        "");
-    ASSERT_EQ(membership::begin_migrating_keys(cluster_config.epoch++, &cluster_config), "");
+    ASSERT_TRUE(membership::begin_key_migration({{.pattern = "k*", .together = 0}}, {}, 1,
+                                                &cluster_config));
+    ASSERT_TRUE(membership::begin_migrating_keys(cluster_config.epoch++, &cluster_config));
     world_.install(cluster_config.flush_stamp);
   }
   void end() {
     membership::ClusterConfig& cluster_config = world_.cluster_config;
     ++cluster_config.epoch;
-    ASSERT_EQ(
-        membership::end_key_migration(cluster_config.key_migration.since_epoch, &cluster_config),
-        "");
+    ASSERT_TRUE(
+        membership::end_key_migration(cluster_config.key_migration.since_epoch, &cluster_config));
     world_.install(cluster_config.flush_stamp);
   }
   ScanPage page_at(const ScanRequest& request) {

@@ -1,4 +1,4 @@
-#include "replication/health/entry_node.h"
+#include "replication/health/readiness.h"
 
 #include <gtest/gtest.h>
 

@@ -163,7 +163,7 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
 
   Gossip gossip;
   gossip.sender = world_.sender(2);
-  gossip.version = {9, 99, 0, 0};
+  gossip.version = {9, 99};
   gossip.message.kind = SwimKind::kPing;
   gossip.message.incarnation = 1;
   gossip.message.rumours = {{world_.machine(1).self(), 7, SwimState::kDead, 0}};
@@ -176,7 +176,8 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   world_.inject(0, World::address(2), Prepare{world_.sender(2), next, ballot});
   world_.inject(0, World::address(2), Accept{world_.sender(2), next, ballot, later});
   world_.inject(0, World::address(2), ProgressReport{world_.sender(2), {99, {}, false}});
-  world_.inject(0, World::address(2), StampQuery{world_.sender(2), 1, next});
+  world_.inject(0, World::address(2),
+                SurveyMessage{world_.sender(2), next, survey::Request{1, survey::Topic::kStamp}});
   world_.run_ms(2'000);
   EXPECT_GE(world_.machine(0).metrics().foreign_messages, refused + 6);
   EXPECT_TRUE(world_.has_logged(

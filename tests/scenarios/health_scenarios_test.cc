@@ -11,9 +11,9 @@
 #include <random>
 #include <span>
 
+#include "replication/health/availability.h"
 #include "replication/health/drain.h"
 #include "replication/health/readiness.h"
-#include "replication/health/stop_check.h"
 
 namespace kindred::health {
 namespace {
@@ -39,7 +39,8 @@ membership::ClusterConfig two_replica_sets() {
 class StopCheck : public testing::Test {
  protected:
   std::string refusal(NodeId node) {
-    return why_cannot_stop(cluster_, {}, reports_, *cluster_.find_member(node));
+    const Result<> result = check_stop(cluster_, {}, reports_, *cluster_.find_member(node));
+    return result ? "" : result.error();
   }
 
   membership::ClusterConfig cluster_ = two_replica_sets();
@@ -77,7 +78,7 @@ TEST_F(StopCheck, AMoveNeedsBothReplicaSets) {
 
 TEST_F(StopCheck, AtomicCommandsNeedAMajorityEvenWithSmallQuorums) {
   reports_.erase(2);
-  EXPECT_NE(why_cannot_stop(cluster_, {.read = 1, .write = 1}, reports_, cluster_.members[0]), "");
+  EXPECT_FALSE(check_stop(cluster_, {.read = 1, .write = 1}, reports_, cluster_.members[0]));
 }
 
 /// Every member stores every partition, and the quorums are local majorities.
@@ -96,7 +97,7 @@ class SiteStopCheck : public testing::Test {
     cluster_.ring = Ring::make(1, cluster_.replicas, cluster_.replicas, owners).value();
   }
   bool can_stop(NodeId node) {
-    return why_cannot_stop(cluster_, quorum_, reports_, *cluster_.find_member(node)).empty();
+    return check_stop(cluster_, quorum_, reports_, *cluster_.find_member(node)).has_value();
   }
   bool serves(NodeId node) {
     return Availability(cluster_, quorum_, reports_).serves_any_key(node);
@@ -174,7 +175,7 @@ class HealthCluster {
     }
     void start_drain() {
       drain.start(/*is_forced=*/false, cluster.now_us_,
-                  [this](const auto& error) { reply = error; });
+                  [this](const Result<>& result) { reply = result ? "" : result.error(); });
     }
 
     HealthCluster& cluster;

@@ -151,16 +151,17 @@ class RoutedCluster {
       }
       done(members);
     }
-    void edit_cluster_config(Edit edit,
-                             std::function<void(std::string_view, uint64_t)> done) override {
+    void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
       membership::ClusterConfig next = cluster.world.cluster_config;
       ++next.epoch;
-      const std::string error = id == cluster.away_ ? "NOMAJORITY" : edit(&next);
-      if (error.empty()) {
-        cluster.world.cluster_config = next;
-        install();
+      const Result<> edited =
+          id == cluster.away_ ? Result<>(make_error("NOMAJORITY")) : edit(&next);
+      if (!edited) {
+        return done(make_error(edited.error()));
       }
-      done(error, next.epoch);
+      cluster.world.cluster_config = next;
+      install();
+      done(next.epoch);
     }
     void migrate_all(std::function<void(bool, uint64_t)> done) override {
       router.migrator().migrate_all(std::move(done));

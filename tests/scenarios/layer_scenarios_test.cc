@@ -68,7 +68,7 @@ void want_copies(World& world, uint8_t copies, uint8_t quorum = 0) {
   row.read = quorum;
   row.write = quorum;
   ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
-  ASSERT_EQ(add_layers(&world.cluster_config), "");
+  ASSERT_TRUE(add_layers(&world.cluster_config));
   start_moves(&world.cluster_config);
 }
 
@@ -362,7 +362,7 @@ TEST(LayerScenarios, WriteQuorumsOverlapBeforeNShrinks) {
   row.pattern = "k*";
   row.replicas = row.read = row.write = 2;
   ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
-  ASSERT_EQ(add_layers(&world.cluster_config), "");
+  ASSERT_TRUE(add_layers(&world.cluster_config));
   install_everywhere(world);
   world.is_cut = [](NodeId from, NodeId to) { return (from <= 3) != (to <= 3); };
   const ClientToken of_three = submit(world, 1, operation_on(key, OpKind::kSet, "v"));
@@ -406,7 +406,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   StagedChange removal;
   removal.kind = ChangeKind::kRemove;
   removal.node = 4;
-  ASSERT_EQ(apply_change(removal, false, &world.cluster_config), "");
+  ASSERT_TRUE(apply_change(removal, false, &world.cluster_config));
   start_moves(&world.cluster_config);
   install_everywhere(world);
   gone(world, 4);

@@ -15,7 +15,7 @@ class TransactionRecovery : public TransactionCluster {
     row.pattern = get(key).key.key;
     row.replicas = 4;
     ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, row));
-    ASSERT_EQ(membership::add_layers(&world_.cluster_config), "");
+    ASSERT_TRUE(membership::add_layers(&world_.cluster_config));
     membership::split_groups(&world_.cluster_config);
     for (auto& peer : world_.peers) {
       world_.install_config(*peer);

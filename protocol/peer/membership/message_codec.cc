@@ -11,10 +11,6 @@ void fields(auto& io, Of<membership::Sender> auto& sender) {
   io.check(sender.node != 0 && sender.directory != 0);
 }
 
-void fields(auto& io, Of<membership::ConfigVersion> auto& version) {
-  io(version.generation, version.epoch, version.flush_stamp, version.ring_hash);
-}
-
 void fields(auto& io, Of<membership::Hello> auto& hello) {
   io(hello.is_reply, hello.dialed, hello.member);
   io.check(is_valid(hello.member));
@@ -60,13 +56,8 @@ void fields(auto& io, Of<membership::AddressUpdate> auto& update) {
      update.running_at);
 }
 
-void fields(auto& io, Of<membership::StampQuery> auto& query) {
-  io(query.id, query.config);
-  io.list(query.absent, membership::kMembersMax);
-}
-
-void fields(auto& io, Of<membership::StampAnswer> auto& answer) {
-  io(answer.query_id, answer.highest, answer.cluster_ms);
+void fields(auto& io, Of<membership::SurveyMessage> auto& carrier) {
+  io(carrier.config, carrier.message);
 }
 
 void fields(auto& io, Of<membership::Prepare> auto& prepare) {

@@ -5,22 +5,13 @@
 #include <utility>
 #include <vector>
 
-#include "replication/membership/addresses/identity.h"
+#include "replication/membership/cluster.h"
 
 namespace kindred::membership {
 
-AddressSync::AddressSync(const MembershipConfig& settings, RecordStore& store,
-                         const Liveness& liveness, MembershipPorts& ports, Moved moved)
-    : settings_(settings),
-      store_(store),
-      self_(store.view()),
-      liveness_(liveness),
-      ports_(ports),
-      moved_(std::move(moved)) {}
-
 bool AddressSync::has_own_addresses(const auto& listed) const {
-  return listed.peer_address == settings_.peer_address &&
-         listed.client_address == settings_.client_address;
+  return listed.peer_address == self_.settings.peer_address &&
+         listed.client_address == self_.settings.client_address;
 }
 
 void AddressSync::config_installed() {
@@ -31,23 +22,25 @@ void AddressSync::config_installed() {
 }
 
 bool AddressSync::correct_own_entry() {
-  const Member& listed = *self_.config().find_member(self_.id());
+  const Member& listed = self_.entry();
   if (has_own_addresses(listed)) {
     return false;
   }
-  if (listed.peer_address != settings_.peer_address) {
-    ports_.log(LogLevel::kNotice, "This node has moved from " + address_text(listed.peer_address) +
-                                      " to " + address_text(settings_.peer_address));
+  if (listed.peer_address != self_.settings.peer_address) {
+    self_.ports.log(LogLevel::kNotice, "This node has moved from " +
+                                           address_text(listed.peer_address) + " to " +
+                                           address_text(self_.settings.peer_address));
   }
   const MemberAddress* known = book().find(self_.id());
   add_own_entry(known != nullptr ? known->version : 0);
   claim_id_ = 0;
-  store_.addresses_changed();
+  self_.addresses_changed();
   return true;
 }
 
 void AddressSync::add_own_entry(uint64_t above_version) {
-  book().merge({self_.id(), above_version + 1, settings_.peer_address, settings_.client_address});
+  book().merge(
+      {self_.id(), above_version + 1, self_.settings.peer_address, self_.settings.client_address});
 }
 
 void AddressSync::heartbeat(std::span<const Address> seeds, LocalTime now) {
@@ -55,7 +48,7 @@ void AddressSync::heartbeat(std::span<const Address> seeds, LocalTime now) {
     moved_(std::array{self_.id()}, now);
   }
   // A node with an empty book has never moved, so the other members can find it.
-  if (book().entries.empty() || liveness_.up_count() == self_.config().members.size()) {
+  if (book().entries.empty() || self_.liveness.are_all_up()) {
     return;
   }
   for (const Address& seed : seeds) {
@@ -68,7 +61,7 @@ void AddressSync::heartbeat(std::span<const Address> seeds, LocalTime now) {
 
 AddressUpdate AddressSync::make_update() {
   if (claim_id_ == 0) {
-    claim_id_ = ports_.random();
+    claim_id_ = self_.ports.random();
   }
   return {.sender = self_.sender(),
           .config = number_of(self_.config()),
@@ -79,11 +72,11 @@ AddressUpdate AddressSync::make_update() {
 void AddressSync::exchange_with(const Address& peer) {
   AddressUpdate request = make_update();
   request.wants_reply = true;
-  ports_.send(peer, request);
+  self_.ports.send(peer, request);
 }
 
 void AddressSync::receive(const Address& from, const AddressUpdate& update, LocalTime now) {
-  const MemberView* sender = liveness_.find(update.sender.node);
+  const MemberView* sender = self_.liveness.find(update.sender.node);
   if (claim_id_ != 0 && update.refused_claim_id == claim_id_ && sender != nullptr &&
       sender->peer_address == from) {
     return stop_as_duplicate(update);
@@ -95,16 +88,16 @@ void AddressSync::receive(const Address& from, const AddressUpdate& update, Loca
     }
   }
   if (!changed.empty()) {
-    store_.addresses_changed();
+    self_.addresses_changed();
     moved_(changed, now);
   }
   if (is_duplicate(from, update, now) && update.refused_claim_id == 0) {
     AddressUpdate refusal = make_update();
     refusal.refused_claim_id = update.claim_id;
-    refusal.running_at = liveness_.find(update.sender.node)->peer_address;
-    ports_.send(from, refusal);
+    refusal.running_at = self_.liveness.find(update.sender.node)->peer_address;
+    self_.ports.send(from, refusal);
   } else if (update.wants_reply) {
-    ports_.send(from, make_update());
+    self_.ports.send(from, make_update());
   }
 }
 
@@ -118,12 +111,12 @@ bool AddressSync::learn(const MemberAddress& entry) {
     return true;
   }
   if (entry.peer_address != listed->peer_address) {
-    if (!liveness_.is_unreachable(entry.node)) {
+    if (!self_.liveness.is_unreachable(entry.node)) {
       return false;  // The next exchange offers the entry again.
     }
-    ports_.log(LogLevel::kNotice, "Member " + listed->name + " has moved from " +
-                                      address_text(listed->peer_address) + " to " +
-                                      address_text(entry.peer_address));
+    self_.ports.log(LogLevel::kNotice, "Member " + listed->name + " has moved from " +
+                                           address_text(listed->peer_address) + " to " +
+                                           address_text(entry.peer_address));
   }
   book().merge(entry);
   return true;
@@ -139,15 +132,15 @@ bool AddressSync::is_duplicate(const Address& from, const AddressUpdate& update,
   if (claim.id != update.claim_id) {
     claim = {update.claim_id, now.mono_us};
   }
-  const MemberView& member = *liveness_.find(update.sender.node);
+  const MemberView& member = *self_.liveness.find(update.sender.node);
   return member.is_up && member.known_alive_us > claim.first_heard_us;
 }
 
 void AddressSync::stop_as_duplicate(const AddressUpdate& refusal) {
-  store_.fail("member " + self_.config().find_member(self_.id())->name + " is already running at " +
-              address_text(refusal.running_at) +
-              ", so this data directory is a copy or has been replaced; stop that process to move "
-              "the member here, or start this node with an empty directory and its own node-name");
+  self_.fail("member " + self_.entry().name + " is already running at " +
+             address_text(refusal.running_at) +
+             ", so this data directory is a copy or has been replaced; stop that process to move "
+             "the member here, or start this node with an empty directory and its own node-name");
 }
 
 }  // namespace kindred::membership

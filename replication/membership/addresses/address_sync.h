@@ -3,12 +3,9 @@
 #include <functional>
 #include <map>
 #include <span>
+#include <utility>
 
-#include "replication/membership/gossip/liveness.h"
-#include "replication/membership/messages.h"
-#include "replication/membership/ports.h"
-#include "replication/membership/record_store.h"
-#include "replication/membership/settings.h"
+#include "replication/membership/local_member.h"
 
 namespace kindred::membership {
 
@@ -20,9 +17,7 @@ class AddressSync {
   /// Called when the installed configuration shows new addresses for the given members.
   using Moved = std::function<void(std::span<const NodeId>, LocalTime)>;
 
-  /// The references must outlive this object.
-  AddressSync(const MembershipConfig& settings, RecordStore& store, const Liveness& liveness,
-              MembershipPorts& ports, Moved moved);
+  AddressSync(LocalMember& self, Moved moved) : self_(self), moved_(std::move(moved)) {}
 
   /// Forgets former members, and corrects this node's addresses in the installed configuration. It
   /// does not call `moved`, because the caller publishes the configuration next.
@@ -41,7 +36,7 @@ class AddressSync {
     uint64_t first_heard_us = 0;
   };
 
-  AddressBook& book() { return store_.record().addresses; }
+  AddressBook& book() { return self_.record.addresses; }
   AddressUpdate make_update();
   bool has_own_addresses(const auto& listed) const;
   /// Adds an entry for this node if it is listed with other addresses. Returns whether it did.
@@ -52,11 +47,7 @@ class AddressSync {
   bool is_duplicate(const Address& from, const AddressUpdate& update, LocalTime now);
   void stop_as_duplicate(const AddressUpdate& refusal);
 
-  const MembershipConfig& settings_;
-  RecordStore& store_;
-  LocalMember self_;
-  const Liveness& liveness_;
-  MembershipPorts& ports_;
+  LocalMember& self_;
   Moved moved_;
   uint64_t claim_id_ = 0;  // See AddressUpdate::claim_id. It is 0 until it is needed.
   std::map<NodeId, Claim> claims_;

@@ -3,9 +3,8 @@
 #include <algorithm>
 #include <string>
 
-#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/ring_plan.h"
-#include "replication/membership/gossip/liveness.h"
+#include "replication/membership/cluster.h"
 
 namespace kindred::membership {
 namespace {
@@ -30,7 +29,7 @@ bool Admissions::note_newcomer(const Hello& hello, LocalTime now) {
   const Joining joining =
       hello.joining_cluster == self_.config().cluster_id ? hello.joining : Joining::kBound;
   if (newcomer.joining != Joining::kAtOnce) {
-    newcomer.due_us = now.mono_us + kGatherUs + ports_.random() % kSpreadUs;
+    newcomer.due_us = now.mono_us + kGatherUs + self_.ports.random() % kSpreadUs;
   }
   newcomer.member = hello.member;
   newcomer.joining = joining;
@@ -71,7 +70,7 @@ void Admissions::note_directory(NodeId member, DirectoryId directory, LocalTime 
   }
   Readmission& readmission = readmissions_[member];
   if (readmission.directory != directory) {
-    readmission = {directory, listed->directory, now.mono_us + ports_.random() % kSpreadUs};
+    readmission = {directory, listed->directory, now.mono_us + self_.ports.random() % kSpreadUs};
   }
 }
 
@@ -81,11 +80,11 @@ void Admissions::admit(LocalTime now, ClusterConfig* next) const {
   });
   for (const auto& [id, newcomer] : newcomers_) {
     if (is_due && newcomer.joining == Joining::kAtOnce) {
-      const std::string error = apply_change({ChangeKind::kJoin, 0, newcomer.member}, false, next);
-      if (!error.empty()) {
-        ports_.log(LogLevel::kWarning, "Could not admit the node at " +
-                                           address_text(newcomer.member.peer_address) + ": " +
-                                           error);
+      const Result<> joined = apply_change({ChangeKind::kJoin, 0, newcomer.member}, false, next);
+      if (!joined) {
+        self_.ports.log(LogLevel::kWarning, "Could not admit the node at " +
+                                                address_text(newcomer.member.peer_address) + ": " +
+                                                joined.error());
       }
     }
   }

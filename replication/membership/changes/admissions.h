@@ -6,9 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/ports.h"
 
 namespace kindred::membership {
 
@@ -23,8 +21,7 @@ class Admissions {
     uint64_t due_us = 0;  // The time at which to admit the node, if it uses auto-join.
   };
 
-  /// `ports` must outlive this object.
-  Admissions(LocalMember self, MembershipPorts& ports) : self_(self), ports_(ports) {}
+  explicit Admissions(LocalMember& self) : self_(self) {}
 
   /// Records a Hello from a node without a cluster. Returns false if too many nodes are waiting.
   [[nodiscard]] bool note_newcomer(const Hello& hello, LocalTime now);
@@ -51,8 +48,7 @@ class Admissions {
   };
   static constexpr std::size_t kNewcomersMax = 256;
 
-  LocalMember self_;
-  MembershipPorts& ports_;
+  LocalMember& self_;
   std::map<NodeId, Newcomer> newcomers_;
   std::map<NodeId, Readmission> readmissions_;
   uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.

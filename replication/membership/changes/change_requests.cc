@@ -1,15 +1,20 @@
 #include "replication/membership/changes/change_requests.h"
 
 #include <algorithm>
+#include <functional>
+#include <iterator>
+#include <optional>
+#include <set>
 #include <utility>
 
-#include <set>
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/changes/site_plan.h"
 #include "replication/ring/mix.h"
 
 namespace kindred::membership {
 namespace {
+
+constexpr std::size_t kPendingChangesMax = 256;
 
 const std::string& newcomer_of(const RingChange& change) {
   return change.kind == ChangeKind::kJoin ? change.node : change.replacement;
@@ -25,58 +30,24 @@ std::string unknown_member(const std::string& name, const ClusterConfig& config)
          "; give one of these names or addresses";
 }
 
-/// Looks up the member that the change names and fills in `staged`. Returns an error, or empty.
-std::string resolve(const RingChange& change, NodeId self, const ClusterConfig& config,
-                    StagedChange* staged) {
-  staged->kind = change.kind;
-  staged->replicas = change.replicas;
-  if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplicas) {
-    return {};
-  }
-  const Member* member =
-      change.node.empty() ? config.find_member(self) : find_named(config, change.node);
-  if (member == nullptr) {
-    return unknown_member(change.node, config);
-  }
-  staged->node = member->id;
-  return {};
-}
-
-ChangeRequests::ConfigEdit ring_edit(const RingChange& change, const Member& joining, NodeId self) {
-  return [change, joining, self](ClusterConfig* next) -> std::string {
-    StagedChange staged;
-    if (std::string error = resolve(change, self, *next, &staged); !error.empty()) {
-      return error;
+ConfigEdit ring_edit(const RingChange& change, const Member& joining, NodeId self) {
+  return [change, joining, self](ClusterConfig* next) -> Result<> {
+    StagedChange staged{change.kind, 0, joining, change.replicas};
+    if (change.kind != ChangeKind::kJoin && change.kind != ChangeKind::kReplicas) {
+      const Member* member =
+          change.node.empty() ? next->find_member(self) : find_named(*next, change.node);
+      if (member == nullptr) {
+        return make_error(unknown_member(change.node, *next));
+      }
+      staged.node = member->id;
     }
-    staged.joining = joining;
     return change.now ? apply_change(staged, false, next) : stage_change(staged, next);
   };
 }
 
-/// Stages all the changes or none.
-std::string stage_all(std::span<const StagedChange> changes, ClusterConfig* config) {
-  ClusterConfig next = *config;
-  for (const StagedChange& change : changes) {
-    if (std::string error = stage_change(change, &next); !error.empty()) {
-      return error;
-    }
-  }
-  *config = std::move(next);
-  return {};
-}
-
-std::string none_waiting(const std::string& datacenter, const ClusterConfig& config) {
-  if (check_datacenter(config, datacenter).empty()) {
-    return "ERR the nodes of data centre '" + datacenter +
-           "' have joined already; use RING REPLICAS to change the number of replicas";
-  }
-  return "ERR no node of data centre '" + datacenter +
-         "' is waiting to join; start its nodes with auto-join no and this member as a seed";
-}
-
 /// Applies a join to all waiting nodes of a data centre, or another change to all its members.
-std::string change_datacenter(const RingChange& change, const std::vector<Member>& waiting,
-                              ClusterConfig* next) {
+Result<> change_datacenter(const RingChange& change, const std::vector<Member>& waiting,
+                           ClusterConfig* next) {
   const bool joins = change.kind == ChangeKind::kJoin;
   std::vector<StagedChange> changes;
   for (const Member& member : joins ? waiting : next->members) {
@@ -84,57 +55,102 @@ std::string change_datacenter(const RingChange& change, const std::vector<Member
       changes.push_back({change.kind, joins ? 0 : member.id, joins ? member : Member{}});
     }
   }
+  if (changes.empty() && !joins) {
+    return check_datacenter(*next, change.node);
+  }
   if (changes.empty()) {
-    return joins ? none_waiting(change.node, *next) : check_datacenter(*next, change.node);
+    return make_error(
+        check_datacenter(*next, change.node)
+            ? "ERR the nodes of data centre '" + change.node +
+                  "' have joined already; use RING REPLICAS to change the number of replicas"
+            : "ERR no node of data centre '" + change.node +
+                  "' is waiting to join; start its nodes with auto-join no and this member as a "
+                  "seed");
   }
   changes.push_back({ChangeKind::kMatchReplicas, 0, {}});
-  return change.now ? apply_changes(changes, false, next) : stage_all(changes, next);
-}
-
-std::set<NodeId> ids_of_named(const std::vector<std::string>& names, const ClusterConfig& config) {
-  std::set<NodeId> ids;
-  for (const std::string& name : names) {
-    if (const Member* member = find_named(config, name)) {
-      ids.insert(member->id);
-    }
+  if (change.now) {
+    return apply_changes(changes, false, next);
   }
-  return ids;
+  for (const StagedChange& staged : changes) {
+    KINDRED_TRY(stage_change(staged, next));
+  }
+  return {};
 }
 
-/// Removes all the named members, even the last replicas of a partition, or changes nothing and
-/// returns an error.
-std::string remove_lost(const std::vector<std::string>& names, NodeId self, ClusterConfig* config) {
+Result<> commit_staged(ClusterConfig* next) {
+  if (next->staged.empty()) {
+    return make_error("ERR nothing is staged; RING JOIN, LEAVE, REMOVE and REPLACE stage changes");
+  }
+  if (const Result<> applied = apply_staged(next); !applied) {
+    return make_error(applied.error() + "; RING CLEAR discards the staged changes");
+  }
+  return {};
+}
+
+Result<> clear_staged(ClusterConfig* next) {
+  next->staged.clear();
+  return {};
+}
+
+/// Returns the members that a forced removal names, directly or through their data centres.
+Result<std::set<NodeId>> lost_members(const RingChange& change, NodeId self,
+                                      const ClusterConfig& config) {
   std::set<NodeId> lost;
-  for (const std::string& name : names) {
-    const Member* member = find_named(*config, name);
-    if (member == nullptr) {
-      return unknown_member(name, *config);
+  for (const std::string& name : change.lost) {
+    if (change.is_datacenter) {
+      KINDRED_TRY(check_datacenter(config, name));
+      for (const Member& member : config.members) {
+        if (member.datacenter == name) {
+          lost.insert(member.id);
+        }
+      }
+    } else if (const Member* member = find_named(config, name)) {
+      lost.insert(member->id);
+    } else {
+      return make_error(unknown_member(name, config));
     }
-    if (member->id == self) {
-      return "ERR a node can't remove itself by force; run the command on another member";
+    if (lost.contains(self)) {
+      return make_error(
+          change.is_datacenter
+              ? "ERR this node is in that data centre; run the command in one that remains"
+              : "ERR a node can't remove itself by force; run the command on another member");
     }
-    lost.insert(member->id);
   }
-  ClusterConfig next = *config;
+  return lost;
+}
+
+/// Removes the members, even the last replicas of a partition.
+Result<> remove_lost(const std::set<NodeId>& lost, ClusterConfig* next) {
   const auto is_going = [&](const Member& member) {
     return member.is_leaving || lost.contains(member.id);
   };
-  if (std::ranges::all_of(next.members, is_going)) {
+  if (std::ranges::all_of(next->members, is_going)) {
     // All survivors were leaving. They must stay, because no other node can take their data.
-    for (Member& member : next.members) {
+    for (Member& member : next->members) {
       member.is_leaving = false;
     }
   }
   std::vector<StagedChange> changes = {{ChangeKind::kMatchReplicas, 0, {}}};
   for (const NodeId node : lost) {
-    next.staged.clear();
+    next->staged.clear();
     changes.push_back({ChangeKind::kRemove, node, {}});
   }
-  std::string error = apply_changes(changes, true, &next);
-  if (error.empty()) {
-    *config = std::move(next);
+  return apply_changes(changes, true, next);
+}
+
+/// Applies an edit, unless the result is invalid. Members reject every message that carries an
+/// invalid configuration, so a node that had voted for one could not take part in the next vote.
+Result<> apply_if_valid(const ConfigEdit& edit, ClusterConfig* next) {
+  ClusterConfig changed = *next;
+  KINDRED_TRY(edit(&changed));
+  if (!is_valid(changed)) {
+    return make_error(
+        "ERR the cluster configuration cannot store this change; check that no name is empty "
+        "and that no name or value is longer than " +
+        std::to_string(kNameBytesMax) + " bytes");
   }
-  return error;
+  *next = std::move(changed);
+  return {};
 }
 
 /// Returns the amount by which a forced configuration raises the generation. It is a hash of the
@@ -150,227 +166,225 @@ uint32_t generation_step(const ClusterConfig& forced) {
 
 }  // namespace
 
-ChangeRequests::ChangeRequests(const MembershipConfig& settings, const RecordStore& store,
-                               const VoterCensus& census, const Admissions& admissions,
-                               Discovery& discovery, ConfigProposer& proposer, ConfigSync& sync,
-                               MembershipPorts& ports)
-    : settings_(settings),
-      store_(store),
-      self_(store.view()),
-      census_(census),
-      admissions_(admissions),
-      discovery_(discovery),
-      proposer_(proposer),
-      sync_(sync),
-      ports_(ports) {}
+/// Removes and returns the matching changes, preserving their order.
+std::vector<ChangeRequests::Pending> ChangeRequests::extract_if(const auto& matches) {
+  const auto first = std::stable_partition(pending_.begin(), pending_.end(), std::not_fn(matches));
+  std::vector<Pending> extracted(std::make_move_iterator(first),
+                                 std::make_move_iterator(pending_.end()));
+  pending_.erase(first, pending_.end());
+  return extracted;
+}
 
-void ChangeRequests::request_change(ChangeToken token, const RingChange& change, LocalTime now) {
-  if (!store_.is_running()) {
-    ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
-  } else if (!self_.is_member() && change.kind == ChangeKind::kJoin && !change.is_datacenter) {
-    discovery_.request_join(token, change.node, change.now, now);
+void ChangeRequests::request(const RingChange& change, ChangeDone done, LocalTime now) {
+  using enum RingChange::Action;
+  Pending pending{std::move(done), self_.request_deadline_us(now)};
+  if (change.action == kCommit || change.action == kClear) {
+    submit(change.action == kCommit ? commit_staged : clear_staged, pending.done,
+           pending.deadline_us, now);
+  } else if (!self_.is_running()) {
+    pending.done(make_error("LOADING this node is starting or stopping; try another member"));
+  } else if (change.action == kRecover) {
+    recover(change, std::move(pending), now);
   } else if (!self_.is_member()) {
-    ports_.change_done(token,
-                       "ERR this node is not a member of a cluster yet; to join a cluster, run "
-                       "RING JOIN with the host:peerport of one of its members",
-                       0);
-  } else if (change.is_datacenter) {
-    submit_for_datacenter({token, change, settings_.request_deadline_us(now)}, now);
-  } else if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace) {
-    look_up({token, change, settings_.request_deadline_us(now)}, now);
+    ask_to_join(change, std::move(pending));
+  } else if (const Result<ConfigEdit> edit = edit_for(change)) {
+    submit(*edit, pending.done, pending.deadline_us, now);
   } else {
-    submit_change(pending_change(token, ring_edit(change, {}, self_.id()), now), now);
+    pending.timeout_error = edit.error();
+    await_hello(change, std::move(pending));
   }
 }
 
-void ChangeRequests::commit_staged(ChangeToken token, LocalTime now) {
-  auto commit = [](ClusterConfig* next) -> std::string {
-    if (next->staged.empty()) {
-      return "ERR nothing is staged; RING JOIN, LEAVE, REMOVE and REPLACE stage changes";
+void ChangeRequests::request_edit(ConfigEdit edit, ChangeDone done, LocalTime now) {
+  const auto complete_edit = [wanted = std::move(edit)](ClusterConfig* next) -> Result<> {
+    const Keyspaces before = next->keyspaces;
+    KINDRED_TRY(wanted(next));
+    if (next->keyspaces != before) {
+      KINDRED_TRY(add_layers(next));
     }
-    const std::string error = apply_staged(next);
-    return error.empty() ? "" : error + "; RING CLEAR discards the staged changes";
-  };
-  submit_change(pending_change(token, std::move(commit), now), now);
-}
-
-void ChangeRequests::clear_staged(ChangeToken token, LocalTime now) {
-  auto clear = [](ClusterConfig* next) -> std::string {
-    next->staged.clear();
+    if (quorums_differ(before, next->keyspaces)) {
+      // Replicas must reject requests from nodes that still use the old quorum settings.
+      next->renew_all_epochs();
+    }
     return {};
   };
-  submit_change(pending_change(token, std::move(clear), now), now);
+  submit(complete_edit, std::move(done), self_.request_deadline_us(now), now);
 }
 
-void ChangeRequests::request_edit(ChangeToken token, ConfigEdit edit, LocalTime now) {
-  auto wanted = [edit = std::move(edit)](ClusterConfig* next) -> std::string {
-    const Keyspaces before = next->keyspaces;
-    std::string error = edit(next);
-    if (error.empty() && next->keyspaces != before) {
-      error = add_layers(next);
-    }
-    if (error.empty() && quorums_differ(before, next->keyspaces)) {
-      // Give every partition a new epoch (version number), so that replicas reject requests from
-      // nodes that still use the old quorum settings.
-      next->epochs.assign(next->ring.partition_count(), next->epoch);
-    }
-    return error;
-  };
-  submit_change(pending_change(token, std::move(wanted), now), now);
-}
-
-PendingConfigChange ChangeRequests::pending_change(ChangeToken token, ConfigEdit edit,
-                                                   LocalTime now) {
-  const auto done = [this, token](std::string_view error, uint64_t epoch) {
-    ports_.change_done(token, error, epoch);
-  };
-  return {std::move(edit), done, settings_.request_deadline_us(now)};
-}
-
-void ChangeRequests::submit_change(PendingConfigChange pending, LocalTime now) {
+void ChangeRequests::submit(ConfigEdit edit, ChangeDone done, uint64_t deadline_us, LocalTime now) {
   if (!self_.is_member()) {
-    pending.done("LOADING this node is not a member of a cluster yet; run the command on a member",
-                 0);
-  } else if (queue_.is_full()) {
-    pending.done("TRYAGAIN too many ring changes at a time; retry shortly", 0);
-  } else {
-    queue_.push(std::move(pending));
-    proposer_.propose(now);
+    done(make_error(kNotMemberYet));
+  } else if (enqueue({std::move(done), deadline_us, std::move(edit)})) {
+    consensus_.propose(now);
   }
 }
 
-// Finds the new node that a RING JOIN or RING REPLACE names, and proposes the change. If that node
-// has not contacted us yet, this sends it a Hello and is called again when the reply arrives.
-void ChangeRequests::look_up(const Lookup& lookup, LocalTime now) {
-  const std::string& wanted = newcomer_of(lookup.change);
-  if (const Admissions::Newcomer* newcomer = admissions_.find_newcomer(wanted);
-      newcomer != nullptr && newcomer->joining != Joining::kBound) {
-    submit_change(
-        pending_change(lookup.token, ring_edit(lookup.change, newcomer->member, self_.id()), now),
-        now);
-    return;
+/// Fails the change and returns false if too many are pending.
+bool ChangeRequests::enqueue(Pending pending) {
+  if (pending_.size() >= kPendingChangesMax) {
+    pending.done(make_error("TRYAGAIN too many ring changes at a time; retry shortly"));
+    return false;
   }
-  const std::optional<Address> address = address_from_text(wanted);
-  if (const Member* member = find_named(self_.config(), wanted)) {
-    ports_.change_done(
-        lookup.token,
-        "ERR " + member->name + " is a member already; name a node that RING MEMBERS does not list",
-        0);
-  } else if (!address) {
-    ports_.change_done(
-        lookup.token,
-        "ERR no waiting node is called '" + wanted + "'; give its peer address, host:peerport", 0);
-  } else {
+  pending_.push_back(std::move(pending));
+  return true;
+}
+
+/// Fails while a node that the change adds has not agreed to join. A node that has just started
+/// agrees only with its second Hello.
+Result<ConfigEdit> ChangeRequests::edit_for(const RingChange& change) const {
+  const auto forms_another = [](const std::string& who) {
+    return make_error("ERR " + who +
+                      " is waiting to form a different cluster; start it with an empty directory "
+                      "and a member of this cluster as its seed");
+  };
+  if (change.is_datacenter) {
+    if (change.kind == ChangeKind::kJoin && !admissions_.are_all_willing(change.node)) {
+      return forms_another("a node in " + change.node);
+    }
+    return ConfigEdit(std::bind_front(change_datacenter, change, admissions_.waiting_nodes()));
+  }
+  if (change.kind != ChangeKind::kJoin && change.kind != ChangeKind::kReplace) {
+    return ring_edit(change, {}, self_.id());
+  }
+  const std::string& wanted = newcomer_of(change);
+  const Admissions::Newcomer* newcomer = admissions_.find_newcomer(wanted);
+  if (newcomer == nullptr) {
+    return make_error("ERR no waiting node answers at " + wanted +
+                      "; start it with a member of this cluster as its seed, and give its "
+                      "node-name or numeric peer address");
+  }
+  if (newcomer->joining == Joining::kBound) {
+    return forms_another(wanted);
+  }
+  return ring_edit(change, newcomer->member, self_.id());
+}
+
+/// Greets the new node that a RING JOIN or RING REPLACE names. Its reply causes retry_lookups().
+void ChangeRequests::await_hello(const RingChange& change, Pending pending) {
+  if (!change.is_datacenter) {
+    const std::string& wanted = newcomer_of(change);
+    if (const Member* member = find_named(self_.config(), wanted)) {
+      return pending.done(
+          make_error("ERR " + member->name +
+                     " is a member already; name a node that RING MEMBERS does not list"));
+    }
+    const std::optional<Address> address = address_from_text(wanted);
+    if (!address) {
+      return pending.done(make_error("ERR no waiting node is called '" + wanted +
+                                     "'; give its peer address, host:peerport"));
+    }
     discovery_.greet(*address);
-    await_hello(lookup);
   }
-}
-
-// A node that has just started agrees to join only with its second Hello, which a join waits for.
-void ChangeRequests::submit_for_datacenter(const Lookup& lookup, LocalTime now) {
-  const RingChange& change = lookup.change;
-  if (change.kind != ChangeKind::kJoin || admissions_.are_all_willing(change.node)) {
-    const ConfigEdit edit = std::bind_front(change_datacenter, change, admissions_.waiting_nodes());
-    submit_change(pending_change(lookup.token, edit, now), now);
-  } else {
-    await_hello(lookup);
-  }
-}
-
-void ChangeRequests::await_hello(const Lookup& lookup) {
-  if (lookups_.size() >= ChangeQueue::kChangesMax) {
-    ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time; retry shortly", 0);
-  } else {
-    lookups_.push_back(lookup);
-  }
+  pending.awaits_hello = change;
+  enqueue(std::move(pending));
 }
 
 void ChangeRequests::retry_lookups(LocalTime now) {
-  for (const Lookup& lookup : std::exchange(lookups_, {})) {
-    const Admissions::Newcomer* newcomer = admissions_.find_newcomer(newcomer_of(lookup.change));
-    if (lookup.change.is_datacenter) {
-      submit_for_datacenter(lookup, now);
-    } else if (newcomer != nullptr && newcomer->joining != Joining::kBound) {
-      look_up(lookup, now);
+  bool is_any_ready = false;
+  for (Pending& pending : pending_) {
+    if (pending.edit || pending.join_id != 0) {
+      continue;
+    }
+    if (const Result<ConfigEdit> edit = edit_for(pending.awaits_hello)) {
+      pending.edit = *edit;
+      pending.deadline_us = self_.request_deadline_us(now);
+      is_any_ready = true;
     } else {
-      lookups_.push_back(lookup);
+      pending.timeout_error = edit.error();
     }
+  }
+  if (is_any_ready) {
+    consensus_.propose(now);
   }
 }
 
-void ChangeRequests::receive(const Address& from, const JoinRequest& request, LocalTime now) {
-  const auto reply = [this, from, id = request.request_id](std::string_view error, uint64_t epoch) {
-    ports_.send(from, JoinReply{self_.sender(), id, std::string(error), epoch});
-  };
-  if (self_.is_member() && request.cluster != self_.config().cluster_id) {
-    reply("ERR the contacted node is a member of cluster " + id_text(self_.config().cluster_id) +
-              ", but the joining node's seeds belong to cluster " + id_text(request.cluster) +
-              "; name a member of that cluster, or correct the seeds",
-          0);
-    return;
+/// Handles a change on a node that is not a member, which can only ask a member to admit it.
+void ChangeRequests::ask_to_join(const RingChange& change, Pending pending) {
+  if (change.kind != ChangeKind::kJoin || change.is_datacenter) {
+    return pending.done(
+        make_error("ERR this node is not a member of a cluster yet; to join a cluster, run "
+                   "RING JOIN with the host:peerport of one of its members"));
   }
-  RingChange change;
-  change.now = request.now;
-  submit_change(
-      {ring_edit(change, request.member, self_.id()), reply, settings_.request_deadline_us(now)},
-      now);
+  const std::optional<Address> address = address_from_text(change.node);
+  if (!address) {
+    return pending.done(make_error("ERR '" + change.node +
+                                   "' is not a valid address; expected a member's host:peerport"));
+  }
+  if (discovery_.joinable_cluster() == 0) {
+    return pending.done(
+        make_error("ERR this node has not found a cluster to join through its seeds: " +
+                   std::string(discovery_.waiting_reason())));
+  }
+  // Only members measure distances, so a node that may be in another data centre has to guess.
+  constexpr uint64_t kUnknownTransitUs = 3'000'000;
+  pending.deadline_us += self_.settings.datacenter.empty() ? 0 : kUnknownTransitUs;
+  pending.timeout_error =
+      "NOMAJORITY no answer from that member, the change may still take effect; "
+      "check RING MEMBERS there, and retry if this node is not listed";
+  const uint64_t id = pending.join_id = self_.ports.random();
+  if (enqueue(std::move(pending))) {
+    self_.ports.send(*address, JoinRequest{self_.sender(), id, discovery_.joinable_cluster(),
+                                           discovery_.self_as_member(), change.now});
+  }
 }
 
-void ChangeRequests::recover(ChangeToken token, const std::vector<std::string>& lost,
-                             LocalTime now) {
-  const ConfigEdit edit = [this, lost](ClusterConfig* next) {
-    std::string error = remove_lost(lost, self_.id(), next);
-    if (error.empty()) {
-      census_.readmit_all(next);
-    }
-    return error;
+void ChangeRequests::receive(const Address& from, const JoinRequest& join, LocalTime now) {
+  const auto reply = [this, from, id = join.request_id](const Result<uint64_t>& epoch) {
+    self_.ports.send(from,
+                     JoinReply{self_.sender(), id, epoch ? "" : epoch.error(), epoch.value_or(0)});
   };
-  if (!store_.is_running()) {
-    ports_.change_done(token, "LOADING this node is starting or stopping; try another member", 0);
-  } else if (!self_.is_member() || census_.has_majority(ids_of_named(lost, self_.config()))) {
+  if (self_.is_member() && join.cluster != self_.config().cluster_id) {
+    return reply(make_error(
+        "ERR the contacted node is a member of cluster " + id_text(self_.config().cluster_id) +
+        ", but the joining node's seeds belong to cluster " + id_text(join.cluster) +
+        "; name a member of that cluster, or correct the seeds"));
+  }
+  submit(ring_edit({.now = join.now}, join.member, self_.id()), reply,
+         self_.request_deadline_us(now), now);
+}
+
+void ChangeRequests::receive(const JoinReply& reply) {
+  const auto is_answered = [&](const Pending& each) {
+    return each.join_id != 0 && each.join_id == reply.request_id;
+  };
+  for (const Pending& pending : extract_if(is_answered)) {
+    reply.error.empty() ? pending.done(reply.epoch) : pending.done(make_error(reply.error));
+  }
+}
+
+void ChangeRequests::recover(const RingChange& change, Pending pending, LocalTime now) {
+  if (!self_.is_member()) {
+    return pending.done(make_error(kNotMemberYet));
+  }
+  const Result<std::set<NodeId>> lost = lost_members(change, self_.id(), self_.config());
+  if (!lost) {
+    return pending.done(make_error(lost.error()));
+  }
+  const ConfigEdit edit = [this, ids = *lost](ClusterConfig* next) -> Result<> {
+    KINDRED_TRY(remove_lost(ids, next));
+    census_.readmit_all(next);
+    return {};
+  };
+  if (census_.has_majority(*lost)) {
     // A majority can commit changes at any moment. Overriding one would make those members erase
     // their data.
-    submit_change(pending_change(token, edit, now), now);
+    submit(edit, pending.done, pending.deadline_us, now);
   } else if (self_.is_storing_config() || census_.is_behind()) {
-    ports_.change_done(token,
-                       "TRYAGAIN this node is installing a newer configuration; retry shortly", 0);
-  } else if (lost.empty() && !census_.are_all_up()) {
-    ports_.change_done(token, census_.refusal("a change of the cluster", "nothing was changed"), 0);
+    pending.done(
+        make_error("TRYAGAIN this node is installing a newer configuration; retry shortly"));
+  } else if (lost->empty() && !self_.liveness.are_all_up()) {
+    pending.done(make_error(census_.refusal("a change of the cluster", "nothing was changed")));
   } else {
-    install_without_vote(token, edit, now);
+    install_without_vote(edit, std::move(pending));
   }
-}
-
-void ChangeRequests::recover_datacenters(ChangeToken token, const std::vector<std::string>& lost,
-                                         LocalTime now) {
-  if (!self_.is_member()) {
-    return recover(token, lost, now);  // This reports the error.
-  }
-  std::vector<std::string> ids;
-  for (const std::string& name : lost) {
-    if (const std::string error = check_datacenter(self_.config(), name); !error.empty()) {
-      return ports_.change_done(token, error, 0);
-    }
-    if (name == self_.config().find_member(self_.id())->datacenter) {
-      return ports_.change_done(
-          token, "ERR this node is in that data centre; run the command in one that remains", 0);
-    }
-    for (const Member& member : self_.config().members) {
-      if (member.datacenter == name) {
-        ids.push_back(id_text(member.id));
-      }
-    }
-  }
-  recover(token, ids, now);
 }
 
 // Raises the configuration's generation number, so that the result overrides anything that other
 // members have committed under the old generation.
-void ChangeRequests::install_without_vote(ChangeToken token, const ConfigEdit& edit,
-                                          LocalTime now) {
+void ChangeRequests::install_without_vote(const ConfigEdit& edit, Pending pending) {
   auto next = std::make_shared<ClusterConfig>(next_config(self_.config()));
-  if (const std::string error = edit(next.get()); !error.empty()) {
-    return ports_.change_done(token, error, 0);
+  if (const Result<> edited = edit(next.get()); !edited) {
+    return pending.done(make_error(edited.error()));
   }
   next->ancestors.push_back({self_.config().generation, self_.config().epoch});
   if (next->ancestors.size() > kAncestorsMax) {
@@ -378,49 +392,71 @@ void ChangeRequests::install_without_vote(ChangeToken token, const ConfigEdit& e
   }
   next->generation += generation_step(*next);
   start_moves(next.get());
-  queue_.push_forced(pending_change(token, {}, now));
-  proposer_.set_own_proposal(next);
+
+  // This becomes the only proposed change, and fails if a different configuration is installed.
+  for (Pending& other : pending_) {
+    other.is_proposed = false;
+  }
+  pending.is_proposed = true;
+  pending.edit = [](ClusterConfig*) -> Result<> {
+    return make_error(
+        "ERR the cluster configuration changed during this command; check RING STATUS and retry");
+  };
+  pending_.push_back(std::move(pending));
+  consensus_.set_own_proposal(next);
   sync_.store_config(std::move(next), true);
 }
 
-void ChangeRequests::tick(LocalTime now) {
-  const std::vector<PendingConfigChange> late = queue_.take_expired(now);
-  const bool is_sent = proposer_.is_own_sent();
-  if (!is_sent && std::ranges::any_of(late, &PendingConfigChange::is_proposed)) {
-    proposer_.abandon();  // No Accept was sent, so the change can never take effect.
-  }
-  for (const PendingConfigChange& change : late) {
-    const char* outcome =
-        change.is_proposed && is_sent ? "it may still take effect" : "nothing was changed";
-    change.done(census_.refusal("a change of the cluster", outcome), 0);
-  }
-  std::erase_if(lookups_, [&](const Lookup& lookup) {
-    if (lookup.deadline_us > now.mono_us) {
-      return false;
+void ChangeRequests::apply(ClusterConfig* next) {
+  const ClusterConfig unchanged = *next;
+  std::vector<std::pair<ChangeDone, Result<>>> finished;
+  for (Pending& pending : std::exchange(pending_, {})) {
+    const Result<> applied = pending.edit ? apply_if_valid(pending.edit, next) : Result<>();
+    pending.is_proposed = pending.edit && applied && *next != unchanged;
+    if (pending.is_proposed || !pending.edit) {
+      pending_.push_back(std::move(pending));
+    } else {
+      finished.emplace_back(std::move(pending.done), applied);
     }
-    const bool is_site = lookup.change.is_datacenter;
-    const std::string wanted = (is_site ? "a node in " : "") + newcomer_of(lookup.change);
-    const bool is_bound = is_site || admissions_.find_newcomer(wanted) != nullptr;
-    ports_.change_done(
-        lookup.token,
-        is_bound ? "ERR " + wanted +
-                       " is waiting to form a different cluster; start "
-                       "it with an empty directory and a member of this cluster as its seed"
-                 : "ERR no waiting node answers at " + wanted +
-                       "; start it with a member of this cluster as its seed, and give its "
-                       "node-name or numeric peer address",
-        0);
-    return true;
-  });
+  }
+  for (const auto& [done, result] : finished) {
+    result ? done(self_.config().epoch) : done(make_error(result.error()));
+  }
+}
+
+void ChangeRequests::config_installed(bool is_own) {
+  const std::vector<Pending> finished =
+      extract_if([is_own](const Pending& each) { return is_own && each.is_proposed; });
+  for (Pending& pending : pending_) {
+    pending.is_proposed = false;
+  }
+  for (const Pending& pending : finished) {
+    pending.done(self_.config().epoch);
+  }
+}
+
+void ChangeRequests::tick(LocalTime now) {
+  const std::vector<Pending> late =
+      extract_if([now](const Pending& each) { return each.deadline_us <= now.mono_us; });
+  const bool is_sent = consensus_.is_own_sent();
+  if (!is_sent && std::ranges::any_of(late, &Pending::is_proposed)) {
+    consensus_.abandon();  // No Accept was sent, so the change can never take effect.
+  }
+  for (const Pending& pending : late) {
+    const char* outcome =
+        pending.is_proposed && is_sent ? "it may still take effect" : "nothing was changed";
+    pending.done(make_error(pending.edit ? census_.refusal("a change of the cluster", outcome)
+                                         : pending.timeout_error));
+  }
   if (!late.empty()) {
-    proposer_.propose(now);
+    consensus_.propose(now);
   }
 }
 
 uint64_t ChangeRequests::next_deadline_us() const {
-  uint64_t next = queue_.next_deadline_us();
-  for (const Lookup& lookup : lookups_) {
-    next = std::min(next, lookup.deadline_us);
+  uint64_t next = Liveness::kNever;
+  for (const Pending& pending : pending_) {
+    next = std::min(next, pending.deadline_us);
   }
   return next;
 }

@@ -69,7 +69,7 @@ void transfer(const LogGroups& before, uint16_t from, uint16_t to, const Partiti
   }
   // All leaders must agree on which logs exist, because transactions name them.
   if (std::exchange(groups.epoch, config->epoch) != config->epoch) {
-    config->epochs.assign(config->ring.partition_count(), config->epoch);
+    config->renew_all_epochs();
   }
 }
 

@@ -10,7 +10,7 @@ namespace kindred::membership {
 
 namespace {
 
-constexpr std::string_view kPhaseTaken =
+constexpr char kPhaseTaken[] =
     "ERR another node has already advanced the key migration; check the result with KEYSPACE LIST";
 
 /// Gives every database an explicit entry in `next->databases`, so that it can be edited.
@@ -33,13 +33,6 @@ void drop_needless_list(ClusterConfig* next) {
   next->databases.clear();
 }
 
-/// Gives all partitions a new epoch (version number). Replicas reject requests with an older epoch,
-/// so a node that missed this configuration change can reach a quorum only among others that did.
-/// DatabaseChange::check_reach() rules that out.
-void renew_all_epochs(ClusterConfig* next) {
-  next->epochs.assign(next->ring.partition_count(), next->epoch);
-}
-
 bool is_at(const KeyMigration& key_migration, KeyMigration::Phase phase, uint64_t since_epoch) {
   return key_migration.phase == phase && key_migration.since_epoch == since_epoch;
 }
@@ -57,7 +50,7 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
   }
   if (has_new_flush) {
     next->flush_stamp = std::max(stamp, next->flush_stamp + 1);
-    renew_all_epochs(next);
+    next->renew_all_epochs();
   }
   drop_needless_list(next);
 }
@@ -71,11 +64,11 @@ void swap_databases(uint8_t one, uint8_t other, ClusterConfig* next) {
 
 void set_barrier(NodeId owner, ClusterConfig* next) {
   next->barrier = owner;
-  renew_all_epochs(next);
+  next->renew_all_epochs();
 }
 
-std::string DatabaseChange::check_reach(const ClusterConfig& config,
-                                        const std::set<NodeId>& reached, bool is_applied) const {
+Result<> DatabaseChange::check_reach(const ClusterConfig& config, const std::set<NodeId>& reached,
+                                     bool is_applied) const {
   const auto is_missed = [&](NodeId node) { return !reached.contains(node); };
   const auto is_majority_missed = [&](std::span<const NodeId> nodes) {
     return std::ranges::count_if(nodes, is_missed) > std::ssize(nodes) / 2;
@@ -119,64 +112,63 @@ std::string DatabaseChange::check_reach(const ClusterConfig& config,
     }
   }
   const std::string down = "the members that are down (" + names + ") ";
-  return is_applied
-             ? "NOQUORUM " + command() + " was applied, but " + down +
-                   "form a quorum for some keys and may serve their old values until they "
-                   "reconnect"
-             : "NOREPLICAS " + command() + " was refused and nothing was applied, because " + down +
-                   "leave some keys without a quorum; start or reconnect these members, or "
-                   "remove them with RING REMOVE";
+  return make_error(
+      is_applied
+          ? "NOQUORUM " + command() + " was applied, but " + down +
+                "form a quorum for some keys and may serve their old values until they "
+                "reconnect"
+          : "NOREPLICAS " + command() + " was refused and nothing was applied, because " + down +
+                "leave some keys without a quorum; start or reconnect these members, or "
+                "remove them with RING REMOVE");
 }
 
-std::string begin_key_migration(const Keyspaces& wanted, Colocations colocations, NodeId driver,
-                                ClusterConfig* next) {
+Result<> begin_key_migration(const Keyspaces& wanted, Colocations colocations, NodeId driver,
+                             ClusterConfig* next) {
   if (next->key_migration.is_under_way()) {
-    return std::string(kKeyMigrationUnderWay);
+    return make_error(kKeyMigrationUnderWay);
   }
   ClusterConfig trial = *next;
   trial.keyspaces = wanted;
-  std::string error = add_layers(&trial);
-  if (error.empty()) {
-    next->key_migration = {KeyMigration::Phase::kClosing, next->epoch, driver, wanted};
-    std::erase_if(colocations, [&](const Colocation& rule) {
-      return std::ranges::any_of(wanted, [&](const Keyspace& keyspace) {
-        return keyspace.together && is_within(rule.pattern, keyspace.pattern);
-      });
+  KINDRED_TRY(add_layers(&trial));
+  next->key_migration = {KeyMigration::Phase::kClosing, next->epoch, driver, wanted};
+  std::erase_if(colocations, [&](const Colocation& rule) {
+    return std::ranges::any_of(wanted, [&](const Keyspace& keyspace) {
+      return keyspace.together && is_within(rule.pattern, keyspace.pattern);
     });
-    next->other_colocations = std::move(colocations);
-  }
-  return error;
+  });
+  next->other_colocations = std::move(colocations);
+  return {};
 }
 
-std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next) {
+Result<> abort_key_migration(uint64_t since_epoch, ClusterConfig* next) {
   if (!is_at(next->key_migration, KeyMigration::Phase::kClosing, since_epoch)) {
-    return std::string(kPhaseTaken);
+    return make_error(kPhaseTaken);
   }
   next->key_migration = {};
   next->other_colocations.clear();
   return {};
 }
 
-std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next) {
+Result<> begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next) {
   if (!is_at(next->key_migration, KeyMigration::Phase::kClosing, since_epoch)) {
-    return std::string(kPhaseTaken);
+    return make_error(kPhaseTaken);
   }
   next->key_migration.phase = KeyMigration::Phase::kMigrating;
   std::swap(next->keyspaces, next->key_migration.other);
   std::swap(next->colocations, next->other_colocations);
-  renew_all_epochs(next);
+  next->renew_all_epochs();
   return {};
 }
 
-std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next) {
+Result<> end_key_migration(uint64_t since_epoch, ClusterConfig* next) {
   if (!is_at(next->key_migration, KeyMigration::Phase::kMigrating, since_epoch)) {
-    return std::string(kPhaseTaken);
+    return make_error(kPhaseTaken);
   }
   next->key_migration = {};
   ++next->key_migrations;
   list_databases(next);
   ++next->flush_stamp;
-  renew_all_epochs(next);
+  next->renew_all_epochs();
   return {};
 }
 

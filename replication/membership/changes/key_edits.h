@@ -4,17 +4,22 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 
+#include "replication/base/result.h"
 #include "replication/membership/cluster.h"
 
 namespace kindred::membership {
 
-// Edits of the cluster configuration that flush or relocate keys. Functions that return a string
-// return it empty on success, and otherwise return the error reply without the leading '-'.
+// Edits of the cluster configuration that flush or relocate keys. An error is the reply to the
+// client, without the leading '-'.
+
+/// A flush is refused if the members' clocks differ by more than this, because its timestamp would
+/// lie far in the future for some member.
+inline constexpr uint64_t kClockSkewMsMax = 24ULL * 3600 * 1000;
 
 /// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
+/// DatabaseChange::check_reach() ensures that the members which miss it cannot form a quorum.
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 
 /// Implements SWAPDB by exchanging the SELECT indexes of two databases. The leaders must
@@ -35,22 +40,22 @@ struct DatabaseChange {
   /// Returns an error unless `reached` includes a majority of the replicas of each partition and,
   /// with local quorums, half of its replicas in each site. Once the change `is_applied`, half of
   /// the replicas are enough.
-  [[nodiscard]] std::string check_reach(const ClusterConfig& config,
-                                        const std::set<NodeId>& reached, bool is_applied) const;
+  Result<> check_reach(const ClusterConfig& config, const std::set<NodeId>& reached,
+                       bool is_applied) const;
 };
 
 /// The following functions advance a key migration, which moves keys to new slots after a change of
 /// their colocation. Several nodes may try the same step at once, so a call fails unless the
 /// migration is in the expected phase. `since_epoch` identifies the migration. Automatic rules
 /// that a TOGETHER rule of `wanted` covers are dropped.
-[[nodiscard]] std::string begin_key_migration(const Keyspaces& wanted, Colocations colocations,
-                                              NodeId driver, ClusterConfig* next);
-[[nodiscard]] std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next);
-[[nodiscard]] std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next);
+Result<> begin_key_migration(const Keyspaces& wanted, Colocations colocations, NodeId driver,
+                             ClusterConfig* next);
+Result<> abort_key_migration(uint64_t since_epoch, ClusterConfig* next);
+Result<> begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next);
 /// Ends the migration and invalidates the records that remain in the old slots.
-[[nodiscard]] std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next);
+Result<> end_key_migration(uint64_t since_epoch, ClusterConfig* next);
 
-inline constexpr std::string_view kKeyMigrationUnderWay =
+inline constexpr char kKeyMigrationUnderWay[] =
     "TRYAGAIN keys are being moved to colocate or spread them; retry when that finishes";
 
 }  // namespace kindred::membership

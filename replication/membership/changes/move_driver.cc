@@ -1,10 +1,10 @@
 #include "replication/membership/changes/move_driver.h"
 
-#include "replication/membership/changes/group_plan.h"
-#include "replication/membership/changes/ring_plan.h"
-
 #include <algorithm>
 #include <utility>
+
+#include "replication/membership/changes/group_plan.h"
+#include "replication/membership/changes/ring_plan.h"
 
 namespace kindred::membership {
 namespace {
@@ -13,14 +13,6 @@ constexpr uint64_t kProgressGatherUs = 100'000;
 
 }  // namespace
 
-MoveDriver::MoveDriver(LocalMember self, const Liveness& liveness, MembershipPorts& ports,
-                       uint32_t read_quorum, std::function<void(LocalTime)> propose)
-    : self_(self),
-      liveness_(liveness),
-      ports_(ports),
-      read_quorum_(read_quorum),
-      propose_(std::move(propose)) {}
-
 bool MoveDriver::needs_advance() const {
   return !self_.config().moves.empty() || self_.config().log_groups.has_transfers() ||
          should_merge_groups() || std::ranges::any_of(self_.config().members, &Member::is_leaving);
@@ -28,8 +20,7 @@ bool MoveDriver::needs_advance() const {
 
 // A merged group waits for the transactions of its sources, which could involve any member.
 bool MoveDriver::should_merge_groups() const {
-  const auto is_up = [this](const MemberView& view) { return view.is_up || view.id == self_.id(); };
-  return std::ranges::all_of(liveness_.views(), is_up) && has_groups_to_merge(self_.config());
+  return self_.liveness.are_all_up() && has_groups_to_merge(self_.config());
 }
 
 /// Returns whether every member would have all partitions of each merged group on one thread.
@@ -44,7 +35,7 @@ bool MoveDriver::can_merge_groups() const {
 
 NodeId MoveDriver::driver() const {
   NodeId lowest = self_.id();
-  for (const MemberView& member : liveness_.views()) {
+  for (const MemberView& member : self_.liveness.views()) {
     if (member.is_up) {
       lowest = std::min(lowest, member.id);
     }
@@ -54,7 +45,7 @@ NodeId MoveDriver::driver() const {
 
 // Progress reports are rate-limited, because thousands of replicas may finish copying their data in
 // quick succession. Skipping a report loses nothing, because each one holds the complete state.
-void MoveDriver::set_progress(MemberProgress progress, bool may_report, LocalTime now) {
+void MoveDriver::set_progress(MemberProgress progress, LocalTime now) {
   has_local_progress_ = true;
   progress.read_quorum = own_progress_.read_quorum;
   if (progress == own_progress_) {
@@ -66,7 +57,7 @@ void MoveDriver::set_progress(MemberProgress progress, bool may_report, LocalTim
       progress.is_handing_off != own_progress_.is_handing_off ||
       progress.not_bootstrapped.empty() != own_progress_.not_bootstrapped.empty();
   own_progress_ = std::move(progress);
-  if (!may_report) {
+  if (!self_.is_running_member()) {
     return;
   }
   if (is_milestone || progress_reported_us_ + kProgressGatherUs <= now.mono_us) {
@@ -76,9 +67,9 @@ void MoveDriver::set_progress(MemberProgress progress, bool may_report, LocalTim
   }
 }
 
-void MoveDriver::set_read_quorum(uint32_t read_quorum, bool may_report, LocalTime now) {
-  const bool has_changed = std::exchange(read_quorum_, read_quorum) != read_quorum;
-  if (has_changed && may_report) {
+void MoveDriver::set_read_quorum(uint32_t read_quorum, LocalTime now) {
+  const bool has_changed = std::exchange(self_.settings.read_quorum, read_quorum) != read_quorum;
+  if (has_changed && self_.is_running_member()) {
     report_progress(now);
   }
 }
@@ -87,7 +78,7 @@ void MoveDriver::receive(const ProgressReport& report, LocalTime now) {
   MemberProgress& known = progress_[report.sender.node];
   if (known != report.progress) {
     known = report.progress;
-    propose_(now);
+    consensus_.propose(now);
   }
 }
 
@@ -120,7 +111,7 @@ void MoveDriver::report_progress(LocalTime now) {
   progress_due_us_ = Liveness::kNever;
   own_progress_.read_quorum = least_read_quorum();
   MemberProgress& reported = progress_[self_.id()] = own_progress_;
-  if (!self_.is_voter() || self_.config().find_member(self_.id())->is_replacement) {
+  if (!self_.is_voter() || self_.entry().is_replacement) {
     // The member's former directory may still serve reads in an earlier phase of a move.
     reported.epoch = 0;
   }
@@ -129,18 +120,19 @@ void MoveDriver::report_progress(LocalTime now) {
   }
   const NodeId to = driver();
   if (to == self_.id()) {
-    propose_(now);
+    consensus_.propose(now);
   } else {
-    ports_.send(liveness_.find(to)->peer_address, ProgressReport{self_.sender(), reported});
+    self_.send(to, ProgressReport{self_.sender(), reported});
   }
 }
 
 uint8_t MoveDriver::least_read_quorum() const {
-  const auto configured = static_cast<uint8_t>(std::min<uint32_t>(read_quorum_, UINT8_MAX));
+  const auto configured =
+      static_cast<uint8_t>(std::min<uint32_t>(self_.settings.read_quorum, UINT8_MAX));
   return read_range(self_.config().keyspaces, configured).least;
 }
 
-void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const {
+void MoveDriver::apply_advances(LocalTime now, ClusterConfig* next) const {
   if (!needs_advance() || driver() != self_.id()) {
     return;
   }
@@ -152,6 +144,7 @@ void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterCon
   if (!advance_moves(progress_, least_read_quorum(), &advanced)) {
     return;
   }
+  const uint64_t batch_due_us = consensus_.scheduled_us();
   const bool is_due = batch_due_us == Liveness::kNever || batch_due_us <= now.mono_us;
   const bool have_all = std::ranges::all_of(next->moves, [&](const Move& move) {
     return advanced.epoch_of(move.partition) == advanced.epoch;

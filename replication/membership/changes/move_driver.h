@@ -1,12 +1,10 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 
 #include "replication/membership/changes/move_progress.h"
-#include "replication/membership/gossip/liveness.h"
+#include "replication/membership/consensus/consensus.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/ports.h"
 
 namespace kindred::membership {
 
@@ -14,14 +12,11 @@ namespace kindred::membership {
 /// lowest id. On the driver, it collects the reports and advances the moves.
 class MoveDriver {
  public:
-  /// `propose` is called when a move may be ready to advance. The references must outlive this
-  /// object.
-  MoveDriver(LocalMember self, const Liveness& liveness, MembershipPorts& ports,
-             uint32_t read_quorum, std::function<void(LocalTime)> propose);
+  MoveDriver(LocalMember& self, Consensus& consensus) : self_(self), consensus_(consensus) {}
 
-  /// These update this node's report. Set `may_report` to send it, but only on a running member.
-  void set_progress(MemberProgress progress, bool may_report, LocalTime now);
-  void set_read_quorum(uint32_t read_quorum, bool may_report, LocalTime now);
+  /// These update this node's report, and send it if the node is a running member.
+  void set_progress(MemberProgress progress, LocalTime now);
+  void set_read_quorum(uint32_t read_quorum, LocalTime now);
   void report_progress(LocalTime now);
   /// The caller must check that the sender is a member.
   void receive(const ProgressReport& report, LocalTime now);
@@ -30,8 +25,8 @@ class MoveDriver {
   /// Returns whether any partition is moving or changing its log group, or any member is leaving.
   bool needs_advance() const;
   /// Advances the partition moves that are ready. If only some are, it does nothing before
-  /// `batch_due_us`, so that more moves share one commit. Liveness::kNever disables this delay.
-  void apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const;
+  /// Consensus::scheduled_us(), so that more moves share one commit.
+  void apply_advances(LocalTime now, ClusterConfig* next) const;
 
   void forget_former_members();
   void config_installed(LocalTime now);
@@ -44,11 +39,8 @@ class MoveDriver {
   bool can_merge_groups() const;
   uint8_t least_read_quorum() const;
 
-  LocalMember self_;
-  const Liveness& liveness_;
-  MembershipPorts& ports_;
-  uint32_t read_quorum_;
-  std::function<void(LocalTime)> propose_;
+  LocalMember& self_;
+  Consensus& consensus_;
   MemberProgress own_progress_;
   bool has_local_progress_ = false;
   uint64_t progress_reported_us_ = 0;

@@ -1,23 +1,19 @@
 #pragma once
 
 #include <map>
-#include <string>
 
-#include "replication/membership/gossip/liveness.h"
+#include "replication/base/result.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/protocol_version.h"
 
 namespace kindred::membership {
 
-/// Explains why a node with these versions cannot be a member, or returns an empty string if it
-/// can.
-std::string protocol_error(const ClusterConfig& config, ProtocolRange supported);
+/// Returns an error for the log if a node with these versions cannot be a member.
+Result<> check_protocol(const ClusterConfig& config, ProtocolRange supported);
 
 /// Decides when to raise the cluster's protocol version. See docs/design/membership.md.
 class ProtocolUpgrade {
  public:
-  ProtocolUpgrade(ProtocolRange supported, LocalMember self, const Liveness& liveness)
-      : supported_(supported), self_(self), liveness_(liveness) {}
+  explicit ProtocolUpgrade(const LocalMember& self) : self_(self) {}
 
   /// Records the newest version that another member supports.
   void note(NodeId member, ProtocolVersion newest);
@@ -29,9 +25,7 @@ class ProtocolUpgrade {
   /// or has not been heard.
   ProtocolVersion common_version() const;
 
-  const ProtocolRange supported_;
-  LocalMember self_;
-  const Liveness& liveness_;
+  const LocalMember& self_;
   std::map<NodeId, ProtocolVersion> advertised_;
   /// The version that all members have advertised once. They must all repeat it, because one of
   /// them may have been rolled back since this node last heard from it.

@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/membership/changes/site_plan.h"
+#include "replication/membership/cluster.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/walk.h"
 
@@ -101,25 +101,33 @@ bool can_hold(const Member& member) {
   return !member.is_leaving && member.weight > 0;
 }
 
-/// Returns whether a member other than `node` can hold data.
-bool can_do_without(const ClusterConfig& config, NodeId node) {
-  return std::ranges::any_of(
-      config.members, [&](const Member& member) { return member.id != node && can_hold(member); });
+/// Fails unless a member other than `going` can hold data.
+Result<> check_dispensable(const ClusterConfig& config, const Member& going) {
+  const auto remains = [&](const Member& member) {
+    return member.id != going.id && can_hold(member);
+  };
+  if (std::ranges::none_of(config.members, remains)) {
+    return make_error("ERR " + member_text(going) +
+                      " is the last member that can hold data; RING JOIN another first");
+  }
+  return {};
 }
 
-std::string add_member(const Member& joining, ClusterConfig* config) {
+Result<> add_member(const Member& joining, ClusterConfig* config) {
   if (const Member* same_id = config->find_member(joining.id)) {
-    return same_id->directory == joining.directory
-               ? ""
-               : "ERR " + member_text(*same_id) +
-                     " is a member with another data directory; RING REMOVE it first";
+    if (same_id->directory == joining.directory) {
+      return {};
+    }
+    return make_error("ERR " + member_text(*same_id) +
+                      " is a member with another data directory; RING REMOVE it first");
   }
   if (const Member* listed = find_predecessor(*config, joining)) {
-    return "ERR " + member_text(*listed) + " is a member already; RING REMOVE or REPLACE it first";
+    return make_error("ERR " + member_text(*listed) +
+                      " is a member already; RING REMOVE or REPLACE it first");
   }
   if (config->members.size() >= kMembersMax) {
-    return "ERR a cluster has at most " + std::to_string(kMembersMax) +
-           " members; RING LEAVE or REMOVE one first";
+    return make_error("ERR a cluster has at most " + std::to_string(kMembersMax) +
+                      " members; RING LEAVE or REMOVE one first");
   }
   Member added = joining;
   added.is_leaving = false;
@@ -127,8 +135,8 @@ std::string add_member(const Member& joining, ClusterConfig* config) {
   if (added.datacenter.empty()) {
     const std::vector<std::string> sites = datacenters_of(config->members);
     if (sites.size() > 1 && !sites.front().empty()) {
-      return "ERR this cluster has several data centres; restart " + member_text(joining) +
-             " with the datacenter directive";
+      return make_error("ERR this cluster has several data centres; restart " +
+                        member_text(joining) + " with the datacenter directive");
     }
     added.datacenter = sites.front();
   }
@@ -137,15 +145,12 @@ std::string add_member(const Member& joining, ClusterConfig* config) {
   return {};
 }
 
-std::string mark_leaving(NodeId node, ClusterConfig* config) {
+Result<> mark_leaving(NodeId node, ClusterConfig* config) {
   const auto at = std::ranges::find(config->members, node, &Member::id);
   if (at == config->members.end()) {
-    return no_such_member(*config);
+    return make_error(no_such_member(*config));
   }
-  if (!can_do_without(*config, node)) {
-    return "ERR " + member_text(*at) +
-           " is the last member that can hold data; RING JOIN another first";
-  }
+  KINDRED_TRY(check_dispensable(*config, *at));
   at->is_leaving = true;
   return {};
 }
@@ -216,33 +221,30 @@ void reassign_replicas(const ClusterConfig& before, NodeId gone, NodeId next, Ri
   }
 }
 
-std::string remove_member(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+Result<> remove_member(const StagedChange& change, bool may_lose, ClusterConfig* config) {
   const Member* member = config->find_member(change.node);
   if (member == nullptr) {
-    return no_such_member(*config);
+    return make_error(no_such_member(*config));
   }
   const std::size_t lost = count_sole_replicas(*config, change.node);
   if (lost > 0 && !may_lose) {
-    return "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
-           " partitions; use RING LEAVE to transfer them, or RING REMOVE " + member->name +
-           " FORCE to discard their "
-           "data";
+    return make_error(
+        "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
+        " partitions; use RING LEAVE to transfer them, or RING REMOVE " + member->name +
+        " FORCE to discard their "
+        "data");
   }
   ClusterConfig next = *config;
   if (change.kind == ChangeKind::kReplace) {
-    if (std::string error = add_member(change.joining, &next); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(add_member(change.joining, &next));
     if (config->find_member(change.joining.id) != nullptr) {
-      return "ERR " + member_text(change.joining) +
-             " is a member already; RING REMOVE reassigns a dead member's partitions to existing "
-             "members";
+      return make_error(
+          "ERR " + member_text(change.joining) +
+          " is a member already; RING REMOVE reassigns a dead member's partitions to existing "
+          "members");
     }
   }
-  if (!can_do_without(next, change.node)) {
-    return "ERR " + member_text(*member) +
-           " is the last member that can hold data; RING JOIN another first";
-  }
+  KINDRED_TRY(check_dispensable(next, *member));
   std::erase_if(next.members, [&](const Member& each) { return each.id == change.node; });
   RingEditor editor(&next);
   for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
@@ -271,7 +273,7 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
 }
 
 /// Changes the default replication factor. `config` may be partly changed after an error.
-std::string set_replicas(uint32_t replicas, ClusterConfig* config) {
+Result<> set_replicas(uint32_t replicas, ClusterConfig* config) {
   if (replicas != config->replicas) {
     uint8_t& most = config->default_layer.max_replicas;
     most = std::max(most, static_cast<uint8_t>(config->replicas));
@@ -285,8 +287,8 @@ std::string set_replicas(uint32_t replicas, ClusterConfig* config) {
 }
 
 /// Applies the kReplicas and kMatchReplicas changes. The former takes precedence for the default.
-std::string change_replicas(std::span<const StagedChange> changes, std::span<const Member> before,
-                            ClusterConfig* config) {
+Result<> change_replicas(std::span<const StagedChange> changes, std::span<const Member> before,
+                         ClusterConfig* config) {
   std::optional<uint32_t> replicas;
   if (std::ranges::count(changes, ChangeKind::kMatchReplicas, &StagedChange::kind) != 0) {
     replicas = matching_replicas(config->replicas, before, config->members);
@@ -302,10 +304,10 @@ std::string change_replicas(std::span<const StagedChange> changes, std::span<con
       replicas = change.replicas;
     }
   }
-  return replicas ? set_replicas(*replicas, config) : "";
+  return replicas ? set_replicas(*replicas, config) : Result<>();
 }
 
-std::string change_members(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+Result<> change_members(const StagedChange& change, bool may_lose, ClusterConfig* config) {
   switch (change.kind) {
     case ChangeKind::kJoin:
       return add_member(change.joining, config);
@@ -415,52 +417,47 @@ std::string change_text(const StagedChange& change, const ClusterConfig& config)
   return {};
 }
 
-std::string apply_change(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+Result<> apply_change(const StagedChange& change, bool may_lose, ClusterConfig* config) {
   return apply_changes({&change, 1}, may_lose, config);
 }
 
-std::string apply_changes(std::span<const StagedChange> changes, bool may_lose,
-                          ClusterConfig* config) {
+Result<> apply_changes(std::span<const StagedChange> changes, bool may_lose,
+                       ClusterConfig* config) {
   ClusterConfig next = *config;
   ClusterConfig marked = *config;  // The members that the batch removes are marked as replaced.
   for (const StagedChange& change : changes) {
-    if (std::string error = change_members(change, may_lose, &next); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(change_members(change, may_lose, &next));
     const auto gone = std::ranges::find(marked.members, change.node, &Member::id);
     if (may_lose || gone == marked.members.end() ||
         (change.kind != ChangeKind::kRemove && change.kind != ChangeKind::kReplace)) {
       continue;
     }
     if (is_needed_against_former_replicas(marked, gone->id)) {
-      return "ERR without " + member_text(*gone) +
-             ", some partitions would have lost a majority of their replicas; bring it back until "
-             "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING "
-             "REMOVE " +
-             gone->name + " FORCE, which can lose acknowledged writes";
+      return make_error(
+          "ERR without " + member_text(*gone) +
+          ", some partitions would have lost a majority of their replicas; bring it back until "
+          "RING TRANSFERS is empty or, if the lost nodes will never run again, use RING "
+          "REMOVE " +
+          gone->name + " FORCE, which can lose acknowledged writes");
     }
     gone->is_replacement = true;
   }
-  std::string error = change_replicas(changes, config->members, &next);
-  if (error.empty()) {
-    *config = std::move(next);
-  }
-  return error;
+  KINDRED_TRY(change_replicas(changes, config->members, &next));
+  *config = std::move(next);
+  return {};
 }
 
-std::string stage_change(const StagedChange& change, ClusterConfig* config) {
+Result<> stage_change(const StagedChange& change, ClusterConfig* config) {
   if (config->staged.size() >= kStagedMax) {
-    return "ERR at most " + std::to_string(kStagedMax) +
-           " changes can be staged; RING COMMIT or RING CLEAR first";
+    return make_error("ERR at most " + std::to_string(kStagedMax) +
+                      " changes can be staged; RING COMMIT or RING CLEAR first");
   }
   if (std::ranges::find(config->staged, change) != config->staged.end()) {
     return {};
   }
   ClusterConfig tried = *config;
   tried.staged.push_back(change);
-  if (std::string error = apply_staged(&tried); !error.empty()) {
-    return error;
-  }
+  KINDRED_TRY(apply_staged(&tried));
   if (change.kind == ChangeKind::kReplicas) {
     std::erase_if(config->staged, [&](const auto& earlier) { return earlier.kind == change.kind; });
   }
@@ -468,12 +465,10 @@ std::string stage_change(const StagedChange& change, ClusterConfig* config) {
   return {};
 }
 
-std::string apply_staged(ClusterConfig* config) {
-  std::string error = apply_changes(config->staged, false, config);
-  if (error.empty()) {
-    config->staged.clear();
-  }
-  return error;
+Result<> apply_staged(ClusterConfig* config) {
+  KINDRED_TRY(apply_changes(config->staged, false, config));
+  config->staged.clear();
+  return {};
 }
 
 bool is_needed_against_former_replicas(const ClusterConfig& config, NodeId node) {
@@ -507,7 +502,7 @@ void readmit(Member& member, DirectoryId directory, ClusterConfig* config) {
   }
 }
 
-std::string add_layers(ClusterConfig* given) {
+Result<> add_layers(ClusterConfig* given) {
   ClusterConfig changed = *given;
   ClusterConfig* config = &changed;
   // Process general patterns first. A specific pattern's partitions are split off from those of the
@@ -537,7 +532,8 @@ std::string add_layers(ClusterConfig* given) {
       for (const std::string& pattern : patterns) {
         error.append(" ").append(key_name(pattern));
       }
-      return error + " (deleted keyspaces still count); omit N, or use one of these patterns";
+      return make_error(error +
+                        " (deleted keyspaces still count); omit N, or use one of these patterns");
     }
     RingEditor editor(config);
     const Layer& parent = config->layer_at(parent_layer);
@@ -603,13 +599,10 @@ void start_moves(ClusterConfig* config) {
   split_groups(config);
 }
 
-RingPlan plan_staged(const ClusterConfig& config) {
+Result<RingPlan> plan_staged(const ClusterConfig& config) {
   RingPlan plan;
   ClusterConfig next = next_config(config);
-  plan.error = apply_staged(&next);
-  if (!plan.error.empty()) {
-    return plan;
-  }
+  KINDRED_TRY(apply_staged(&next));
   const Ring before = ring_after_moves(config);
   const Ring after = target_ring(ring_after_moves(next), next);
   Zones zones;

@@ -2,10 +2,12 @@
 
 #include <cstdint>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/membership/cluster.h"
 
 // Deterministic functions that plan ring changes. Before calling one that modifies a configuration,
@@ -29,18 +31,16 @@ const Member* find_named(const ClusterConfig& config, std::string_view text);
 /// Formats a change for RING replies, for example "join node1 (127.0.0.1:17001)".
 std::string change_text(const StagedChange& change, const ClusterConfig& config);
 
-/// Applies a change to the member list; a removal also updates the preference lists. Returns an
-/// empty string on success, or changes nothing and returns the error reply without the '-'.
+/// Applies a change to the member list; a removal also updates the preference lists. On failure, it
+/// changes nothing and returns the error reply without the '-'.
 /// `may_lose` allows removing the only replica of a partition, or a majority of its replicas.
-[[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
-                                       ClusterConfig* config);
+Result<> apply_change(const StagedChange& change, bool may_lose, ClusterConfig* config);
 /// Applies all the changes or none, like apply_change(). Replication factors change last.
-[[nodiscard]] std::string apply_changes(std::span<const StagedChange> changes, bool may_lose,
-                                        ClusterConfig* config);
+Result<> apply_changes(std::span<const StagedChange> changes, bool may_lose, ClusterConfig* config);
 /// Stages a change if it is valid after those already staged. Returns errors like apply_change().
-[[nodiscard]] std::string stage_change(const StagedChange& change, ClusterConfig* config);
+Result<> stage_change(const StagedChange& change, ClusterConfig* config);
 /// Applies and clears all staged changes. Returns errors like apply_change().
-[[nodiscard]] std::string apply_staged(ClusterConfig* config);
+Result<> apply_staged(ClusterConfig* config);
 
 /// Returns whether the data directory of the member `node`, together with those of members that
 /// were removed or replaced a short time ago, could form a majority of some partition. The
@@ -55,7 +55,7 @@ void readmit(Member& member, DirectoryId directory, ClusterConfig* config);
 /// site differs from that of the partitions that currently hold its keys. The new partitions start
 /// with the same replicas and moves as those partitions. Call this after changing keyspaces.
 /// Returns errors like apply_change().
-[[nodiscard]] std::string add_layers(ClusterConfig* config);
+Result<> add_layers(ClusterConfig* config);
 
 /// Recomputes the assignment of partitions to members, excluding members that are leaving, and
 /// starts a move for each partition whose replicas change, unless earlier moves are in progress. It
@@ -75,7 +75,6 @@ struct RingPlan {
     std::size_t nodes = 0;
     std::size_t zones = 0;
   };
-  std::string error;  // Why the changes cannot be committed. If set, the other fields are empty.
   std::vector<Member> members;
   uint32_t replicas = 0;             // The default replication factor.
   std::string warning;               // Advice if that factor does not suit the members.
@@ -86,6 +85,7 @@ struct RingPlan {
   /// zones.
   std::vector<Crowding> crowded;
 };
-RingPlan plan_staged(const ClusterConfig& config);
+/// Fails if the changes cannot be committed.
+Result<RingPlan> plan_staged(const ClusterConfig& config);
 
 }  // namespace kindred::membership

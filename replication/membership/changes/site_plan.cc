@@ -19,7 +19,7 @@ bool has_datacenter(const ClusterConfig& config, std::string_view name) {
 
 }  // namespace
 
-std::string check_datacenter(const ClusterConfig& config, std::string_view name) {
+Result<> check_datacenter(const ClusterConfig& config, std::string_view name) {
   if (has_datacenter(config, name)) {
     return {};
   }
@@ -27,9 +27,9 @@ std::string check_datacenter(const ClusterConfig& config, std::string_view name)
   for (const std::string& each : datacenters_of(config.members)) {
     names.append(names.empty() ? "'" : ", '").append(each).append("'");
   }
-  return "ERR no member is in data centre '" + std::string(name) + "'; " +
-         (names == "''" ? "set the datacenter directive on the nodes first"
-                        : "use one of " + names);
+  return make_error(
+      "ERR no member is in data centre '" + std::string(name) + "'; " +
+      (names == "''" ? "set the datacenter directive on the nodes first" : "use one of " + names));
 }
 
 void set_datacenter(NodeId node, const std::string& name, ClusterConfig* config) {
@@ -45,7 +45,7 @@ void set_datacenter(NodeId node, const std::string& name, ClusterConfig* config)
   }
   if (!names_site) {
     // The replicas of a local quorum must agree on which of them are local.
-    config->epochs.assign(config->ring.partition_count(), config->epoch);
+    config->renew_all_epochs();
   }
 }
 

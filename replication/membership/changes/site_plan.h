@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/membership/cluster.h"
 
 // The parts of ring planning that concern data centres (sites). The conventions of ring_plan.h
@@ -12,8 +13,8 @@
 
 namespace kindred::membership {
 
-/// Returns an error reply that lists the data centres, or an empty string if `name` is one of them.
-[[nodiscard]] std::string check_datacenter(const ClusterConfig& config, std::string_view name);
+/// Returns an error reply that lists the data centres, unless `name` is one of them.
+Result<> check_datacenter(const ClusterConfig& config, std::string_view name);
 
 /// Applies a member's `datacenter` directive, unless `name` is empty. A new name for a member that
 /// had none applies to all unnamed members, so that a rolling restart does not split their site.

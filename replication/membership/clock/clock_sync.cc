@@ -1,7 +1,7 @@
 #include "replication/membership/clock/clock_sync.h"
 
 #include <cstdlib>
-#include <utility>
+#include <string>
 
 namespace kindred::membership {
 namespace {
@@ -13,15 +13,6 @@ constexpr uint32_t kErrorLargeMs = 250;
 
 }  // namespace
 
-ClockSync::ClockSync(LocalMember self, Liveness& liveness, MembershipPorts& ports,
-                     std::function<void()> persist_offset)
-    : self_(self), liveness_(liveness), ports_(ports), persist_offset_(std::move(persist_offset)) {}
-
-void ClockSync::restore(int64_t offset_ms) {
-  clock_.restore(offset_ms);
-  stored_offset_ms_ = offset_ms;
-}
-
 // Checks whether the cluster clock is ready for use after startup (see knows_time()). As soon as
 // all reachable members have reported their clocks, this computes the clock offset without waiting
 // for the next heartbeat.
@@ -29,46 +20,48 @@ void ClockSync::await_time(LocalTime now) {
   if (knows_time_) {
     return;
   }
-  if (!clock_.is_set() && liveness_.has_heard_clocks()) {
+  if (!self_.clock.is_set() && self_.liveness.has_heard_clocks()) {
     update_cluster_clock(now);
   }
-  knows_time_ = clock_.is_set() || self_.config().members.size() < ClusterClock::kClocksMin ||
+  knows_time_ = self_.clock.is_set() || self_.config().members.size() < ClusterClock::kClocksMin ||
                 time_awaited_until_us_ <= now.mono_us;
 }
 
 void ClockSync::update_cluster_clock(LocalTime now) {
   follow_wall_clock(now);
-  if (clock_.end_heartbeat(liveness_.clock_readings(), self_.config().members.size())) {
+  if (self_.clock.end_heartbeat(self_.liveness.clock_readings(), self_.config().members.size())) {
     note_offset(now);
   }
   // Call this again because detection of wall clock jumps only starts once the offset has been
   // measured, which may have just happened.
   follow_wall_clock(now);
-  if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
+  if (const bool is_large = self_.clock.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
     is_error_large_ = is_large;
-    ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
-               is_large
-                   ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
-                         " ms. To keep two clients from holding the same lock, SET NX treats an "
-                         "expired key as present for twice that time. Run NTP on all machines"
-                   : "The members' clocks agree again");
+    self_.ports.log(
+        is_large ? LogLevel::kWarning : LogLevel::kNotice,
+        is_large
+            ? "The members' clocks disagree by up to " + std::to_string(self_.clock.error_ms()) +
+                  " ms. To keep two clients from holding the same lock, SET NX treats an "
+                  "expired key as present for twice that time. Run NTP on all machines"
+            : "The members' clocks agree again");
   }
 }
 
 void ClockSync::follow_wall_clock(LocalTime now) {
-  if (const int64_t jump_ms = clock_.follow(now, self_.config().members.size()); jump_ms != 0) {
-    liveness_.note_clock_jump(jump_ms);
+  if (const int64_t jump_ms = self_.clock.follow(now, self_.config().members.size());
+      jump_ms != 0) {
+    self_.liveness.note_clock_jump(jump_ms);
     note_offset(now);
   }
 }
 
 void ClockSync::note_offset(LocalTime now) {
-  const int64_t offset_ms = clock_.offset_ms();
+  const int64_t offset_ms = self_.clock.offset_ms();
   const bool is_large = std::abs(offset_ms) > kOffsetLargeMs;
   if (is_large != is_offset_large_) {
-    ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
-               "This machine's clock is " + std::to_string(-offset_ms) +
-                   " ms off the median of the cluster's clocks");
+    self_.ports.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
+                    "This machine's clock is " + std::to_string(-offset_ms) +
+                        " ms off the median of the cluster's clocks");
     is_offset_large_ = is_large;
   }
   const int64_t unstored_ms = std::abs(offset_ms - stored_offset_ms_);
@@ -76,7 +69,7 @@ void ClockSync::note_offset(LocalTime now) {
   if (unstored_ms > ClusterClock::kJumpMs || (unstored_ms >= kOffsetStoreMs && is_due)) {
     stored_offset_ms_ = offset_ms;
     offset_stored_us_ = now.mono_us;
-    persist_offset_();
+    self_.persist();
   }
 }
 

@@ -1,12 +1,8 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 
-#include "replication/membership/clock/cluster_clock.h"
-#include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/ports.h"
 
 namespace kindred::membership {
 
@@ -14,13 +10,10 @@ namespace kindred::membership {
 /// and decides when to save the clock offset.
 class ClockSync {
  public:
-  /// `persist_offset` must write the clock's offset to disk. The references must outlive this
-  /// object.
-  ClockSync(LocalMember self, Liveness& liveness, MembershipPorts& ports,
-            std::function<void()> persist_offset);
+  explicit ClockSync(LocalMember& self) : self_(self) {}
 
-  /// Starts from the offset that was saved on disk.
-  void restore(int64_t offset_ms);
+  /// Call this after LocalMember::open().
+  void start() { stored_offset_ms_ = self_.clock.offset_ms(); }
   /// Sets the time at which await_time() falls back to the saved offset.
   void set_startup_deadline(uint64_t deadline_us) { time_awaited_until_us_ = deadline_us; }
   void await_time(LocalTime now);
@@ -29,7 +22,6 @@ class ClockSync {
   /// Compensates for a jump of this machine's wall clock.
   void follow_wall_clock(LocalTime now);
 
-  const ClusterClock& clock() const { return clock_; }
   /// Returns whether the cluster clock is ready for use. Once true, it stays true.
   bool knows_time() const { return knows_time_; }
   uint64_t next_deadline_us() const {
@@ -39,11 +31,7 @@ class ClockSync {
  private:
   void note_offset(LocalTime now);
 
-  LocalMember self_;
-  Liveness& liveness_;
-  MembershipPorts& ports_;
-  std::function<void()> persist_offset_;
-  ClusterClock clock_;
+  LocalMember& self_;
   int64_t stored_offset_ms_ = 0;
   uint64_t offset_stored_us_ = 0;
   bool is_offset_large_ = false;

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <utility>
+
 #include "replication/base/assert.h"
-#include "replication/membership/addresses/identity.h"
+#include "replication/membership/cluster.h"
+#include "replication/membership/consensus/consensus.h"
 
 namespace kindred::membership {
 namespace {
@@ -32,46 +34,38 @@ std::shared_ptr<const ClusterConfig> without_secrets(const ClusterConfig& config
 
 }  // namespace
 
-ConfigSync::ConfigSync(RecordStore& store, const Liveness& liveness, ConfigProposer& proposer,
-                       MembershipPorts& ports, MembershipMetrics& metrics, Install install)
-    : store_(store),
-      self_(store.view()),
-      liveness_(liveness),
-      proposer_(proposer),
-      ports_(ports),
-      metrics_(metrics),
-      install_(std::move(install)) {}
-
 void ConfigSync::offer_config(const Address& to, bool with_secrets) {
-  ports_.send(to, ConfigOffer{self_.sender(),
-                              with_secrets ? store_.committed() : without_secrets(self_.config()),
-                              self_.addresses()});
+  self_.ports.send(to,
+                   ConfigOffer{self_.sender(),
+                               with_secrets ? self_.committed() : without_secrets(self_.config()),
+                               self_.record.addresses});
 }
 
 void ConfigSync::broadcast_config(const std::shared_ptr<const ClusterConfig>& config) {
-  const auto located = self_.addresses().apply_to(config);
+  const auto located = self_.record.addresses.apply_to(config);
   for (const Member& member : located->members) {
     if (member.id != self_.id()) {
-      ports_.send(member.peer_address, ConfigOffer{self_.sender(), config, self_.addresses()});
+      self_.ports.send(member.peer_address,
+                       ConfigOffer{self_.sender(), config, self_.record.addresses});
     }
   }
   std::shared_ptr<const ClusterConfig> stripped;
   for (const Member& member : self_.config().members) {
     if (member.id != self_.id() && config->find_member(member.id) == nullptr) {
       stripped = stripped != nullptr ? stripped : without_secrets(*config);
-      ports_.send(member.peer_address, ConfigOffer{self_.sender(), stripped});
+      self_.ports.send(member.peer_address, ConfigOffer{self_.sender(), stripped});
     }
   }
 }
 
 void ConfigSync::answer_foreign(const Address& from, LocalTime now) {
-  ++metrics_.foreign_messages;
+  ++self_.metrics.foreign_messages;
   if (foreign_answered_us_ != 0 && now.mono_us < foreign_answered_us_ + kForeignAnswerUs) {
     return;
   }
   foreign_answered_us_ = now.mono_us;
-  ports_.log(LogLevel::kWarning,
-             "Refused a message from a member of another cluster at " + address_text(from));
+  self_.ports.log(LogLevel::kWarning,
+                  "Refused a message from a member of another cluster at " + address_text(from));
   // Send our configuration without its secrets, so that the sender can detect whether both clusters
   // list its address.
   offer_config(from, false);
@@ -80,12 +74,12 @@ void ConfigSync::answer_foreign(const Address& from, LocalTime now) {
 void ConfigSync::request_config(const Address& from, LocalTime now) {
   if (config_requested_us_ == 0 || config_requested_us_ + kConfigRequestIntervalUs <= now.mono_us) {
     config_requested_us_ = now.mono_us;
-    ports_.send(from, ConfigRequest{self_.sender()});
+    self_.ports.send(from, ConfigRequest{self_.sender()});
   }
 }
 
 void ConfigSync::request_if_newer(const Address& from, ConfigNumber theirs, LocalTime now) {
-  if (theirs > number_of(*store_.record().cluster_config)) {
+  if (theirs > number_of(*self_.record.cluster_config)) {
     request_config(from, now);
   }
 }
@@ -110,10 +104,10 @@ void ConfigSync::receive(const Address& from, const ConfigOffer& offer, LocalTim
     // the sender instead. A node that cannot vote yet may have a member list so old that all node
     // ids have changed, so it also recognizes senders by address.
     const bool knows_sender =
-        liveness_.find(offer.sender.node) != nullptr ||
+        self_.liveness.find(offer.sender.node) != nullptr ||
         (!self_.is_voter() && self_.config().find_peer_address(from) != nullptr);
     if (lists_this ? !has_key : !knows_sender) {
-      ++metrics_.rejected_messages;
+      ++self_.metrics.rejected_messages;
     } else {
       accept_config(offer.cluster_config);
     }
@@ -121,61 +115,60 @@ void ConfigSync::receive(const Address& from, const ConfigOffer& offer, LocalTim
   }
   // Another cluster may list this address merely because one of its members once had it. Only a
   // wiped member that has just formed a cluster by mistake must stop.
-  const Member& own = *self_.config().find_member(self_.id());
+  const Member& own = self_.entry();
   const Member* former = find_predecessor(offered, own);
-  if (is_lone_founder(self_.config()) && self_.addresses().entries.empty() && former != nullptr &&
-      former->id != own.id && former->peer_address == own.peer_address) {
-    store_.fail(
-        "this node has formed cluster " + id_text(self_.config().cluster_id) +
-        " by itself, but cluster " + id_text(offered.cluster_id) +
-        " lists its address for member " + former->name +
-        "; to rejoin that cluster, empty this node's directory and start it with the seed " +
-        address_text(from) + ", or else give it another node-name or address");
+  if (is_lone_founder(self_.config()) && self_.record.addresses.entries.empty() &&
+      former != nullptr && former->id != own.id && former->peer_address == own.peer_address) {
+    self_.fail("this node has formed cluster " + id_text(self_.config().cluster_id) +
+               " by itself, but cluster " + id_text(offered.cluster_id) +
+               " lists its address for member " + former->name +
+               "; to rejoin that cluster, empty this node's directory and start it with the seed " +
+               address_text(from) + ", or else give it another node-name or address");
     return;
   }
   answer_foreign(from, now);
 }
 
 void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
-  const ClusterConfig& ours = *store_.record().cluster_config;
+  const ClusterConfig& ours = *self_.record.cluster_config;
   if (number_of(*offered) <= number_of(ours)) {
     return;
   }
   const Member* listed = offered->find_member(self_.id());
   if (listed == nullptr) {
     NodeRecord empty;
-    empty.node_id = ports_.random();
-    empty.directory_id = ports_.random();
-    empty.name = store_.record().name;
+    empty.node_id = self_.ports.random();
+    empty.directory_id = self_.ports.random();
+    empty.name = self_.record.name;
     // A directory that was never admitted has only mistaken itself for the removed member.
     if (self_.is_voter()) {
       empty.former_cluster = offered->cluster_id;
-      const auto located = self_.addresses().apply_to(offered);
+      const auto located = self_.record.addresses.apply_to(offered);
       for (const Member& member : located->members) {
         empty.former_peers.push_back(member.peer_address);
       }
     }
-    proposer_.abandon();
-    store_.leave(std::move(empty), false,
-                 "This node was removed from cluster " + id_text(offered->cluster_id) +
-                     " as of epoch " + std::to_string(offered->epoch) +
-                     "; if restarted, it will erase its data and wait to be admitted again");
+    consensus_.abandon();
+    self_.leave(std::move(empty), false,
+                "This node was removed from cluster " + id_text(offered->cluster_id) +
+                    " as of epoch " + std::to_string(offered->epoch) +
+                    "; if restarted, it will erase its data and wait to be admitted again");
   } else if (listed->directory != self_.sender().directory &&
              ours.find_member(self_.id())->directory == self_.sender().directory) {
     // The replicas reject this directory only because it has an older configuration, so it must
     // never install this one. Its data is kept, because the operator may not have meant this.
-    store_.record().former_cluster = offered->cluster_id;
-    store_.persist([this](LocalTime) { store_.fail(kDirectoryReplaced); });
+    self_.record.former_cluster = offered->cluster_id;
+    self_.persist([this](LocalTime) { self_.fail(kDirectoryReplaced); });
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
     // A forced removal has discarded changes that we applied, so restart without data. Forgetting
     // our Paxos votes while keeping the directory id is safe, because we have not voted on any
     // configuration that follows the removal.
-    NodeRecord empty = store_.record();
+    NodeRecord empty = self_.record;
     empty.cluster_config = std::move(offered);
     empty.acceptor = {};
     empty.replicas_bootstrapping = true;
-    proposer_.abandon();
-    store_.leave(
+    consensus_.abandon();
+    self_.leave(
         std::move(empty), true,
         "A forced removal in cluster " + id_text(self_.config().cluster_id) +
             " overrode this node's cluster configuration; erasing local data and restarting");
@@ -185,13 +178,13 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
 }
 
 void ConfigSync::store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast) {
-  proposer_.abandon();
-  const ClusterConfig& newest = *store_.record().cluster_config;
+  consensus_.abandon();
+  const ClusterConfig& newest = *self_.record.cluster_config;
   KINDRED_ASSERT(config->generation != newest.generation || config->epoch > newest.epoch,
                  "Only a forced removal can replace a configuration with one that is not newer.");
-  store_.record().cluster_config = config;
-  store_.record().acceptor = {};
-  store_.persist([this, config = std::move(config), should_broadcast](LocalTime now) {
+  self_.record.cluster_config = config;
+  self_.record.acceptor = {};
+  self_.persist([this, config = std::move(config), should_broadcast](LocalTime now) {
     install_(config, now);
     if (should_broadcast) {
       broadcast_config(config);

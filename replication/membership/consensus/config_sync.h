@@ -3,12 +3,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <utility>
 
-#include "replication/membership/consensus/config_proposer.h"
-#include "replication/membership/gossip/liveness.h"
-#include "replication/membership/record_store.h"
+#include "replication/membership/local_member.h"
 
 namespace kindred::membership {
+
+class Consensus;
 
 /// Spreads committed cluster configurations between members. It sends this node's configuration to
 /// peers that are behind, and fetches, checks and stores newer ones. The node must be a member.
@@ -17,9 +18,8 @@ class ConfigSync {
   /// Puts a newer configuration into effect once it is on disk.
   using Install = std::function<void(std::shared_ptr<const ClusterConfig>, LocalTime)>;
 
-  /// The references must outlive this object.
-  ConfigSync(RecordStore& store, const Liveness& liveness, ConfigProposer& proposer,
-             MembershipPorts& ports, MembershipMetrics& metrics, Install install);
+  ConfigSync(LocalMember& self, Consensus& consensus, Install install)
+      : self_(self), consensus_(consensus), install_(std::move(install)) {}
 
   /// Sends the installed configuration. Only members may get its signing keys and ACL users.
   void offer_config(const Address& to, bool with_secrets);
@@ -43,12 +43,8 @@ class ConfigSync {
   void store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast);
 
  private:
-  RecordStore& store_;
-  LocalMember self_;
-  const Liveness& liveness_;
-  ConfigProposer& proposer_;
-  MembershipPorts& ports_;
-  MembershipMetrics& metrics_;
+  LocalMember& self_;
+  Consensus& consensus_;
   Install install_;
   uint64_t foreign_answered_us_ = 0;
   uint64_t config_requested_us_ = 0;

@@ -22,7 +22,7 @@ struct Ballot {
 };
 
 /// Identifies a version of the cluster configuration and the Paxos instance that chooses it. Newer
-/// versions compare greater.
+/// versions compare greater. A forced removal raises `generation`, and every change raises `epoch`.
 struct ConfigNumber {
   uint32_t generation = 0;
   uint64_t epoch = 0;

@@ -8,16 +8,8 @@
 
 namespace kindred::membership {
 
-void VoterCensus::note(const Gossip& gossip) {
-  const Report report{gossip.sender.directory, number_of(gossip.version)};
-  if (reports_.insert_or_assign(gossip.sender.node, report).second) {
-    std::erase_if(reports_,
-                  [this](const auto& entry) { return liveness_.find(entry.first) == nullptr; });
-  }
-}
-
 bool VoterCensus::is_up(NodeId member) const {
-  const MemberView* view = liveness_.find(member);
+  const MemberView* view = self_.liveness.find(member);
   return member == self_.id() || (view != nullptr && view->is_up);
 }
 
@@ -26,10 +18,9 @@ DirectoryId VoterCensus::directory_of(const Member& member) const {
     return self_.sender().directory;
   }
   // A report from before the installed configuration may name a directory that it has replaced.
-  const auto report = reports_.find(member.id);
-  const bool is_current =
-      report != reports_.end() && report->second.number >= number_of(self_.config());
-  return is_current && report->second.directory != 0 ? report->second.directory : member.directory;
+  const MemberView* view = self_.liveness.find(member.id);
+  const bool is_current = view != nullptr && view->config >= number_of(self_.config());
+  return is_current && view->directory != 0 ? view->directory : member.directory;
 }
 
 VoterCensus::Standing VoterCensus::standing_of(const Member& member) const {
@@ -47,13 +38,9 @@ bool VoterCensus::has_majority(const std::set<NodeId>& excluded) const {
          std::ssize(self_.config().members) / 2;
 }
 
-bool VoterCensus::are_all_up() const {
-  return std::ranges::all_of(liveness_.views(), &MemberView::is_up);
-}
-
 bool VoterCensus::is_behind() const {
-  return std::ranges::any_of(reports_, [this](const auto& entry) {
-    return is_up(entry.first) && entry.second.number > number_of(self_.config());
+  return std::ranges::any_of(self_.liveness.views(), [this](const MemberView& view) {
+    return view.is_up && view.config > number_of(self_.config());
   });
 }
 
@@ -148,13 +135,13 @@ std::string VoterCensus::why_replacement_waits(const Member& member) const {
 std::string VoterCensus::refusal(std::string_view action, std::string_view outcome) const {
   return "NOMAJORITY " + std::string(action) + " needs a majority of the " +
          std::to_string(self_.config().members.size()) +
-         " members, up=" + std::to_string(liveness_.up_count()) + ", " + std::string(outcome) +
+         " members, up=" + std::to_string(self_.liveness.up_count()) + ", " + std::string(outcome) +
          "; " + advice();
 }
 
 bool VoterCensus::take_deadlock() {
   const bool was_deadlocked =
-      std::exchange(is_deadlocked_, are_all_up() && !has_majority() && !is_behind());
+      std::exchange(is_deadlocked_, self_.liveness.are_all_up() && !has_majority() && !is_behind());
   return is_deadlocked_ && !was_deadlocked;
 }
 

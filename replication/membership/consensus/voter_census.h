@@ -1,29 +1,22 @@
 #pragma once
 
-#include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
-#include <set>
-#include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
 
 namespace kindred::membership {
 
-/// Tracks which members can vote on the next cluster configuration, and explains to the operator
-/// how to regain a majority. A member cannot vote if it is down, or if its data directory has been
-/// replaced. The node must be a member. See docs/design/membership.md.
+/// Derives from gossip which members can vote on the next cluster configuration, and explains to
+/// the operator how to regain a majority. A member cannot vote if it is down, or if its data
+/// directory has been replaced. The node must be a member. See docs/design/membership.md.
 class VoterCensus {
  public:
-  /// `liveness` must outlive this object.
-  VoterCensus(LocalMember self, const Liveness& liveness) : self_(self), liveness_(liveness) {}
-
-  /// Records the data directory and configuration version that a member has reported.
-  void note(const Gossip& gossip);
+  explicit VoterCensus(const LocalMember& self) : self_(self) {}
 
   /// Returns whether a majority of all members can vote, not counting the votes of `excluded`.
   bool has_majority(const std::set<NodeId>& excluded = {}) const;
-  bool are_all_up() const;
   /// Returns whether a live member has a newer configuration than this node.
   bool is_behind() const;
   /// Enters the current data directories of all live members in `next`, which restores their votes.
@@ -41,10 +34,6 @@ class VoterCensus {
 
  private:
   enum class Standing { kVoter, kDown, kReplaced };
-  struct Report {
-    DirectoryId directory = 0;
-    ConfigNumber number;
-  };
 
   bool is_up(NodeId member) const;
   DirectoryId directory_of(const Member& member) const;
@@ -53,9 +42,7 @@ class VoterCensus {
   std::string names_of(Standing standing) const;
   std::string removal_arguments() const;
 
-  LocalMember self_;
-  const Liveness& liveness_;
-  std::map<NodeId, Report> reports_;
+  const LocalMember& self_;
   bool is_deadlocked_ = false;
 };
 

@@ -1,35 +1,51 @@
 #include "replication/membership/flush/flush_coordinator.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
+
+#include "replication/base/fields.h"
 
 namespace kindred::membership {
 namespace {
 
 /// A member does not answer while one of its logs lacks a leader, so queries are repeated.
 constexpr uint64_t kQueryResendUs = 20'000;
-constexpr std::string_view kBarrierTaken = "the barrier is taken";
+constexpr char kBarrierTaken[] = "the barrier is taken";
+
+/// Asks a member for its highest write timestamp. The member answers once all its shards use at
+/// least the version `config` of the cluster configuration.
+struct StampQuery {
+  ConfigNumber config = {};
+  std::vector<NodeId> absent = {};  // See MembershipPorts::collect_stamp().
+
+  static void fields(auto& io, auto& self) {
+    io(self.config.generation, self.config.epoch);
+    io.list(self.absent, kMembersMax);
+  }
+};
+
+struct StampAnswer {
+  Stamp highest = 0;
+  uint64_t cluster_ms = 0;
+
+  static void fields(auto& io, auto& self) { io(self.highest, self.cluster_ms); }
+};
 
 }  // namespace
 
-FlushCoordinator::FlushCoordinator(LocalMember self, const Liveness& liveness,
-                                   const VoterCensus& census, const ClusterClock& clock,
-                                   MembershipPorts& ports, uint32_t timeout_ms, SubmitChange submit)
+FlushCoordinator::FlushCoordinator(LocalMember& self, const VoterCensus& census,
+                                   ChangeRequests& changes)
     : self_(self),
-      liveness_(liveness),
       census_(census),
-      clock_(clock),
-      ports_(ports),
-      timeout_us_(uint64_t{timeout_ms} * 1000),
-      submit_(std::move(submit)) {}
-
-uint64_t FlushCoordinator::deadline_after(LocalTime now) const {
-  return now.mono_us + timeout_us_ + kRoundTripsPerRequest * liveness_.farthest_us();
+      changes_(changes),
+      surveys_(self.settings.survey_id_seed, std::bind_front(&FlushCoordinator::send, this)) {
+  surveys_.serve(survey::Topic::kStamp, std::bind_front(&FlushCoordinator::answer, this));
 }
 
 std::set<NodeId> FlushCoordinator::live_members() const {
   std::set<NodeId> live = {self_.id()};
-  for (const MemberView& member : liveness_.views()) {
+  for (const MemberView& member : self_.liveness.views()) {
     if (member.is_up) {
       live.insert(member.id);
     }
@@ -39,15 +55,17 @@ std::set<NodeId> FlushCoordinator::live_members() const {
 
 // --- the coordinator ---
 
-void FlushCoordinator::begin(FlushToken token, const DatabaseChange& change, LocalTime now) {
+void FlushCoordinator::begin(const DatabaseChange& change, Done done, LocalTime now) {
+  if (!self_.is_running_member()) {
+    return done(make_error(kNotMemberYet));
+  }
   if (!change.swapped && !queue_.empty() && !queue_.back().change.swapped) {
     queue_.back().change.flushed |= change.flushed;
-    queue_.back().tokens.push_back(token);
+    queue_.back().waiting.push_back(std::move(done));
   } else if (queue_.size() < kQueuedMax) {
-    queue_.push_back({change, {token}});
+    queue_.push_back({change, {std::move(done)}});
   } else {
-    ports_.flush_done(token,
-                      "TRYAGAIN too many flushes and swaps are in progress, nothing was applied");
+    done(make_error("TRYAGAIN too many flushes and swaps are in progress, nothing was applied"));
   }
   start_next(now);
 }
@@ -56,62 +74,83 @@ void FlushCoordinator::start_next(LocalTime now) {
   if (run_ || queue_.empty()) {
     return;
   }
-  run_ = Run{std::move(queue_.front()), deadline_after(now)};
+  run_ = Run{std::move(queue_.front()), self_.request_deadline_us(now)};
   queue_.pop_front();
   census_.has_majority()
       ? begin_query(Phase::kChecking, now)
-      : finish(census_.refusal(run_->request.change.command(), "nothing was applied"), now);
+      : finish(make_error(census_.refusal(run_->request.change.command(), "nothing was applied")),
+               now);
 }
 
 void FlushCoordinator::begin_query(Phase phase, LocalTime now) {
   Run& run = *run_;
+  surveys_.cancel(run.survey_id);
   run.phase = phase;
-  run.awaited = run.members = live_members();
-  const std::string error =
+  run.members = live_members();
+  const Result<> reach =
       run.request.change.check_reach(self_.config(), run.members, phase == Phase::kConfirming);
-  if (!error.empty()) {
-    return finish(error, now);
+  if (!reach) {
+    return finish(reach, now);
   }
-  run.query = {self_.sender(), ports_.random(), number_of(self_.config())};
-  for (const Member& member : self_.config().members) {
-    if (phase == Phase::kCollecting && !run.members.contains(member.id)) {
-      run.query.absent.push_back(member.id);
+  StampQuery query{number_of(self_.config())};
+  std::vector<survey::Peer> peers;
+  for (const MemberView& member : self_.liveness.views()) {
+    peers.push_back({member.id, member.is_up});
+    if (phase == Phase::kCollecting && !member.is_up) {
+      query.absent.push_back(member.id);
     }
   }
-  send_query(now);
+  run.needs_leaders = !query.absent.empty();
+  // The survey keeps this view of the members, so only its deadline can end it without all answers.
+  // If the view changes, tick() begins another, because `absent` and the reach depend on it.
+  surveys_.set_members(self_.id(), std::move(peers));
+  run.survey_id = surveys_.ask(
+      {.topic = survey::Topic::kStamp,
+       .body = codec::encode(query),
+       .nodes = std::vector<NodeId>(run.members.begin(), run.members.end()),
+       .deadline_us = run.deadline_us,
+       .repeat_us = kQueryResendUs + self_.liveness.farthest_us()},
+      [this](survey::Answers answers, uint64_t /*now_us*/) { run_->answers = std::move(answers); });
+  surveys_.tick(now.mono_us);
 }
 
-void FlushCoordinator::send_query(LocalTime now) {
-  run_->resend_us = now.mono_us + kQueryResendUs + liveness_.farthest_us();
-  for (const NodeId member : run_->awaited) {
-    member == self_.id() ? receive({}, run_->query)
-                         : ports_.send(liveness_.find(member)->peer_address, run_->query);
-  }
+void FlushCoordinator::receive(const SurveyMessage& carrier, LocalTime now) {
+  surveys_.receive(carrier.sender.node, carrier.message, now.mono_us);
+  end_query(now);
 }
 
-void FlushCoordinator::receive(const StampAnswer& answer, LocalTime now) {
-  if (!run_ || answer.query_id != run_->query.id || run_->awaited.erase(answer.sender.node) == 0) {
+/// Continues with the next phase if the query has ended.
+void FlushCoordinator::end_query(LocalTime now) {
+  if (!run_ || !run_->answers) {
     return;
   }
   Run& run = *run_;
-  run.highest = std::max(run.highest, answer.highest);
-  run.clock_least_ms = std::min(run.clock_least_ms, answer.cluster_ms);
-  run.clock_most_ms = std::max({run.clock_most_ms, answer.cluster_ms, stamp_unix_ms(run.highest)});
-  if (run.awaited.empty()) {
-    end_query(now);
+  std::size_t answered = 0;
+  for (const auto& [member, bytes] : *run.answers) {
+    if (const auto stamp = codec::decode<StampAnswer>(bytes)) {
+      ++answered;
+      run.highest = std::max(run.highest, stamp->highest);
+      run.clock_least_ms = std::min(run.clock_least_ms, stamp->cluster_ms);
+      run.clock_most_ms =
+          std::max({run.clock_most_ms, stamp->cluster_ms, stamp_unix_ms(run.highest)});
+    }
   }
-}
-
-void FlushCoordinator::end_query(LocalTime now) {
-  const Run& run = *run_;
-  if (run.phase == Phase::kConfirming) {
+  run.answers.reset();
+  run.survey_id = 0;
+  if (answered < run.members.size()) {
+    time_out("all " + std::to_string(run.members.size()) + " live members" +
+                 (run.needs_leaders ? " and a leader for every log group" : "") +
+                 ", answered=" + std::to_string(answered),
+             now);
+  } else if (run.phase == Phase::kConfirming) {
     finish({}, now);
   } else if (!run.request.change.swapped &&
              run.clock_most_ms - run.clock_least_ms > kClockSkewMsMax) {
-    finish("ERR " + run.request.change.command() +
-               " refused: the members' clocks or write timestamps are more than a day apart, "
-               "nothing was applied; correct the clocks and retry",
-           now);
+    finish(
+        make_error("ERR " + run.request.change.command() +
+                   " refused: the members' clocks or write timestamps are more than a day apart, "
+                   "nothing was applied; correct the clocks and retry"),
+        now);
   } else if (run.phase == Phase::kChecking) {
     submit(Phase::kRaising, &FlushCoordinator::raise_barrier, now);
   } else {
@@ -121,47 +160,48 @@ void FlushCoordinator::end_query(LocalTime now) {
 
 /// The edit is called again whenever another proposal seems to have won. It always changes the
 /// configuration, so its success is followed by config_installed().
-void FlushCoordinator::submit(Phase phase, std::string (FlushCoordinator::*edit)(ClusterConfig*),
+void FlushCoordinator::submit(Phase phase, Result<> (FlushCoordinator::*edit)(ClusterConfig*),
                               LocalTime now) {
   run_->phase = phase;
-  run_->resend_us = Liveness::kNever;
+  run_->retry_us = Liveness::kNever;
   const auto is_current = [this, number = finished_runs_] { return number == finished_runs_; };
   const auto apply = [this, edit, is_current](ClusterConfig* next) {
-    return is_current() ? (this->*edit)(next) : "the command has ended";
+    return is_current() ? (this->*edit)(next) : Result<>(make_error("the command has ended"));
   };
-  const auto done = [this, is_current, now](std::string_view error, uint64_t /*epoch*/) {
+  const auto done = [this, is_current, now](const Result<uint64_t>& epoch) {
     if (!is_current()) {
       return;
     }
-    if (error.empty()) {
+    if (epoch) {
       run_->is_committed = true;
-    } else if (error == kBarrierTaken) {
+    } else if (epoch.error() == kBarrierTaken) {
       run_->phase = Phase::kQueued;
     } else {
-      finish(error, now);
+      finish(make_error(epoch.error()), now);
     }
   };
-  submit_({apply, done, run_->deadline_us}, now);
+  changes_.submit(apply, done, run_->deadline_us, now);
 }
 
-std::string FlushCoordinator::raise_barrier(ClusterConfig* next) {
+Result<> FlushCoordinator::raise_barrier(ClusterConfig* next) {
   if (next->barrier != 0 && next->barrier != self_.id()) {
-    return std::string(kBarrierTaken);
+    return make_error(kBarrierTaken);
   }
   set_barrier(self_.id(), next);
   return {};
 }
 
 /// Only this node raises its barrier, so the logs have not advanced if the barrier is still there.
-std::string FlushCoordinator::apply_change(ClusterConfig* next) {
+Result<> FlushCoordinator::apply_change(ClusterConfig* next) {
   Run& run = *run_;
   const DatabaseChange& change = run.request.change;
   if (next->barrier != self_.id()) {
-    return run.may_be_applied
-               ? "NOQUORUM " + change.command() +
-                     " was overtaken by other changes of the cluster, and may have been applied"
-               : "TRYAGAIN another member cancelled " + change.command() +
-                     " because this node seemed to have failed, nothing was applied";
+    return make_error(
+        run.may_be_applied
+            ? "NOQUORUM " + change.command() +
+                  " was overtaken by other changes of the cluster, and may have been applied"
+            : "TRYAGAIN another member cancelled " + change.command() +
+                  " because this node seemed to have failed, nothing was applied");
   }
   run.may_be_applied = true;
   // One millisecond past the fastest clock is above any timestamp that a member has issued.
@@ -171,27 +211,22 @@ std::string FlushCoordinator::apply_change(ClusterConfig* next) {
   return {};
 }
 
-std::string FlushCoordinator::timeout_error() const {
+void FlushCoordinator::time_out(const std::string& need, LocalTime now) {
   const Run& run = *run_;
-  std::string need = "a majority of the members";
-  if (run.phase == Phase::kQueued) {
-    need = "the flushes and swaps of other members to end";
-  } else if (!run.awaited.empty()) {
-    need = "all " + std::to_string(run.members.size()) + " live members" +
-           (run.query.absent.empty() ? "" : " and a leader for every log group") +
-           ", answered=" + std::to_string(run.members.size() - run.awaited.size());
-  }
-  return (run.may_be_applied ? "NOQUORUM " : "NOREPLICAS ") + run.request.change.command() +
-         " needs " + need +
-         (run.phase == Phase::kConfirming ? ", it was applied; check RING MEMBERS"
-          : run.may_be_applied            ? ", it may still take effect; check RING MEMBERS"
-                                          : ", nothing was applied; check RING MEMBERS and retry");
+  const char* outcome = run.phase == Phase::kConfirming ? ", it was applied; check RING MEMBERS"
+                        : run.may_be_applied
+                            ? ", it may still take effect; check RING MEMBERS"
+                            : ", nothing was applied; check RING MEMBERS and retry";
+  finish(make_error((run.may_be_applied ? "NOQUORUM " : "NOREPLICAS ") +
+                    run.request.change.command() + " needs " + need + outcome),
+         now);
 }
 
-void FlushCoordinator::finish(std::string_view error, LocalTime now) {
-  for (const FlushToken token : run_->request.tokens) {
-    ports_.flush_done(token, error);
+void FlushCoordinator::finish(const Result<>& result, LocalTime now) {
+  for (const Done& done : run_->request.waiting) {
+    done(result);
   }
+  surveys_.cancel(run_->survey_id);
   run_.reset();
   ++finished_runs_;
   watch_barrier(now);
@@ -200,37 +235,38 @@ void FlushCoordinator::finish(std::string_view error, LocalTime now) {
 
 // --- every member ---
 
-void FlushCoordinator::receive(const Address& from, const StampQuery& query) {
-  if (number_of(self_.config()) < query.config) {
-    early_queries_[query.sender.node] = {from, query};
-    return;
+void FlushCoordinator::send(std::span<const NodeId> nodes, const survey::Message& message) {
+  for (const NodeId node : nodes) {
+    self_.send(node, SurveyMessage{self_.sender(), number_of(self_.config()), message});
   }
-  if (pending_stamps_.size() >= kPendingStampsMax) {
-    pending_stamps_.erase(pending_stamps_.begin());  // Its sender repeats the query.
-  }
-  pending_stamps_[++last_stamp_token_] = {from, query};
-  ports_.collect_stamp(last_stamp_token_, query.absent);
 }
 
-void FlushCoordinator::stamp_collected(StampToken token, Stamp highest, LocalTime now) {
-  const auto pending = pending_stamps_.extract(token);
-  if (!pending || highest == kUnsettledStamp) {
+void FlushCoordinator::answer(NodeId from, const survey::Request& request,
+                              const survey::Respond& respond) {
+  const std::optional<StampQuery> query = codec::decode<StampQuery>(request.body);
+  if (!query) {
     return;
   }
-  const auto& [from, query] = pending.mapped();
-  const StampAnswer answer{self_.sender(), query.id, std::max(highest, self_.config().flush_stamp),
-                           clock_.setting().cluster_ms(now)};
-  from.host.empty() ? receive(answer, now) : ports_.send(from, answer);
+  if (number_of(self_.config()) < query->config) {
+    early_queries_[from] = {request, respond};
+    return;
+  }
+  self_.ports.collect_stamp(query->absent, [this, respond](Stamp highest, LocalTime now) {
+    if (self_.is_running() && highest != kUnsettledStamp) {
+      respond(codec::encode(StampAnswer{std::max(highest, self_.config().flush_stamp),
+                                        self_.clock.setting().cluster_ms(now)}));
+    }
+  });
 }
 
 void FlushCoordinator::config_installed(LocalTime now) {
   for (const auto& [member, early] : std::exchange(early_queries_, {})) {
-    receive(early.from, early.query);
+    answer(member, early.first, early.second);
   }
   if (run_ && run_->phase == Phase::kQueued && self_.config().barrier == 0) {
-    run_->resend_us = now.mono_us;
+    run_->retry_us = now.mono_us;
   } else if (run_ && std::exchange(run_->is_committed, false)) {
-    run_->deadline_us = deadline_after(now);
+    run_->deadline_us = self_.request_deadline_us(now);
     begin_query(run_->phase == Phase::kRaising ? Phase::kCollecting : Phase::kConfirming, now);
   }
   watch_barrier(now);
@@ -246,20 +282,21 @@ void FlushCoordinator::watch_barrier(LocalTime now) {
   } else if (config.barrier == self_.id()) {
     lift_at_us_ = run_ && run_->phase >= Phase::kRaising ? Liveness::kNever : now.mono_us;
   } else if (is_new || lift_at_us_ == Liveness::kNever) {
-    lift_at_us_ = deadline_after(now);
+    lift_at_us_ = self_.request_deadline_us(now);
   }
 }
 
 void FlushCoordinator::lift_barrier(LocalTime now) {
-  lift_at_us_ = deadline_after(now);
+  lift_at_us_ = self_.request_deadline_us(now);
   const auto apply = [epoch = barrier_epoch_](ClusterConfig* next) {
     if (next->barrier != 0 && next->epoch_of(0) == epoch) {
       set_barrier(0, next);
     }
-    return std::string();
+    return Result<>();
   };
   // If the change fails, the barrier stays and `lift_at_us_` causes another attempt.
-  submit_({apply, [](std::string_view, uint64_t) {}, lift_at_us_}, now);
+  changes_.submit(
+      apply, [](const Result<uint64_t>&) {}, lift_at_us_, now);
 }
 
 void FlushCoordinator::member_down(NodeId member, LocalTime now) {
@@ -269,13 +306,18 @@ void FlushCoordinator::member_down(NodeId member, LocalTime now) {
 }
 
 void FlushCoordinator::tick(LocalTime now) {
-  const bool is_due = run_ && run_->resend_us <= now.mono_us;
+  if (run_ && run_->survey_id != 0 && now.mono_us < run_->deadline_us &&
+      run_->members != live_members()) {
+    begin_query(run_->phase, now);
+  }
+  surveys_.tick(now.mono_us);
+  end_query(now);
   if (run_ && run_->deadline_us <= now.mono_us) {
-    finish(timeout_error(), now);
-  } else if (is_due && run_->phase == Phase::kQueued) {
+    time_out(run_->phase == Phase::kQueued ? "the flushes and swaps of other members to end"
+                                           : "a majority of the members",
+             now);
+  } else if (run_ && run_->retry_us <= now.mono_us) {
     submit(Phase::kRaising, &FlushCoordinator::raise_barrier, now);
-  } else if (is_due) {
-    run_->members == live_members() ? send_query(now) : begin_query(run_->phase, now);
   }
   if (lift_at_us_ <= now.mono_us) {
     lift_barrier(now);
@@ -283,7 +325,8 @@ void FlushCoordinator::tick(LocalTime now) {
 }
 
 uint64_t FlushCoordinator::next_deadline_us() const {
-  return run_ ? std::min({run_->deadline_us, run_->resend_us, lift_at_us_}) : lift_at_us_;
+  const uint64_t next_us = std::min(surveys_.next_deadline_us(), lift_at_us_);
+  return run_ ? std::min({run_->deadline_us, run_->retry_us, next_us}) : next_us;
 }
 
 }  // namespace kindred::membership

@@ -7,17 +7,14 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
-#include <string_view>
+#include <utility>
 #include <vector>
 
-#include "replication/membership/changes/change_queue.h"
+#include "replication/membership/changes/change_requests.h"
 #include "replication/membership/changes/key_edits.h"
-#include "replication/membership/clock/cluster_clock.h"
-#include "replication/membership/consensus/voter_census.h"
-#include "replication/membership/gossip/liveness.h"
-#include "replication/membership/local_member.h"
-#include "replication/membership/ports.h"
+#include "replication/survey/surveys.h"
 
 namespace kindred::membership {
 
@@ -25,24 +22,15 @@ namespace kindred::membership {
 /// those of other members (docs/design/membership.md). This class is not thread-safe.
 class FlushCoordinator {
  public:
-  using SubmitChange = std::function<void(PendingConfigChange, LocalTime)>;
+  /// Receives the outcome, like a ChangeDone.
+  using Done = std::function<void(const Result<>&)>;
 
-  /// A flush is refused if the members' clocks differ by more than this, because its timestamp
-  /// would lie far in the future for some member.
-  static constexpr uint64_t kClockSkewMsMax = 24ULL * 3600 * 1000;
+  FlushCoordinator(LocalMember& self, const VoterCensus& census, ChangeRequests& changes);
 
-  /// The references must outlive this object.
-  FlushCoordinator(LocalMember self, const Liveness& liveness, const VoterCensus& census,
-                   const ClusterClock& clock, MembershipPorts& ports, uint32_t timeout_ms,
-                   SubmitChange submit);
-
-  /// Starts or queues a change on a member. MembershipPorts::flush_done() reports the outcome.
-  void begin(FlushToken token, const DatabaseChange& change, LocalTime now);
-  /// The caller must check that the sender of these messages is a member.
-  void receive(const Address& from, const StampQuery& query);
-  void receive(const StampAnswer& answer, LocalTime now);
-  /// Receives the result of MembershipPorts::collect_stamp().
-  void stamp_collected(StampToken token, Stamp highest, LocalTime now);
+  /// Starts or queues a change.
+  void begin(const DatabaseChange& change, Done done, LocalTime now);
+  /// The caller must check that the sender is a member.
+  void receive(const SurveyMessage& carrier, LocalTime now);
 
   void config_installed(LocalTime now);
   void member_down(NodeId member, LocalTime now);
@@ -61,7 +49,7 @@ class FlushCoordinator {
   };
   struct Request {
     DatabaseChange change;
-    std::vector<FlushToken> tokens;  // Flushes that wait for their turn together are merged.
+    std::vector<Done> waiting;  // Flushes that wait for their turn together are merged.
   };
   struct Run {
     Request request;
@@ -69,52 +57,43 @@ class FlushCoordinator {
     Phase phase = Phase::kChecking;
     bool is_committed = false;  // True once this phase's change is, until config_installed().
     bool may_be_applied = false;
-    StampQuery query = {};
-    std::set<NodeId> members = {};  // The receivers of `query`, including this node.
-    std::set<NodeId> awaited = {};
-    uint64_t resend_us = Liveness::kNever;  // When to repeat the query or, in kQueued, the change.
+    uint64_t retry_us = Liveness::kNever;  // In kQueued, when to try again to raise the barrier.
+    uint64_t survey_id = 0;                // The open query, or 0.
+    std::set<NodeId> members = {};         // The receivers of that query, including this node.
+    bool needs_leaders = false;            // Whether they were told that some members are absent.
+    std::optional<survey::Answers> answers = {};  // Set when the query ends, until end_query().
     Stamp highest = 0;
     uint64_t clock_least_ms = UINT64_MAX;
     uint64_t clock_most_ms = 0;
   };
-  struct ReceivedQuery {
-    Address from;  // An empty host means this node.
-    StampQuery query;
-  };
   static constexpr std::size_t kQueuedMax = 64;
-  static constexpr std::size_t kPendingStampsMax = 1024;
 
-  uint64_t deadline_after(LocalTime now) const;
   std::set<NodeId> live_members() const;
   void start_next(LocalTime now);
   void begin_query(Phase phase, LocalTime now);
-  void send_query(LocalTime now);
   void end_query(LocalTime now);
-  void submit(Phase phase, std::string (FlushCoordinator::*edit)(ClusterConfig*), LocalTime now);
-  std::string raise_barrier(ClusterConfig* next);
-  std::string apply_change(ClusterConfig* next);
-  std::string timeout_error() const;
-  void finish(std::string_view error, LocalTime now);
+  void submit(Phase phase, Result<> (FlushCoordinator::*edit)(ClusterConfig*), LocalTime now);
+  Result<> raise_barrier(ClusterConfig* next);
+  Result<> apply_change(ClusterConfig* next);
+  void time_out(const std::string& need, LocalTime now);
+  void finish(const Result<>& result, LocalTime now);
+  void send(std::span<const NodeId> nodes, const survey::Message& message);
+  void answer(NodeId from, const survey::Request& request, const survey::Respond& respond);
   void watch_barrier(LocalTime now);
   void lift_barrier(LocalTime now);
 
-  LocalMember self_;
-  const Liveness& liveness_;
+  LocalMember& self_;
   const VoterCensus& census_;
-  const ClusterClock& clock_;
-  MembershipPorts& ports_;
-  uint64_t timeout_us_;
-  SubmitChange submit_;
+  ChangeRequests& changes_;
+  survey::Surveys surveys_;
   std::deque<Request> queue_;
   std::optional<Run> run_;
   uint64_t finished_runs_ = 0;
   /// The installed barrier's version, and the time at which this node gives up on its owner.
   uint64_t barrier_epoch_ = 0;
   uint64_t lift_at_us_ = Liveness::kNever;
-  StampToken last_stamp_token_ = 0;
-  std::map<StampToken, ReceivedQuery> pending_stamps_;
   /// The latest query of each member that needs a configuration which this node lacks.
-  std::map<NodeId, ReceivedQuery> early_queries_;
+  std::map<NodeId, std::pair<survey::Request, survey::Respond>> early_queries_;
 };
 
 }  // namespace kindred::membership

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/protocol_upgrade.h"
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/cluster.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/ring/claim.h"
 
@@ -25,8 +25,7 @@ bool is_valid_hello(const Hello& hello) {
          hello.member.id == hello.sender.node && hello.member.directory == hello.sender.directory;
 }
 
-}  // namespace
-
+/// Returns the first signing key of a new cluster.
 TagKey random_tag_key(MembershipPorts& ports) {
   TagKey key;
   key.id = 1;
@@ -39,37 +38,29 @@ TagKey random_tag_key(MembershipPorts& ports) {
   return key;
 }
 
-Discovery::Discovery(const MembershipConfig& settings, RecordStore& store, MembershipPorts& ports,
-                     MembershipMetrics& metrics, Found found)
-    : settings_(settings),
-      store_(store),
-      self_(store.view()),
-      ports_(ports),
-      metrics_(metrics),
-      found_(std::move(found)),
-      joiner_(self_, ports) {}
+}  // namespace
 
 void Discovery::start(LocalTime now) {
-  synced_promise_ = store_.record().promised_to;
-  if (settings_.seeds.size() > kSeedsMax) {
-    store_.fail("the configuration lists more than " + std::to_string(kSeedsMax) + " seeds");
+  synced_promise_ = self_.record.promised_to;
+  if (self_.settings.seeds.size() > kSeedsMax) {
+    self_.fail("the configuration lists more than " + std::to_string(kSeedsMax) + " seeds");
     return;
   }
-  if (settings_.name.size() > kNameBytesMax || settings_.zone.size() > kNameBytesMax ||
-      settings_.datacenter.size() > kNameBytesMax || settings_.weight > kWeightMax ||
-      settings_.replicas == 0 || settings_.replicas > kReplicasMax ||
-      settings_.peer_address.port == 0 || settings_.client_address.port == 0) {
-    store_.fail("this node's name, zone, weight, replicas or addresses are out of range");
+  if (self_.settings.name.size() > kNameBytesMax || self_.settings.zone.size() > kNameBytesMax ||
+      self_.settings.datacenter.size() > kNameBytesMax || self_.settings.weight > kWeightMax ||
+      self_.settings.replicas == 0 || self_.settings.replicas > kReplicasMax ||
+      self_.settings.peer_address.port == 0 || self_.settings.client_address.port == 0) {
+    self_.fail("this node's name, zone, weight, replicas or addresses are out of range");
     return;
   }
   if (self_.id() == 0) {
     begin_identity();
     return;
   }
-  if (!settings_.name.empty()) {
-    store_.record().name = settings_.name;  // The name is persisted with the next record write.
+  if (!self_.settings.name.empty()) {
+    self_.record.name = self_.settings.name;  // The name is persisted with the next record write.
   }
-  if (store_.record().cluster_config != nullptr) {
+  if (self_.record.cluster_config != nullptr) {
     resume_member(now);
   } else {
     begin_formation(now);
@@ -78,53 +69,54 @@ void Discovery::start(LocalTime now) {
 
 Member Discovery::self_as_member() const {
   return {.id = self_.id(),
-          .directory = store_.record().directory_id,
-          .name = store_.record().name,
-          .client_address = settings_.client_address,
-          .peer_address = settings_.peer_address,
-          .zone = settings_.zone,
-          .weight = settings_.weight,
-          .datacenter = settings_.datacenter};
+          .directory = self_.record.directory_id,
+          .name = self_.record.name,
+          .client_address = self_.settings.client_address,
+          .peer_address = self_.settings.peer_address,
+          .zone = self_.settings.zone,
+          .weight = self_.settings.weight,
+          .datacenter = self_.settings.datacenter};
 }
 
 void Discovery::begin_identity() {
-  joiner_.forget_cluster();
-  store_.record().node_id = ports_.random();
-  store_.record().directory_id = ports_.random();
-  store_.record().promised_to = {};
-  if (store_.record().name.empty()) {
-    store_.record().name = settings_.name.empty() ? generated_name(self_.id()) : settings_.name;
+  forget_cluster();
+  self_.record.node_id = self_.ports.random();
+  self_.record.directory_id = self_.ports.random();
+  self_.record.promised_to = {};
+  if (self_.record.name.empty()) {
+    self_.record.name =
+        self_.settings.name.empty() ? generated_name(self_.id()) : self_.settings.name;
   }
   phase_ = Phase::kStoringIdentity;
-  store_.persist([this](LocalTime now) {
+  self_.persist([this](LocalTime now) {
     synced_promise_ = {};
     begin_formation(now);
   });
 }
 
 void Discovery::resume_member(LocalTime now) {
-  const ClusterConfig& config = *store_.record().cluster_config;
+  const ClusterConfig& config = *self_.record.cluster_config;
   const Member* self = config.find_member(self_.id());
   if (!is_valid(config) || config.tag_keys.empty() || self == nullptr) {
-    store_.fail(
+    self_.fail(
         "the node record is inconsistent: its cluster configuration is invalid or does not list "
         "this node");
     return;
   }
-  if (store_.record().has_left()) {
-    return store_.fail(kDirectoryReplaced);
+  if (self_.record.has_left()) {
+    return self_.fail(kDirectoryReplaced);
   }
-  finish(store_.record().cluster_config, now);
+  finish(self_.record.cluster_config, now);
 }
 
 void Discovery::begin_formation(LocalTime now) {
   phase_ = Phase::kFormation;
   if (!formation_) {
-    formation_.emplace(self_as_member(), settings_.seeds, settings_.bootstrap_expect);
+    formation_.emplace(self_as_member(), self_.settings.seeds, self_.settings.bootstrap_expect);
     listens_until_us_ = now.mono_us + kListenUs;
     update_formation_seeds();
   } else {
-    formation_->renew(self_.id(), store_.record().directory_id);
+    formation_->renew(self_.id(), self_.record.directory_id);
   }
   formation_->watch(synced_promise_);
   greet_seeds(now);
@@ -132,7 +124,7 @@ void Discovery::begin_formation(LocalTime now) {
 }
 
 std::vector<Address> Discovery::seeds() const {
-  std::vector<Address> all = settings_.seeds;
+  std::vector<Address> all = self_.settings.seeds;
   all.insert(all.end(), resolved_.addresses.begin(), resolved_.addresses.end());
   return all;
 }
@@ -153,26 +145,42 @@ void Discovery::own_address_changed() {
 void Discovery::update_formation_seeds() {
   ResolvedSeeds all = resolved_;
   all.addresses = seeds();
-  const auto is_own = [this](const Address& seed) { return seed == settings_.peer_address; };
-  if (store_.record().has_left() && all.unresolved.empty() &&
+  const auto is_own = [this](const Address& seed) { return seed == self_.settings.peer_address; };
+  if (self_.record.has_left() && all.unresolved.empty() &&
       std::ranges::all_of(all.addresses, is_own)) {
     // A cluster's first node has no seeds, but RING JOIN must work for it too.
-    all.addresses = store_.record().former_peers;
+    all.addresses = self_.record.former_peers;
   }
   formation_->set_seeds(std::move(all));
 }
 
-bool Discovery::stays_out() const {
-  return store_.record().has_left();
+void Discovery::forget_cluster() {
+  cluster_seen_ = 0;
+  may_join_ = false;
 }
 
 std::string Discovery::joining_reason() const {
-  if (!stays_out()) {
-    return joiner_.waiting_reason(synced_promise_, settings_.peer_address, settings_.auto_join);
+  const std::string own = address_text(self_.settings.peer_address);
+  if (stays_out()) {
+    return "this node left or was removed from cluster " + id_text(self_.record.former_cluster) +
+           "; to add it again, run RING JOIN " + own +
+           " NOW on a member, or restart it with an empty data directory";
   }
-  return "this node left or was removed from cluster " + id_text(store_.record().former_cluster) +
-         "; to add it again, run RING JOIN " + address_text(settings_.peer_address) +
-         " NOW on a member, or restart it with an empty data directory";
+  if (namesake_) {
+    return "member " + namesake_->name + " is still running at " +
+           address_text(namesake_->peer_address) +
+           "; stop it to let this node replace it, or give this node another node-name";
+  }
+  if (is_bound_elsewhere_) {
+    return "this node already agreed to join node " + id_text(synced_promise_.node) + " at " +
+           address_text(synced_promise_.address) + ", so cluster " + id_text(cluster_seen_) +
+           " cannot admit it yet; wipe this node's data directory if that node is permanently gone";
+  }
+  return self_.settings.auto_join
+             ? "cluster " + id_text(cluster_seen_) + " has not admitted this node yet"
+             : "auto-join is off; run RING JOIN " + own + " on a member of cluster " +
+                   id_text(cluster_seen_) +
+                   ", or run RING JOIN on this node with a member's host:peerport";
 }
 
 void Discovery::greet_seeds(LocalTime now) {
@@ -192,48 +200,50 @@ void Discovery::send_hello(const Address& to, const Address& dialed, bool is_rep
   hello.seeds = formation_ ? formation_->seeds() : seeds();
   hello.seeds.resize(std::min(hello.seeds.size(), kMembersMax));
   hello.promised_to = synced_promise_;
-  if (is_forming() && joiner_.may_join()) {
-    hello.joining = settings_.auto_join && !stays_out() ? Joining::kAtOnce : Joining::kOnRequest;
-    hello.joining_cluster = joiner_.cluster();
+  if (joinable_cluster() != 0) {
+    hello.joining =
+        self_.settings.auto_join && !stays_out() ? Joining::kAtOnce : Joining::kOnRequest;
+    hello.joining_cluster = cluster_seen_;
   }
-  ports_.send(to, hello);
+  self_.ports.send(to, hello);
 }
 
 void Discovery::decide_formation(LocalTime now) {
   if (phase_ != Phase::kFormation) {
     return;  // Decisions must be based on durable state, so wait for the pending disk write.
   }
-  if (store_.record().has_left()) {
+  if (self_.record.has_left()) {
     return note_waiting(joining_reason(), now);
   }
   FormationDecision decision = formation_->decide(synced_promise_, now.mono_us);
   if (const auto* wait = std::get_if<FormationWait>(&decision)) {
-    note_waiting(joiner_.cluster() != 0 ? joining_reason() : wait->reason, now);
-  } else if ((settings_.bootstrap_expect != 0 || resolved_.may_grow) &&
+    note_waiting(cluster_seen_ != 0 ? joining_reason() : wait->reason, now);
+  } else if ((self_.settings.bootstrap_expect != 0 || resolved_.may_grow) &&
              now.mono_us < listens_until_us_) {
     note_waiting("checking whether a running cluster knows this node", now);
   } else if (const auto* promise = std::get_if<FormationPromise>(&decision)) {
-    joiner_.forget_cluster();
+    forget_cluster();
     store_promise(promise->promise);
   } else if (auto* ready = std::get_if<FormationReady>(&decision)) {
     form_cluster(std::move(ready->members),
-                 std::min(ready->newest_protocol, settings_.protocols.newest));
+                 std::min(ready->newest_protocol, self_.settings.protocols.newest));
   } else {
-    ports_.log(LogLevel::kNotice,
-               "The node chosen to form the cluster is gone; restarting cluster formation with a "
-               "new node id");
+    self_.ports.log(
+        LogLevel::kNotice,
+        "The node chosen to form the cluster is gone; restarting cluster formation with a "
+        "new node id");
     begin_identity();
   }
 }
 
 void Discovery::store_promise(const Promise& promise) {
-  store_.record().promised_to = promise;
+  self_.record.promised_to = promise;
   formation_->watch(promise);
   phase_ = Phase::kStoringPromise;
-  store_.persist([this](LocalTime now) {
+  self_.persist([this](LocalTime now) {
     if (phase_ == Phase::kStoringPromise) {
       phase_ = Phase::kFormation;
-      synced_promise_ = store_.record().promised_to;
+      synced_promise_ = self_.record.promised_to;
       greet_seeds(now);
     }
   });
@@ -245,7 +255,7 @@ void Discovery::note_waiting(const std::string& reason, LocalTime now) {
   }
   waiting_reason_ = reason;
   waiting_logged_us_ = now.mono_us;
-  ports_.log(LogLevel::kNotice, "Waiting for a cluster: " + reason);
+  self_.ports.log(LogLevel::kNotice, "Waiting for a cluster: " + reason);
 }
 
 void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protocol) {
@@ -253,31 +263,31 @@ void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protoc
                  "A node that has promised to join another node never forms a cluster.");
   std::ranges::sort(members, {}, &Member::id);
   auto config = std::make_shared<ClusterConfig>();
-  config->cluster_id = ports_.random();
+  config->cluster_id = self_.ports.random();
   config->epoch = 1;
   config->protocol_version = protocol;
-  config->replicas = settings_.replicas;
+  config->replicas = self_.settings.replicas;
   config->ring = BalancedClaim().place(nullptr, claims_of(members),
-                                       {settings_.partition_count, settings_.replicas});
+                                       {self_.settings.partition_count, self_.settings.replicas});
   config->members = std::move(members);
-  config->tag_keys.push_back(random_tag_key(ports_));
-  config->keyspaces = settings_.keyspaces;
-  if (const std::string error = add_layers(config.get()); !error.empty()) {
-    return store_.fail("cannot form a cluster with the configured keyspaces: " + error);
+  config->tag_keys.push_back(random_tag_key(self_.ports));
+  config->keyspaces = self_.settings.keyspaces;
+  if (const Result<> layered = add_layers(config.get()); !layered) {
+    return self_.fail("cannot form a cluster with the configured keyspaces: " + layered.error());
   }
   start_moves(config.get());
-  form_groups(settings_.log_groups, config.get());
-  ports_.log(LogLevel::kNotice, "Forming cluster " + id_text(config->cluster_id) + " of " +
-                                    std::to_string(config->members.size()) + " members");
+  form_groups(self_.settings.log_groups, config.get());
+  self_.ports.log(LogLevel::kNotice, "Forming cluster " + id_text(config->cluster_id) + " of " +
+                                         std::to_string(config->members.size()) + " members");
   adopt(config, *config->find_member(self_.id()));
 }
 
 bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) {
   if (!is_valid_hello(hello)) {
-    ++metrics_.rejected_messages;
+    ++self_.metrics.rejected_messages;
     return false;
   }
-  if (hello.sender.directory == store_.record().directory_id) {
+  if (hello.sender.directory == self_.record.directory_id) {
     receive_own_hello(hello, now);
     return false;
   }
@@ -301,10 +311,10 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
   const bool is_seed = hello.is_reply && unchecked_seeds_.erase(hello.dialed) != 0;
   // An established cluster keeps running, because a seed's address may have been reassigned.
   if (is_seed && is_outsider && hello.sender.cluster != 0 && is_lone_founder(self_.config())) {
-    store_.fail(
-        "the seed " + address_text(hello.dialed) + " is a member of cluster " +
-        id_text(hello.sender.cluster) + ", but this node's data directory belongs to cluster " +
-        id_text(self_.config().cluster_id) + "; remove the seed or move the directory away");
+    self_.fail("the seed " + address_text(hello.dialed) + " is a member of cluster " +
+               id_text(hello.sender.cluster) +
+               ", but this node's data directory belongs to cluster " +
+               id_text(self_.config().cluster_id) + "; remove the seed or move the directory away");
     return false;
   }
   return is_outsider;
@@ -315,10 +325,10 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
 void Discovery::receive_own_hello(const Hello& hello, LocalTime now) {
   // If a member has been copied, the other members stop the copy. See AddressSync.
   if (is_forming() && !formation_->has_announced(hello.member.peer_address)) {
-    store_.fail("another process at " + address_text(hello.member.peer_address) +
-                " runs on a copy of this node's data directory; a directory belongs to one node");
+    self_.fail("another process at " + address_text(hello.member.peer_address) +
+               " runs on a copy of this node's data directory; a directory belongs to one node");
   } else if (hello.is_reply) {
-    ++metrics_.rejected_messages;  // Ignore a reflection of our own reply.
+    ++self_.metrics.rejected_messages;  // Ignore a reflection of our own reply.
   } else if (is_forming()) {
     formation_->found_self_at(hello.dialed);
     decide_formation(now);
@@ -332,7 +342,7 @@ void Discovery::receive(const Address& from, const ConfigOffer& offer, LocalTime
     return;
   }
   const ClusterConfig& config = *offer.cluster_config;
-  if (joiner_.is_outdated(config)) {
+  if (config.cluster_id == cluster_seen_ && number_of(config) < newest_seen_) {
     // Ignore an outdated configuration. It may list a former member at our address, and we would
     // wrongly adopt that member's identity.
     return;
@@ -340,10 +350,10 @@ void Discovery::receive(const Address& from, const ConfigOffer& offer, LocalTime
   if (!is_own_cluster(offer, now)) {
     return;  // The sender is looking for a member that once had this address.
   }
-  if (const std::string error = protocol_error(config, settings_.protocols); !error.empty()) {
-    return store_.fail(error);
+  if (const Result<> compatible = check_protocol(config, self_.settings.protocols); !compatible) {
+    return self_.fail(compatible.error());
   }
-  AddressBook& addresses = store_.record().addresses;
+  AddressBook& addresses = self_.record.addresses;
   for (const MemberAddress& entry : offer.addresses.entries) {
     addresses.merge(entry);
   }
@@ -355,7 +365,7 @@ void Discovery::receive(const Address& from, const ConfigOffer& offer, LocalTime
   if (listed != nullptr && !config.tag_keys.empty()) {
     return adopt(offer.cluster_config, *listed);
   }
-  joiner_.set_namesake(listed);
+  namesake_ = listed != nullptr ? std::optional(*listed) : std::nullopt;
   if (formation_->is_node_of_closure(offer.sender.node, now.mono_us) ||
       offer.sender.directory == synced_promise_.directory) {
     wait_to_join(from, offer, now);
@@ -368,7 +378,7 @@ bool Discovery::is_own_cluster(const ConfigOffer& offer, LocalTime now) const {
   const auto located = offer.addresses.apply_to(offer.cluster_config);
   const auto is_this_node = [this](const Member& member) {
     return member.id == self_.id() ||
-           (member.name == store_.record().name && member.peer_address == settings_.peer_address);
+           (member.name == self_.record.name && member.peer_address == self_.settings.peer_address);
   };
   if (std::ranges::any_of(located->members, is_this_node)) {
     return true;
@@ -387,51 +397,53 @@ bool Discovery::is_own_cluster(const ConfigOffer& offer, LocalTime now) const {
 // seeds change.
 void Discovery::wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now) {
   const ClusterConfig& config = *offer.cluster_config;
-  if (joiner_.cluster() != 0 && joiner_.cluster() != config.cluster_id) {
-    store_.fail("the seeds are members of two clusters, " + id_text(joiner_.cluster()) + " and " +
-                id_text(config.cluster_id) + "; name members of the one that this node is to join");
+  if (cluster_seen_ != 0 && cluster_seen_ != config.cluster_id) {
+    self_.fail("the seeds are members of two clusters, " + id_text(cluster_seen_) + " and " +
+               id_text(config.cluster_id) + "; name members of the one that this node is to join");
     return;
   }
-  joiner_.note_cluster(config);
+  newest_seen_ = cluster_seen_ == 0 ? number_of(config) : std::max(newest_seen_, number_of(config));
+  cluster_seen_ = config.cluster_id;
   if (phase_ != Phase::kFormation) {
     return;  // A disk write is pending. We try again when the next ConfigOffer arrives.
   }
   const PromiseBinding binding = formation_->binding(config, synced_promise_, now.mono_us);
-  const bool became_ready = joiner_.set_binding(binding);
+  is_bound_elsewhere_ = binding == PromiseBinding::kElsewhere;
+  const bool could_join = std::exchange(may_join_, binding == PromiseBinding::kToCluster);
   if (binding == PromiseBinding::kNone) {
     store_promise({offer.sender.node, offer.sender.directory, from, config.cluster_id});
     return;
   }
-  if (became_ready) {
+  if (may_join_ && !could_join) {
     greet_seeds(now);
   }
   note_waiting(joining_reason(), now);
 }
 
 void Discovery::adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed) {
-  if (listed.id != self_.id() || listed.directory != store_.record().directory_id) {
-    ports_.log(LogLevel::kWarning, "Cluster " + id_text(config->cluster_id) +
-                                       " lists this node as member " + id_text(listed.id) +
-                                       " with a different data directory; rejoining as that "
-                                       "member and bootstrapping its replicas from peers");
-    store_.record().node_id = listed.id;
-    store_.record().name = settings_.name.empty() ? listed.name : settings_.name;
-    store_.record().replicas_bootstrapping = true;
+  if (listed.id != self_.id() || listed.directory != self_.record.directory_id) {
+    self_.ports.log(LogLevel::kWarning, "Cluster " + id_text(config->cluster_id) +
+                                            " lists this node as member " + id_text(listed.id) +
+                                            " with a different data directory; rejoining as that "
+                                            "member and bootstrapping its replicas from peers");
+    self_.record.node_id = listed.id;
+    self_.record.name = self_.settings.name.empty() ? listed.name : self_.settings.name;
+    self_.record.replicas_bootstrapping = true;
   }
-  store_.record().cluster_config = config;
-  store_.record().former_cluster = 0;
-  store_.record().former_peers.clear();
-  store_.record().acceptor = {};
-  store_.record().promised_to = {};
+  self_.record.cluster_config = config;
+  self_.record.former_cluster = 0;
+  self_.record.former_peers.clear();
+  self_.record.acceptor = {};
+  self_.record.promised_to = {};
   phase_ = Phase::kFound;
-  store_.persist([this, config](LocalTime now) { finish(config, now); });
+  self_.persist([this, config](LocalTime now) { finish(config, now); });
 }
 
 void Discovery::finish(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
   phase_ = Phase::kFound;
   synced_promise_ = {};
   waiting_reason_.clear();
-  for (const Address& seed : settings_.seeds) {
+  for (const Address& seed : self_.settings.seeds) {
     if (config->find_peer_address(seed) == nullptr) {
       unchecked_seeds_.insert(seed);
     }
@@ -450,25 +462,6 @@ void Discovery::check_seeds(LocalTime now) {
   }
 }
 
-void Discovery::request_join(ChangeToken token, const std::string& member, bool commit_now,
-                             LocalTime now) {
-  const std::optional<Address> address = address_from_text(member);
-  if (!address) {
-    ports_.change_done(
-        token, "ERR '" + member + "' is not a valid address; expected a member's host:peerport", 0);
-  } else if (!is_forming() || !joiner_.may_join()) {
-    ports_.change_done(
-        token,
-        "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);
-  } else {
-    // Only members measure distances, so a node that may be in another data centre has to guess.
-    constexpr uint64_t kUnknownTransitUs = 3'000'000;
-    const uint64_t transit_us = settings_.datacenter.empty() ? 0 : kUnknownTransitUs;
-    joiner_.request_join(token, *address, self_as_member(), commit_now,
-                         settings_.request_deadline_us(now) + transit_us);
-  }
-}
-
 void Discovery::link_up(const Address& address, LocalTime now) {
   if (formation_->should_contact(address, now.mono_us)) {
     greet(address);
@@ -476,15 +469,10 @@ void Discovery::link_up(const Address& address, LocalTime now) {
 }
 
 void Discovery::tick(LocalTime now) {
-  joiner_.tick(now);  // A node can become a member without receiving the JoinReply.
   if (is_forming() && next_hello_us_ <= now.mono_us) {
     greet_seeds(now);
     decide_formation(now);
   }
-}
-
-uint64_t Discovery::next_deadline_us() const {
-  return std::min(is_forming() ? next_hello_us_ : Liveness::kNever, joiner_.next_deadline_us());
 }
 
 }  // namespace kindred::membership

@@ -7,17 +7,13 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "replication/membership/formation/formation.h"
-#include "replication/membership/formation/joiner.h"
-#include "replication/membership/record_store.h"
-#include "replication/membership/settings.h"
+#include "replication/membership/local_member.h"
 
 namespace kindred::membership {
-
-/// Returns the first signing key of a new cluster.
-TagKey random_tag_key(MembershipPorts& ports);
 
 /// Finds this node's cluster at startup. It resumes the stored membership, or exchanges Hello
 /// messages with the seeds until it can form or join a cluster. Formation makes the decisions, and
@@ -28,11 +24,9 @@ class Discovery {
   /// Receives the node's first cluster configuration once that is on disk.
   using Found = std::function<void(std::shared_ptr<const ClusterConfig>, LocalTime)>;
 
-  /// The references must outlive this object.
-  Discovery(const MembershipConfig& settings, RecordStore& store, MembershipPorts& ports,
-            MembershipMetrics& metrics, Found found);
+  Discovery(LocalMember& self, Found found) : self_(self), found_(std::move(found)) {}
 
-  /// Call this once the RecordStore is open.
+  /// Call this after LocalMember::open().
   void start(LocalTime now);
 
   /// Returns the configured seed addresses, and those that the seed names currently resolve to.
@@ -45,7 +39,7 @@ class Discovery {
   bool is_storing_identity() const { return phase_ == Phase::kStoringIdentity; }
   /// Returns whether the node is still looking for a cluster.
   bool is_forming() const {
-    return store_.is_running() && (phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise);
+    return self_.is_running() && (phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise);
   }
   std::string_view waiting_reason() const { return waiting_reason_; }
 
@@ -54,7 +48,6 @@ class Discovery {
   [[nodiscard]] bool receive(const Address& from, const Hello& hello, LocalTime now);
   /// Handles a valid configuration that arrives before this node is a member.
   void receive(const Address& from, const ConfigOffer& offer, LocalTime now);
-  void receive(const JoinReply& reply) { joiner_.receive(reply); }
   /// These require is_forming().
   void link_up(const Address& address, LocalTime now);
   void link_down(const Address& address) { formation_->lost(address); }
@@ -64,8 +57,8 @@ class Discovery {
 
   Member self_as_member() const;
   void greet(const Address& to) { send_hello(to, to, false); }
-  /// Implements RING JOIN on a node that is not a member. `member` is a member's peer address.
-  void request_join(ChangeToken token, const std::string& member, bool commit_now, LocalTime now);
+  /// Returns the existing cluster that this node has promised to join, or 0 if it cannot join any.
+  ClusterId joinable_cluster() const { return is_forming() && may_join_ ? cluster_seen_ : 0; }
 
   /// For a short time after becoming a member, greets the seeds that are not members, to detect
   /// whether they belong to a different cluster.
@@ -73,7 +66,7 @@ class Discovery {
   bool has_unchecked_seeds() const { return !unchecked_seeds_.empty(); }
 
   void tick(LocalTime now);
-  uint64_t next_deadline_us() const;
+  uint64_t next_deadline_us() const { return is_forming() ? next_hello_us_ : Liveness::kNever; }
 
  private:
   enum class Phase { kStoringIdentity, kFormation, kStoringPromise, kFound };
@@ -84,7 +77,9 @@ class Discovery {
   void update_formation_seeds();
   /// Returns whether the node joins only on request, because it has left a cluster. This applies to
   /// other clusters too, because a restored copy's seeds may lead to the original.
-  bool stays_out() const;
+  bool stays_out() const { return self_.record.has_left(); }
+  void forget_cluster();
+  /// Returns log text that explains why the seeds' cluster has not admitted this node.
   std::string joining_reason() const;
   void greet_seeds(LocalTime now);
   void send_hello(const Address& to, const Address& dialed, bool is_reply);
@@ -98,17 +93,17 @@ class Discovery {
   void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);
   void finish(std::shared_ptr<const ClusterConfig> config, LocalTime now);
 
-  const MembershipConfig& settings_;
-  RecordStore& store_;
-  LocalMember self_;
-  MembershipPorts& ports_;
-  MembershipMetrics& metrics_;
+  LocalMember& self_;
   Found found_;
 
   Phase phase_ = Phase::kStoringIdentity;
   ResolvedSeeds resolved_;
   std::optional<Formation> formation_;
-  Joiner joiner_;
+  ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
+  ConfigNumber newest_seen_;    // The newest configuration seen from that cluster.
+  bool may_join_ = false;       // Whether this node has promised to join that cluster.
+  bool is_bound_elsewhere_ = false;
+  std::optional<Member> namesake_;  // The running member that has this node's name, if any.
   /// The node whose cluster this node has promised to join, as last synced to disk.
   Promise synced_promise_;
   uint64_t next_hello_us_ = 0;

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "replication/membership/messages.h"
-#include "replication/membership/settings.h"
+#include "replication/membership/ports.h"
 
 namespace kindred::membership {
 

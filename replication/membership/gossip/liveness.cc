@@ -50,6 +50,9 @@ void Liveness::receive(const Gossip& gossip, LocalTime now, SwimEffects* effects
   if (!swim_) {
     return;
   }
+  MemberView& sender = *std::ranges::find(views_, gossip.sender.node, &MemberView::id);
+  sender.directory = gossip.sender.directory;
+  sender.config = gossip.version;
   const std::size_t answered = effects->answers.size();
   swim_->receive(gossip.sender.node, gossip.message, now.mono_us, effects);
   for (std::size_t i = answered; i < effects->answers.size(); ++i) {

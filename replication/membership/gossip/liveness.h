@@ -8,7 +8,7 @@
 
 #include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
-#include "replication/membership/gossip/distance.h"
+#include "replication/membership/gossip/response_times.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/messages.h"
 
@@ -27,6 +27,9 @@ struct MemberView {
   uint64_t answered_us = 0;       // The monotonic time of the last reply.
   uint64_t known_alive_us = 0;    // The monotonic time at which the last answered probe was sent.
   Rumour gossip;                  // The latest gossip about the member.
+  /// The data directory and the configuration version in the member's last message, if any.
+  DirectoryId directory = 0;
+  ConfigNumber config = {};
   std::optional<ClockReading> clock;  // The member's clock, if measured since it came up.
   double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
   DistanceEstimator distance = {};  // It keeps its value while the member is down.
@@ -82,6 +85,7 @@ class Liveness {
   std::string_view why_down(NodeId member) const;
   /// Returns the number of live members, including this node.
   std::size_t up_count() const;
+  bool are_all_up() const { return up_count() == views_.size() + 1; }
   /// Returns the largest distance of any member, or 0 if all are on the same LAN.
   uint64_t farthest_us() const;
   /// Returns this node's SWIM incarnation number, which versions the gossip about it, or 0 before

@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "replication/membership/gossip/accrual.h"
+#include "replication/membership/gossip/response_times.h"
 #include "replication/membership/gossip/rumours.h"
 #include "replication/ring/ring.h"
 

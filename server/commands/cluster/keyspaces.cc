@@ -71,8 +71,8 @@ void run_keyspace_set(Call& call) {
     return call.error("ERR " + error);
   }
   if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
-    if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
-      return call.error(unknown);
+    if (const Result<> known = check_datacenter(*call.service().cluster(), site); !known) {
+      return call.error(known.error());
     }
   }
   change_keyspaces(call, request);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "protocol/command/errors.h"
+#include "replication/membership/changes/change.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/ring/claim.h"
 #include "server/commands/common/node_requests.h"
@@ -11,64 +12,56 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/service/ring_request.h"
 #include "server/session/task.h"
 
 namespace kindred::commands {
 
 namespace {
 
+using RingAction = membership::RingChange::Action;
+
 /// Requests a ring change. Replies with the new epoch if the change was committed, and otherwise
 /// with OK.
-void change_ring(Call& call, const session::RingRequest& change) {
+void change_ring(Call& call, const membership::RingChange& change) {
   const auto request = [change](session::NodeService& service, ClientToken token) {
     service.change_ring(token, change);
   };
-  const bool commits = change.now || change.kind == session::RingRequest::kRecover ||
-                       change.kind == session::RingRequest::kCommit;
+  const bool commits =
+      change.now || change.action == RingAction::kRecover || change.action == RingAction::kCommit;
   request_number(call, request, commits);
 }
 
-/// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
-/// failure, writes an error reply and returns nullopt. With FORCE, there may be any number of
-/// names. A command that takes one node also accepts DATACENTER and the name of one.
-std::optional<session::RingRequest> ring_request(Call& call, session::RingRequest::Kind kind,
-                                                 size_t nodes_min, size_t nodes_max) {
-  session::RingRequest request;
-  request.kind = kind;
+/// Completes `change` with between `nodes_min` and `nodes_max` node names, optionally followed by
+/// NOW and FORCE, and requests it. With FORCE, there may be any number of names. A command that
+/// takes one node also accepts DATACENTER and the name of one.
+void run_ring_change(Call& call, membership::RingChange change, size_t nodes_min,
+                     size_t nodes_max) {
   size_t end = call.arg_count();
   for (; end > 2; --end) {
     const std::string_view word = call.arg(end - 1);
-    if (is_word(word, "now") && !request.now) {
-      request.now = true;
-    } else if (is_word(word, "force") && request.kind == session::RingRequest::kRemove) {
-      request.kind = session::RingRequest::kRecover;
+    if (is_word(word, "now") && !change.now) {
+      change.now = true;
+    } else if (is_word(word, "force") && change.kind == membership::ChangeKind::kRemove &&
+               change.action == RingAction::kChange) {
+      change.action = RingAction::kRecover;
     } else {
       break;
     }
   }
-  request.is_datacenter = nodes_max == 1 && end > 3 && is_word(call.arg(2), "datacenter");
-  const size_t first = request.is_datacenter ? 3 : 2;
-  const size_t nodes = end - first;
-  const bool is_forced = request.kind == session::RingRequest::kRecover;
-  if (nodes < nodes_min || (nodes > nodes_max && !is_forced)) {
-    return reject_arguments(call, "ERR syntax error; see RING HELP");
+  change.is_datacenter = nodes_max == 1 && end > 3 && is_word(call.arg(2), "datacenter");
+  const size_t first = change.is_datacenter ? 3 : 2;
+  const auto names = call.args().subspan(first, end - first);
+  const bool is_forced = change.action == RingAction::kRecover;
+  if (names.size() < nodes_min || (names.size() > nodes_max && !is_forced)) {
+    return call.error("ERR syntax error; see RING HELP");
   }
   if (is_forced) {
-    const auto lost = call.args().subspan(first, nodes);
-    request.lost.assign(lost.begin(), lost.end());
-    return request;
+    change.lost.assign(names.begin(), names.end());
+  } else {
+    change.node = !names.empty() ? names[0] : std::string_view();
+    change.replacement = names.size() > 1 ? names[1] : std::string_view();
   }
-  request.node = nodes > 0 ? call.arg(first) : std::string_view();
-  request.replacement = nodes > 1 ? call.arg(3) : std::string_view();
-  return request;
-}
-
-void run_ring_change(Call& call, session::RingRequest::Kind kind, size_t nodes_min,
-                     size_t nodes_max) {
-  if (auto request = ring_request(call, kind, nodes_min, nodes_max)) {
-    change_ring(call, *request);
-  }
+  change_ring(call, change);
 }
 
 /// Returns how many nodes must receive a copy of the partition: those in its new replica set that
@@ -127,20 +120,20 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
   if (view.cluster->staged.empty()) {
     return call.reply().array(0);
   }
-  const membership::RingPlan plan = membership::plan_staged(*view.cluster);
-  if (!plan.error.empty()) {
-    return call.error(plan.error + "; RING CLEAR discards the staged changes");
+  const Result<membership::RingPlan> plan = membership::plan_staged(*view.cluster);
+  if (!plan) {
+    return call.error(plan.error() + "; RING CLEAR discards the staged changes");
   }
   const uint64_t bytes_per_replica = metrics.copies == 0 ? 0 : metrics.data_bytes / metrics.copies;
   // Include joining and leaving nodes, so that the reply can show their names.
   membership::ClusterConfig planned;
-  planned.members = plan.members;
+  planned.members = plan->members;
   for (const membership::Member& member : view.cluster->members) {
     if (planned.find_member(member.id) == nullptr) {
       planned.members.push_back(member);
     }
   }
-  write_plan(call.reply(), *view.cluster, {&planned, view.self, view.statuses}, plan,
+  write_plan(call.reply(), *view.cluster, {&planned, view.self, view.statuses}, *plan,
              bytes_per_replica);
 }
 
@@ -171,24 +164,23 @@ void run_ring_undrain(Call& call) {
 }
 
 void run_ring_join(Call& call) {
-  run_ring_change(call, session::RingRequest::kJoin, 1, 1);
+  run_ring_change(call, {.kind = membership::ChangeKind::kJoin}, 1, 1);
 }
 
 void run_ring_leave(Call& call) {
-  run_ring_change(call, session::RingRequest::kLeave, 0, 1);
+  run_ring_change(call, {.kind = membership::ChangeKind::kLeave}, 0, 1);
 }
 
 void run_ring_remove(Call& call) {
-  run_ring_change(call, session::RingRequest::kRemove, 1, 1);
+  run_ring_change(call, {.kind = membership::ChangeKind::kRemove}, 1, 1);
 }
 
 void run_ring_replace(Call& call) {
-  run_ring_change(call, session::RingRequest::kReplace, 2, 2);
+  run_ring_change(call, {.kind = membership::ChangeKind::kReplace}, 2, 2);
 }
 
 void run_ring_replicas(Call& call) {
-  session::RingRequest request;
-  request.kind = session::RingRequest::kReplicas;
+  membership::RingChange request{.kind = membership::ChangeKind::kReplicas};
   request.now = call.arg_count() == 4 && is_word(call.arg(3), "now");
   if (call.arg_count() > 3 && !request.now) {
     return call.error("ERR syntax error; see RING HELP");
@@ -206,11 +198,11 @@ void run_ring_replicas(Call& call) {
 }
 
 void run_ring_recover(Call& call) {
-  run_ring_change(call, session::RingRequest::kRecover, 0, 0);
+  run_ring_change(call, {.action = RingAction::kRecover}, 0, 0);
 }
 
 void run_ring_commit(Call& call) {
-  run_ring_change(call, session::RingRequest::kCommit, 0, 0);
+  run_ring_change(call, {.action = RingAction::kCommit}, 0, 0);
 }
 
 void run_ring_clear(Call& call) {
@@ -218,7 +210,7 @@ void run_ring_clear(Call& call) {
     request_status(call, &session::NodeService::clear_gossip);
     return;
   }
-  run_ring_change(call, session::RingRequest::kClear, 0, 0);
+  run_ring_change(call, {.action = RingAction::kClear}, 0, 0);
 }
 
 void run_ring_plan(Call& call) {

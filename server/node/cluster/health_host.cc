@@ -93,29 +93,28 @@ void HealthHost::receive(NodeId from, const survey::Request& request,
   }
 }
 
-void HealthHost::can_stop(worker::Requester requester, std::string node) {
-  const auto reply =
-      std::bind_front(&worker::WorkerPool::reply_status, &context_.workers, requester);
-  sample(
-      [this, reply, node = std::move(node)] { drain_.can_stop(node, io::Loop::mono_us(), reply); });
+void HealthHost::can_stop(std::string node, health::Drain::Done done) {
+  sample([this, name = std::move(node), reply = std::move(done)] {
+    drain_.can_stop(name, io::Loop::mono_us(), reply);
+  });
 }
 
-void HealthHost::drain(worker::Requester requester, bool is_forced) {
-  drain_.start(is_forced, io::Loop::mono_us(), [this, requester](const std::string& error) {
-    if (error.empty() && shards_ && shards_->handover.hints != 0) {
-      context_.log.warning(
-          "No other node accepts " + std::to_string(shards_->handover.hints) +
-          " hints; restart this node on the same directory so that it can deliver them");
-    }
-    context_.workers.reply_status(requester, error);
-  });
+void HealthHost::drain(bool is_forced, health::Drain::Done done) {
+  drain_.start(
+      is_forced, io::Loop::mono_us(), [this, reply = std::move(done)](const Result<>& result) {
+        if (result && shards_ && shards_->handover.hints != 0) {
+          context_.log.warning(
+              "No other node accepts " + std::to_string(shards_->handover.hints) +
+              " hints; restart this node on the same directory so that it can deliver them");
+        }
+        reply(result);
+      });
   refresh();
 }
 
-void HealthHost::undrain(worker::Requester requester) {
+void HealthHost::undrain() {
   drain_.cancel();
   refresh();
-  context_.workers.reply_status(requester, "");
 }
 
 void HealthHost::announce_stop(std::function<void()> done) {

@@ -33,9 +33,9 @@ class HealthHost final : private health::HealthPorts {
   void check_memory();
   void member_down(NodeId member);
 
-  void can_stop(worker::Requester requester, std::string node);
-  void drain(worker::Requester requester, bool is_forced);
-  void undrain(worker::Requester requester);
+  void can_stop(std::string node, health::Drain::Done done);
+  void drain(bool is_forced, health::Drain::Done done);
+  void undrain();
   /// Calls `done` once the peers have stopped forwarding requests to this node, which is shutting
   /// down, or after a short timeout.
   void announce_stop(std::function<void()> done);

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/membership/settings.h"
+#include "replication/membership/ports.h"
 #include "server/io/resolver.h"
 #include "server/node/node_context.h"
 

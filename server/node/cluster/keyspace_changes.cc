@@ -21,60 +21,58 @@ std::string known_names(const plugins::ResolverRegistry& resolvers) {
   return names;
 }
 
-/// Applies a KEYSPACE command and sets `*count` to the number of keyspaces affected. Returns an
-/// error reply, or an empty string on success.
-std::string apply_request(const session::KeyspaceRequest& request, Keyspaces* keyspaces,
-                          uint64_t* count) {
-  *count = 0;
+/// Applies a KEYSPACE command. Returns the number of keyspaces affected, or an error reply.
+Result<uint64_t> apply_request(const session::KeyspaceRequest& request, Keyspaces* keyspaces) {
   if (request.kind == session::KeyspaceRequest::kSet) {
-    *count = 1;
-    return put_keyspace(*keyspaces, request.keyspace)
-               ? ""
-               : "ERR there are " + std::to_string(kKeyspacesMax) +
-                     " keyspaces already; remove one with KEYSPACE DEL first";
+    if (!put_keyspace(*keyspaces, request.keyspace)) {
+      return make_error("ERR there are " + std::to_string(kKeyspacesMax) +
+                        " keyspaces already; remove one with KEYSPACE DEL first");
+    }
+    return uint64_t{1};
   }
+  uint64_t count = 0;
   for (const std::string& pattern : request.patterns) {
-    *count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;
+    count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;
   }
-  return "";
+  return count;
 }
 
 }  // namespace
 
-void KeyspaceChanges::change_keyspaces(worker::Requester requester,
-                                       const session::KeyspaceRequest& request,
+void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                                        uint64_t waited_ms) {
   if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
-    return check_later([this, requester, request, waited_ms] {
-      change_keyspaces(requester, request, waited_ms + kEpochCheckMs);
+    return check_later([this, request, done, waited_ms] {
+      change_keyspaces(request, done, waited_ms + kEpochCheckMs);
     });
   }
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
-    return context_.workers.reply_number(
-        requester, "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
+    return done(
+        make_error("ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_)));
   }
-  const auto count = std::make_shared<uint64_t>(0);
   Keyspaces wanted = cluster_config()->keyspaces;
-  if (apply_request(request, &wanted, count.get()).empty() &&
-      KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
-    return begin_key_migration(requester, std::move(wanted), *count);
+  const auto count = std::make_shared<Result<uint64_t>>(apply_request(request, &wanted));
+  if (*count && KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
+    migration_driver_->begin(
+        std::move(wanted),
+        [done, count](std::string_view error) {
+          error.empty() ? done(*count) : done(make_error(std::string(error)));
+        },
+        io::Loop::mono_us() / 1000);
+    return migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
   }
   edit_cluster_config(
-      [request, count](membership::ClusterConfig* next) {
-        Keyspaces changed = next->keyspaces;
-        std::string error = apply_request(request, &changed, count.get());
-        if (next->key_migration.is_under_way() ||
-            KeyGroups(changed) != KeyGroups(next->keyspaces)) {
-          return std::string(membership::kKeyMigrationUnderWay);
+      [request, count](membership::ClusterConfig* next) -> Result<> {
+        const KeyGroups before(next->keyspaces);
+        *count = apply_request(request, &next->keyspaces);
+        if (next->key_migration.is_under_way() || KeyGroups(next->keyspaces) != before) {
+          return make_error(membership::kKeyMigrationUnderWay);
         }
-        next->keyspaces = std::move(changed);
-        return error;
+        return *count ? Result<>() : Result<>(make_error(count->error()));
       },
-      [this, requester, count](std::string_view error, uint64_t /*epoch*/) {
-        context_.workers.after_queued_jobs([this, requester, count, text = std::string(error)] {
-          context_.workers.reply_number(requester, text, *count);
-        });
+      [this, done, count](const Result<uint64_t>& epoch) {
+        context_.workers.after_queued_jobs(std::bind_front(done, epoch ? *count : epoch));
       });
 }
 
@@ -94,17 +92,6 @@ void KeyspaceChanges::cluster_changed(const membership::ClusterConfig* before) {
     migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
   }
   warn_about_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
-}
-
-void KeyspaceChanges::begin_key_migration(worker::Requester requester, Keyspaces wanted,
-                                          uint64_t count) {
-  migration_driver_->begin(
-      std::move(wanted),
-      [this, requester, count](std::string_view error) {
-        context_.workers.reply_number(requester, error, count);
-      },
-      io::Loop::mono_us() / 1000);
-  migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }
 
 void KeyspaceChanges::tick_key_migration() {

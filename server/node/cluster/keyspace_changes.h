@@ -23,6 +23,9 @@ namespace kindred::node {
 class KeyspaceChanges final : private colocation::MigrationDriverPorts,
                               private colocation::AutoColocationPorts {
  public:
+  /// Receives the number of keyspaces affected, or an error reply.
+  using Done = std::function<void(const Result<uint64_t>& count)>;
+
   KeyspaceChanges(const NodeContext& context, PeerChannel& channel, MembershipHost& membership,
                   const ViewPublisher& views, NotificationService& notifications,
                   const plugins::ResolverRegistry& resolvers)
@@ -36,7 +39,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
   /// configuration. If a key migration is running, the change first waits for it for a while.
   /// `waited_ms` is for that repetition.
-  void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request,
+  void change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                         uint64_t waited_ms = 0);
   /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
   /// the request timeout.
@@ -45,7 +48,6 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   void cluster_changed(const membership::ClusterConfig* before);
 
  private:
-  void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
   void tick_colocation();
   void log_colocations(const membership::ClusterConfig& before);
@@ -63,7 +65,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   NodeId driver_for(NodeId named) override;
   void ask_members(uint64_t epoch,
                    std::function<void(const colocation::MembersState&)> done) override;
-  void edit_cluster_config(Edit edit, MembershipHost::ChangeDone done) override {
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;

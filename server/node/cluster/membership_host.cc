@@ -7,6 +7,7 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "server/io/interfaces.h"
+#include "server/io/random_number.h"
 
 namespace kindred::node {
 namespace {
@@ -80,73 +81,28 @@ void MembershipHost::apply_config() {
   after_step();
 }
 
-void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone done) {
-  const membership::ChangeToken token = register_change(std::move(done));
-  const auto stage = [&](membership::ChangeKind kind) {
-    membership::RingChange change;
-    change.kind = kind;
-    change.node = request.node;
-    change.replacement = request.replacement;
-    change.now = request.now;
-    change.is_datacenter = request.is_datacenter;
-    change.replicas = request.replicas;
-    membership_.changes().request_change(token, change, local_time());
-  };
-  switch (request.kind) {
-    case session::RingRequest::kCommit:
-      membership_.changes().commit_staged(token, local_time());
-      break;
-    case session::RingRequest::kClear:
-      membership_.changes().clear_staged(token, local_time());
-      break;
-    case session::RingRequest::kRecover:
-      if (request.is_datacenter) {
-        membership_.changes().recover_datacenters(token, request.lost, local_time());
-      } else {
-        membership_.changes().recover(token, request.lost, local_time());
-      }
-      break;
-    case session::RingRequest::kReplicas:
-      stage(membership::ChangeKind::kReplicas);
-      break;
-    case session::RingRequest::kJoin:
-      stage(membership::ChangeKind::kJoin);
-      break;
-    case session::RingRequest::kLeave:
-      stage(membership::ChangeKind::kLeave);
-      break;
-    case session::RingRequest::kRemove:
-      stage(membership::ChangeKind::kRemove);
-      break;
-    case session::RingRequest::kReplace:
-      stage(membership::ChangeKind::kReplace);
-      break;
-  }
+void MembershipHost::change_ring(const membership::RingChange& change,
+                                 membership::ChangeDone done) {
+  membership_.changes().request(change, std::move(done), local_time());
   after_step();
 }
 
-void MembershipHost::edit_cluster_config(membership::ChangeRequests::ConfigEdit edit,
-                                         ChangeDone done) {
-  membership_.changes().request_edit(register_change(std::move(done)), std::move(edit),
-                                     local_time());
+void MembershipHost::edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) {
+  membership_.changes().request_edit(std::move(edit), std::move(done), local_time());
   after_step();
 }
 
-void MembershipHost::flush(worker::Requester requester, membership::DatabaseChange change) {
-  const membership::FlushToken token =
-      register_change([this, requester](std::string_view error, uint64_t) {
-        context_.workers.reply_status(requester, error);
-      });
+void MembershipHost::flush(membership::DatabaseChange change,
+                           membership::FlushCoordinator::Done done) {
   change.has_local_quorums = context_.config->quorum_scope == QuorumScope::kLocal;
-  membership_.request_flush(token, local_time(), change);
+  membership_.request_flush(change, std::move(done), local_time());
   after_step();
 }
 
-void MembershipHost::clear_gossip(worker::Requester requester) {
+void MembershipHost::clear_gossip() {
   membership_.clear_gossip();
   after_step();
   context_.log.notice("Cleared the gossip state of all members");
-  context_.workers.reply_status(requester, "");
 }
 
 void MembershipHost::replicas_changed() {
@@ -203,6 +159,7 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.read_quorum = context_.config->read_quorum;
   config.request_timeout_ms = context_.config->request_timeout_ms;
   config.auto_join = context_.config->auto_join;
+  config.survey_id_seed = io::random_number();
   for (const Keyspace& keyspace : context_.config->keyspaces) {
     static_cast<void>(put_keyspace(config.keyspaces, keyspace));
   }
@@ -214,11 +171,6 @@ void MembershipHost::update_hello() {
       {membership_.self(),
        announced(context_.config->announce_peer_port, context_.config->effective_peer_port())});
   channel_.update_watchdog();
-}
-
-membership::ChangeToken MembershipHost::register_change(ChangeDone done) {
-  pending_changes_[++last_token_] = std::move(done);
-  return last_token_;
 }
 
 void MembershipHost::tick() {
@@ -284,11 +236,11 @@ void MembershipHost::send(const membership::Address& to,
   channel_.links().send(to, frame);
 }
 
-void MembershipHost::persist(const membership::NodeRecord& record, membership::PersistToken token) {
+void MembershipHost::persist(const membership::NodeRecord& record, Synced synced) {
   std::string bytes;
   peer::encode_node_record(record, &bytes);
-  record_writer_.save(std::move(bytes), [this, token] {
-    membership_.persisted(token, local_time());
+  record_writer_.save(std::move(bytes), [this, then = std::move(synced)] {
+    then(local_time());
     after_step();
   });
 }
@@ -304,8 +256,7 @@ void MembershipHost::installed(std::shared_ptr<const membership::ClusterConfig> 
 // Finds the highest write timestamp on any worker and passes it to Membership. The query goes
 // through the workers' mailboxes, so each worker first installs any cluster configuration that was
 // sent to it earlier.
-void MembershipHost::collect_stamp(membership::StampToken token,
-                                   const std::vector<NodeId>& absent) {
+void MembershipHost::collect_stamp(const std::vector<NodeId>& absent, StampCollected done) {
   context_.workers.gather<Stamp>(
       [absent](worker::Worker& worker, const auto& answer) {
         const std::optional<Stamp> highest =
@@ -314,17 +265,10 @@ void MembershipHost::collect_stamp(membership::StampToken token,
                 : std::optional<Stamp>(0);
         answer(highest.value_or(membership::kUnsettledStamp));
       },
-      [this, token](const std::vector<Stamp>& stamps) {
-        membership_.stamp_collected(token, std::ranges::max(stamps), local_time());
+      [this, then = std::move(done)](const std::vector<Stamp>& stamps) {
+        then(std::ranges::max(stamps), local_time());
         after_step();
       });
-}
-
-void MembershipHost::change_done(membership::ChangeToken token, std::string_view error,
-                                 uint64_t epoch) {
-  if (const auto pending = pending_changes_.extract(token)) {
-    pending.mapped()(error, epoch);
-  }
 }
 
 void MembershipHost::log(membership::LogLevel level, std::string_view text) {

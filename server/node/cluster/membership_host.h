@@ -1,8 +1,8 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -36,10 +36,6 @@ class MembershipListener {
 /// Runs the Membership state machine, and connects it to the clock, the disk and the peer links.
 class MembershipHost final : public worker::ReplicaEvents, private membership::MembershipPorts {
  public:
-  /// Receives an error reply, or an empty string and the epoch (version number) of the changed
-  /// cluster configuration.
-  using ChangeDone = std::function<void(std::string_view error, uint64_t epoch)>;
-
   MembershipHost(const NodeContext& context, PeerChannel& channel, NodeRecordWriter& record_writer,
                  MembershipListener& listener)
       : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {}
@@ -64,12 +60,12 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void apply_config();
 
   /// Implements the RING subcommands that stage, commit or discard membership changes.
-  void change_ring(const session::RingRequest& request, ChangeDone done);
+  void change_ring(const membership::RingChange& change, membership::ChangeDone done);
   /// Proposes a change to the cluster configuration.
-  void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done);
   /// Implements FLUSHALL, FLUSHDB and SWAPDB.
-  void flush(worker::Requester requester, membership::DatabaseChange change);
-  void clear_gossip(worker::Requester requester);
+  void flush(membership::DatabaseChange change, membership::FlushCoordinator::Done done);
+  void clear_gossip();
 
   void replicas_changed() override;
   void report_replica_progress(uint8_t worker, membership::MemberProgress progress) override;
@@ -82,22 +78,17 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void names_changed();
   bool is_missing_members() const;
   void update_hello();
-  membership::ChangeToken register_change(ChangeDone done);
   void tick();
   void after_step();
 
   void send(const membership::Address& to, const membership::MembershipMessage& message) override;
-  void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
+  void persist(const membership::NodeRecord& record, Synced synced) override;
   void installed(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self,
                  bool replicas_bootstrapping) override;
   void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster) override {
     channel_.set_cluster(std::move(cluster), channel_.self_id());
   }
-  void collect_stamp(membership::StampToken token, const std::vector<NodeId>& absent) override;
-  void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
-  void flush_done(membership::FlushToken token, std::string_view error) override {
-    change_done(token, error, 0);
-  }
+  void collect_stamp(const std::vector<NodeId>& absent, StampCollected done) override;
   void alive_changed(NodeId member, bool is_up) override { listener_.alive_changed(member, is_up); }
   void distance_changed(NodeId member, uint64_t distance_us) override {
     listener_.distance_changed(member, distance_us);
@@ -124,8 +115,6 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   uint64_t links_stalled_us_ = 0;
   metrics::GossipCount gossip_;
   std::vector<membership::MemberProgress> worker_progress_;
-  std::map<membership::ChangeToken, ChangeDone> pending_changes_;
-  membership::ChangeToken last_token_ = 0;
 };
 
 }  // namespace kindred::node

@@ -6,7 +6,7 @@
 #include "replication/atomic/progress_ids.h"
 #include "replication/core/backlog_detector.h"
 #include "replication/core/sites.h"
-#include "replication/membership/addresses/identity.h"
+#include "replication/membership/cluster.h"
 #include "server/access/password.h"
 #include "server/config/listening.h"
 #include "server/config/resources.h"

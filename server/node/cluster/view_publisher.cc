@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/health/entry_node.h"
+#include "replication/health/readiness.h"
 
 namespace kindred::node {
 

@@ -40,7 +40,8 @@ void ClusterReporter::ask_all(worker::Requester requester, survey::Topic topic, 
                name_nodes);
 }
 
-void ClusterReporter::count_keys(worker::Requester requester, DatabaseId database) {
+void ClusterReporter::count_keys(DatabaseId database,
+                                 std::function<void(const Result<uint64_t>&)> done) {
   const auto cluster = membership_.cluster_config();
   worker::ShardDriver* driver = context_.workers.main().driver();
   std::vector<uint8_t> quorums;
@@ -55,9 +56,7 @@ void ClusterReporter::count_keys(worker::Requester requester, DatabaseId databas
       surveys_,
       {database, std::move(quorums), std::bind_front(&ViewPublisher::reachable_replicas, &views_),
        context_.config->request_timeout_ms, may_recount ? kRecountWaitUs : kCountingWaitUs},
-      io::Loop::mono_us(), [this, requester](const Result<uint64_t>& keys) {
-        context_.workers.reply_number(requester, keys ? "" : keys.error(), keys.value_or(0));
-      });
+      io::Loop::mono_us(), std::move(done));
 }
 
 void ClusterReporter::answer(const Request& request) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -36,7 +37,7 @@ class ClusterReporter {
   void answer(const Request& request);
   /// Puts a question to all nodes, and passes the result to the requester's survey_done().
   void ask_all(worker::Requester requester, survey::Topic topic, std::string body);
-  void count_keys(worker::Requester requester, DatabaseId database);
+  void count_keys(DatabaseId database, std::function<void(const Result<uint64_t>&)> done);
 
  private:
   bool is_report_current() const;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/resp/writer.h"
+#include "replication/membership/changes/change.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/gossip/rumours.h"
 #include "replication/notifications/changes.h"
@@ -20,7 +21,6 @@
 #include "server/access/users.h"
 #include "server/session/service/keyspace_request.h"
 #include "server/session/service/ring_metrics.h"
-#include "server/session/service/ring_request.h"
 #include "server/session/service/survey_result.h"
 
 namespace kindred::catalog {
@@ -86,7 +86,7 @@ class NodeService {
   virtual void info(ClientToken token, std::vector<std::string> sections) = 0;
   /// Stages or commits a ring change. number_done() receives the new epoch, or the current epoch if
   /// the change was only staged. Errors go to status_done().
-  virtual void change_ring(ClientToken token, RingRequest request) = 0;
+  virtual void change_ring(ClientToken token, membership::RingChange request) = 0;
   /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
   /// status_done().
   virtual void drain(ClientToken token, bool is_forced) = 0;

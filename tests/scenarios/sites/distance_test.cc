@@ -108,7 +108,7 @@ TEST_P(DistantSites, CommandsExecuteOnceAndInOrderWhileTheirKeyMovesToANewLayer)
   keyspace.leader_datacenter = "east";
   ++world_.cluster_config.epoch;
   ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, keyspace));
-  ASSERT_EQ(membership::add_layers(&world_.cluster_config), "");
+  ASSERT_TRUE(membership::add_layers(&world_.cluster_config));
   for (auto& peer : world_.peers) {
     world_.install_config(*peer);
     send_for_ms(GetParam() / 2);

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "protocol/record/record.h"
-#include "replication/membership/addresses/identity.h"
+#include "replication/membership/cluster.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -693,7 +693,7 @@ void Faults::regroup() {
     node.ask_edit(
         [wanted](membership::ClusterConfig* next) {
           next->log_groups.per_replica_set = wanted;
-          return std::string();
+          return Result<>();
         },
         [this](const std::string& error, uint64_t) {
           cluster_.probes().add(error.empty() ? "regrouped" : "regroup_refused");

@@ -8,7 +8,7 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/record.h"
-#include "replication/membership/addresses/identity.h"
+#include "replication/membership/cluster.h"
 #include "replication/ring/slot.h"
 #include "tests/calls/typed_call.h"
 #include "tests/sim/world/cluster.h"
@@ -505,6 +505,7 @@ MembershipConfig SimNode::membership_config() const {
   config.replicas = cluster_.plan().replicas;
   config.read_quorum = cluster_.plan().quorum.read;
   config.auto_join = joins_by_itself;
+  config.survey_id_seed = cluster_.queue().now_us() << 20;
   const std::vector<Keyspace>& rules = cluster_.plan().rules;
   for (size_t i = 0; i < rules.size(); ++i) {
     Keyspace keyspace = rules[i];
@@ -639,7 +640,7 @@ void SimNode::send(const Address& to, const MembershipMessage& message) {
   cluster_.network().send(number_, number, std::move(packet));
 }
 
-void SimNode::persist(const NodeRecord& record, PersistToken token) {
+void SimNode::persist(const NodeRecord& record, Synced synced) {
   std::string bytes;
   encode_node_record(record, &bytes);
   disk_.files.pending.push_back(std::move(bytes));
@@ -649,11 +650,10 @@ void SimNode::persist(const NodeRecord& record, PersistToken token) {
   const uint64_t now_us = cluster_.queue().now_us();
   record_synced_us_ =
       std::max(record_synced_us_, now_us + prng.between(50, cluster_.plan().sync_us_max + slow_us));
-  later(record_synced_us_ - now_us, [this, token] {
+  later(record_synced_us_ - now_us, [this, synced] {
     disk_.files.record = std::move(disk_.files.pending.front());
     disk_.files.pending.pop_front();
-    step_membership(
-        [token](Membership& membership, LocalTime now) { membership.persisted(token, now); });
+    step_membership([&](Membership&, LocalTime now) { synced(now); });
   });
 }
 
@@ -844,25 +844,23 @@ void SimNode::distance_changed(NodeId member, uint64_t distance_us) {
   }
 }
 
-void SimNode::collect_stamp(StampToken token, const std::vector<NodeId>& absent) {
+void SimNode::collect_stamp(const std::vector<NodeId>& absent, StampCollected done) {
   struct Collection {
     uint32_t missing;
     Stamp highest = 0;
   };
   const auto collection = std::make_shared<Collection>(Collection{shard_count_});
   for (uint8_t i = 0; i < shard_count_; ++i) {
-    post(i, [this, i, token, collection, absent] {
+    post(i, [this, i, done, collection, absent] {
       const Stamp highest =
           shards_[i]->shard().highest_stamp(absent, now()).value_or(membership::kUnsettledStamp);
       if (!absent.empty()) {
         shards_[i]->keep_ticking();
       }
-      post(0, [this, token, collection, highest] {
+      post(0, [this, done, collection, highest] {
         collection->highest = std::max(collection->highest, highest);
         if (--collection->missing == 0) {
-          step_membership([&](Membership& membership, LocalTime now) {
-            membership.stamp_collected(token, collection->highest, now);
-          });
+          step_membership([&](Membership&, LocalTime now) { done(collection->highest, now); });
         }
       });
     });
@@ -878,22 +876,24 @@ void SimNode::fetch_config_from(NodeId holder) {
 }
 
 void SimNode::ask_flush(std::function<void(FlushOutcome)> done) {
-  const FlushToken token = ++last_flush_;
+  const uint64_t token = ++last_flush_;
   flushes_.emplace(token, std::move(done));
   later(0, [this, token] {
     const bool is_local = cluster_.plan().quorum.scope == QuorumScope::kLocal;
-    step_membership([token, is_local](Membership& membership, LocalTime now) {
-      membership.request_flush(token, now, {.has_local_quorums = is_local});
+    step_membership([&](Membership& membership, LocalTime now) {
+      membership.request_flush({.has_local_quorums = is_local},
+                               std::bind_front(&SimNode::flush_done, this, token), now);
     });
   });
 }
 
-void SimNode::flush_done(FlushToken token, std::string_view error) {
+void SimNode::flush_done(uint64_t token, const Result<>& result) {
+  const std::string error = result ? "" : result.error();
   const auto at = flushes_.find(token);
   if (at == flushes_.end()) {
     return cluster_.oracle().fail("a flush was answered twice");
   }
-  note("ends a flush: " + std::string(error));
+  note("ends a flush: " + error);
   const auto done = std::move(at->second);
   flushes_.erase(at);
   done(error.empty()                   ? FlushOutcome::kDone
@@ -902,77 +902,42 @@ void SimNode::flush_done(FlushToken token, std::string_view error) {
 }
 
 void SimNode::ask_change(RingChange change, ChangeDone done) {
-  const ChangeToken token = ++last_change_;
+  const uint64_t token = ++last_change_;
   changes_.emplace(token, std::move(done));
   later(0, [this, token, change = std::move(change)] {
-    note("is asked for a ring change of kind " + std::to_string(static_cast<int>(change.kind)) +
-         ": " + change.node + " " + change.replacement);
+    note("is asked for a ring change with action " +
+         std::to_string(static_cast<int>(change.action)) + " and kind " +
+         std::to_string(static_cast<int>(change.kind)) + ": " + change.node + " " +
+         change.replacement);
     step_membership([&](Membership& membership, LocalTime now) {
-      membership.changes().request_change(token, change, now);
+      membership.changes().request(change, std::bind_front(&SimNode::change_done, this, token),
+                                   now);
     });
   });
 }
 
-void SimNode::ask_edit(ChangeRequests::ConfigEdit edit, ChangeDone done) {
-  const ChangeToken token = ++last_change_;
+void SimNode::ask_edit(ConfigEdit edit, ChangeDone done) {
+  const uint64_t token = ++last_change_;
   changes_.emplace(token, std::move(done));
   later(0, [this, token, edit = std::move(edit)] {
     note("is asked to change keyspaces");
     step_membership([&](Membership& membership, LocalTime now) {
-      membership.changes().request_edit(token, edit, now);
+      membership.changes().request_edit(edit, std::bind_front(&SimNode::change_done, this, token),
+                                        now);
     });
   });
 }
 
-void SimNode::ask_commit(ChangeDone done) {
-  const ChangeToken token = ++last_change_;
-  changes_.emplace(token, std::move(done));
-  later(0, [this, token] {
-    step_membership([token](Membership& membership, LocalTime now) {
-      membership.changes().commit_staged(token, now);
-    });
-  });
-}
-
-void SimNode::ask_clear(ChangeDone done) {
-  const ChangeToken token = ++last_change_;
-  changes_.emplace(token, std::move(done));
-  later(0, [this, token] {
-    step_membership([token](Membership& membership, LocalTime now) {
-      membership.changes().clear_staged(token, now);
-    });
-  });
-}
-
-void SimNode::ask_forced_removal(const std::string& site, ChangeDone done) {
-  const ChangeToken token = ++last_change_;
-  changes_.emplace(token, std::move(done));
-  later(0, [this, token, site] {
-    step_membership([&](Membership& membership, LocalTime now) {
-      membership.changes().recover_datacenters(token, {site}, now);
-    });
-  });
-}
-
-void SimNode::ask_recovery(ChangeDone done) {
-  const ChangeToken token = ++last_change_;
-  changes_.emplace(token, std::move(done));
-  later(0, [this, token] {
-    step_membership([token](Membership& membership, LocalTime now) {
-      membership.changes().recover(token, {}, now);
-    });
-  });
-}
-
-void SimNode::change_done(ChangeToken token, std::string_view error, uint64_t epoch) {
+void SimNode::change_done(uint64_t token, const Result<uint64_t>& result) {
+  const std::string error = result ? "" : result.error();
+  const uint64_t epoch = result.value_or(0);
   const auto at = changes_.find(token);
   if (at == changes_.end()) {
     return cluster_.oracle().fail("a ring change was answered twice");
   }
-  note("ends a ring change: " + (error.empty() ? std::to_string(epoch) : std::string(error)));
+  note("ends a ring change: " + (error.empty() ? std::to_string(epoch) : error));
   // Use the cluster's queue, so that the callback runs even if the process ends in this step.
-  cluster_.queue().after(
-      0, [done = std::move(at->second), text = std::string(error), epoch] { done(text, epoch); });
+  cluster_.queue().after(0, [done = std::move(at->second), error, epoch] { done(error, epoch); });
   changes_.erase(at);
 }
 
@@ -1180,12 +1145,12 @@ void SimNode::drop_requests() {
   for (auto& [token, done] : scans) {
     done(ScanPage{});
   }
-  std::map<ChangeToken, ChangeDone> changes;
+  std::map<uint64_t, ChangeDone> changes;
   changes.swap(changes_);
   for (auto& [token, done] : changes) {
     done("lost", 0);
   }
-  std::map<FlushToken, std::function<void(FlushOutcome)>> flushes;
+  std::map<uint64_t, std::function<void(FlushOutcome)>> flushes;
   flushes.swap(flushes_);
   for (auto& [token, done] : flushes) {
     done(FlushOutcome::kUnknown);

@@ -171,13 +171,7 @@ class SimNode final : public membership::MembershipPorts {
   /// Receives the result of a configuration change, or the error "lost" if the process ends first.
   using ChangeDone = std::function<void(const std::string& error, uint64_t epoch)>;
   void ask_change(membership::RingChange change, ChangeDone done);
-  void ask_edit(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
-  void ask_commit(ChangeDone done);
-  void ask_clear(ChangeDone done);
-  /// Runs RING REMOVE DATACENTER ... FORCE.
-  void ask_forced_removal(const std::string& site, ChangeDone done);
-  /// Runs RING RECOVER.
-  void ask_recovery(ChangeDone done);
+  void ask_edit(membership::ConfigEdit edit, ChangeDone done);
   /// Reports to membership that a shard's replicas or configuration have changed.
   void report_transfer_progress(uint8_t shard);
   void send_data(NodeId to, std::string_view frame, OracleMetadata metadata, bool may_repeat);
@@ -193,15 +187,13 @@ class SimNode final : public membership::MembershipPorts {
 
   // MembershipPorts
   void send(const membership::Address& to, const membership::MembershipMessage& message) override;
-  void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
+  void persist(const membership::NodeRecord& record, Synced synced) override;
   void installed(std::shared_ptr<const membership::ClusterConfig> cluster_config, NodeId self,
                  bool replicas_bootstrapping) override;
   void addresses_changed(std::shared_ptr<const membership::ClusterConfig> cluster_config) override;
   void alive_changed(NodeId member, bool is_up) override;
   void distance_changed(NodeId member, uint64_t distance_us) override;
-  void collect_stamp(membership::StampToken token, const std::vector<NodeId>& absent) override;
-  void flush_done(membership::FlushToken token, std::string_view error) override;
-  void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
+  void collect_stamp(const std::vector<NodeId>& absent, StampCollected done) override;
   void left(std::string_view why, bool restarts_empty) override;
   void log(membership::LogLevel level, std::string_view text) override;
   void fatal(std::string_view text) override;
@@ -219,6 +211,8 @@ class SimNode final : public membership::MembershipPorts {
     in_membership_step_ = false;
     after_membership_step();
   }
+  void flush_done(uint64_t token, const Result<>& result);
+  void change_done(uint64_t token, const Result<uint64_t>& result);
   void note_clock();
   void after_membership_step();
   void arm_timer();
@@ -274,10 +268,10 @@ class SimNode final : public membership::MembershipPorts {
   std::map<MessageId, std::function<void()>> blocked_;
   std::map<ClientToken, std::function<void(const ScanPage&)>> scans_;
   std::optional<context::ContextCodec> codec_;
-  std::map<membership::FlushToken, std::function<void(FlushOutcome)>> flushes_;
-  membership::FlushToken last_flush_ = 0;
-  std::map<membership::ChangeToken, ChangeDone> changes_;
-  membership::ChangeToken last_change_ = 0;
+  std::map<uint64_t, std::function<void(FlushOutcome)>> flushes_;
+  uint64_t last_flush_ = 0;
+  std::map<uint64_t, ChangeDone> changes_;
+  uint64_t last_change_ = 0;
   std::vector<membership::MemberProgress> progress_;  // Indexed by shard.
   bool is_leaving_ = false;
 

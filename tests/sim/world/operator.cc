@@ -47,7 +47,8 @@ void Operator::look_at_replacements() {
     if (node->is_ready() && std::ranges::any_of(node->cluster_config()->members, needs_recovery) &&
         (node->membership().is_admitted() || !node->membership().voters().has_majority())) {
       cluster_.probes().add("recovery_asked");
-      return node->ask_recovery([](const std::string&, uint64_t) {});
+      return node->ask_change({.action = RingChange::Action::kRecover},
+                              [](const std::string&, uint64_t) {});
     }
   }
 }
@@ -99,8 +100,10 @@ void Operator::change_replica_count() {
   }
   cluster_.node(ready[which % ready.size()])
       .ask_edit(
-          [row](ClusterConfig* next) -> std::string {
-            return put_keyspace(next->keyspaces, row) ? "" : "ERR too many keyspaces";
+          [row](ClusterConfig* next) {
+            return put_keyspace(next->keyspaces, row)
+                       ? Result<>()
+                       : Result<>(make_error("ERR too many keyspaces"));
           },
           [this](const std::string& error, uint64_t) {
             is_changing_copies_ = false;
@@ -350,9 +353,9 @@ bool Operator::request_site_change() {
   const Number about = cluster_.node_count();
   if (at != nullptr && sites.change == SiteChange::kLoss) {
     roles_[about].has_pending_request = true;
-    at->ask_forced_removal(name, [this, about](const std::string&, uint64_t) {
-      roles_[about].has_pending_request = false;
-    });
+    at->ask_change(
+        {.action = RingChange::Action::kRecover, .lost = {name}, .is_datacenter = true},
+        [this, about](const std::string&, uint64_t) { roles_[about].has_pending_request = false; });
   } else if (at != nullptr) {
     RingChange change;
     change.kind = is_in_ring ? ChangeKind::kLeave : ChangeKind::kJoin;
@@ -471,10 +474,11 @@ void Operator::commit_staged(Number about) {
     roles_[about].has_pending_request = false;
     return;
   }
-  at->ask_commit([this, about](const std::string& error, uint64_t) {
-    roles_[about].has_pending_request = false;
-    cluster_.probes().add(error.empty() ? "staged_committed" : "change_refused");
-  });
+  at->ask_change({.action = RingChange::Action::kCommit},
+                 [this, about](const std::string& error, uint64_t) {
+                   roles_[about].has_pending_request = false;
+                   cluster_.probes().add(error.empty() ? "staged_committed" : "change_refused");
+                 });
 }
 
 /// Clears staged changes whose commit failed, so that a later commit does not apply them.
@@ -484,7 +488,8 @@ void Operator::clear_staged() {
     return;
   }
   is_clearing_ = true;
-  at->ask_clear([this](const std::string&, uint64_t) { is_clearing_ = false; });
+  at->ask_change({.action = RingChange::Action::kClear},
+                 [this](const std::string&, uint64_t) { is_clearing_ = false; });
 }
 
 /// Checks that a node that left cleanly holds no write that the other nodes have not seen.

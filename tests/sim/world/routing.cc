@@ -181,12 +181,11 @@ void SimRouting::ask_members(uint64_t epoch,
   node_.later(2 * trip_us, [state, then = std::move(done)] { then(*state); });
 }
 
-void SimRouting::edit_cluster_config(Edit edit,
-                                     std::function<void(std::string_view, uint64_t)> done) {
+void SimRouting::edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) {
   node_.ask_edit(std::move(edit),
                  [&node = node_, then = std::move(done)](const std::string& error, uint64_t epoch) {
                    if (node.routing() != nullptr) {
-                     then(error, epoch);
+                     error.empty() ? then(epoch) : then(make_error(error));
                    }
                  });
 }

@@ -54,8 +54,7 @@ class SimRouting final : private colocation::RoutePorts, private colocation::Mig
   NodeId driver_for(NodeId named) override;
   void ask_members(uint64_t epoch,
                    std::function<void(const colocation::MembersState&)> done) override;
-  void edit_cluster_config(Edit edit,
-                           std::function<void(std::string_view, uint64_t)> done) override;
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override;
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
   void log_notice(std::string_view text) override;
 

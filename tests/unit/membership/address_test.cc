@@ -95,7 +95,7 @@ TEST_P(Addresses, MemberAtTheAddressOfOneThatIsDownCountsOnce) {
   EXPECT_EQ(world_.machine(1).members_up(), 2U);
   const auto edit = [](ClusterConfig* next) {
     next->users.push_back({"alice", "on"});
-    return std::string();
+    return Result<>();
   };
   EXPECT_EQ(world_.change_outcome(1, world_.request_edit(1, edit)), "ok");
   world_.move(2, 1);

@@ -2,16 +2,10 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/membership/changes/admissions.h"
-#include "replication/membership/changes/change_queue.h"
-#include "replication/membership/changes/move_driver.h"
-#include "replication/membership/clock/clock_sync.h"
-#include "replication/membership/consensus/config_proposer.h"
-#include "replication/membership/flush/flush_coordinator.h"
-#include "replication/membership/formation/joiner.h"
-#include "replication/membership/record_store.h"
+#include "replication/membership/membership.h"
 #include "replication/ring/claim.h"
 #include "tests/unit/membership/samples.h"
+#include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
 
@@ -21,107 +15,101 @@ namespace {
 
 struct ComponentPorts final : MembershipPorts {
   void send(const Address&, const MembershipMessage& message) override { sent.push_back(message); }
-  void persist(const NodeRecord&, PersistToken) override {}
+  void persist(const NodeRecord&, Synced synced) override { writes.push_back(std::move(synced)); }
   void installed(std::shared_ptr<const ClusterConfig>, NodeId, bool) override {}
   void addresses_changed(std::shared_ptr<const ClusterConfig>) override {}
   void distance_changed(NodeId, uint64_t) override {}
   void alive_changed(NodeId, bool) override {}
-  void collect_stamp(StampToken, const std::vector<NodeId>&) override {}
-  void flush_done(FlushToken, std::string_view error) override { last_error = error; }
-  void change_done(ChangeToken, std::string_view error, uint64_t) override { last_error = error; }
+  void collect_stamp(const std::vector<NodeId>&, StampCollected) override {}
   void left(std::string_view, bool) override {}
   void log(LogLevel, std::string_view) override {}
   void fatal(std::string_view) override {}
   uint64_t random() override { return 1; }
 
   std::vector<MembershipMessage> sent;
-  std::string last_error;
+  std::vector<Synced> writes;
 };
 
-/// Provides the state of member 1 of three. It has not heard from the other two.
+/// Provides the components of member 1 of three. It has not heard from the other two, and always
+/// has a change to propose.
 class MembershipComponents : public testing::Test {
  protected:
-  NodeRecord record_ = sample_record();
-  LocalMember self_{&record_, &record_.cluster_config};
-  Liveness liveness_;
-  ComponentPorts ports_;
-};
-
-TEST_F(MembershipComponents, ChangeQueueCompletesAChangeOnlyWhenItsOwnProposalWins) {
-  uint64_t committed_epoch = 0;
-  PendingConfigChange change;
-  change.apply = [](ClusterConfig* config) {
-    ++config->flush_stamp;
-    return std::string();
-  };
-  change.done = [&](std::string_view, uint64_t epoch) { committed_epoch = epoch; };
-  ChangeQueue queue;
-  queue.push(change);
-  ClusterConfig next = self_.config();
-  queue.apply(1, &next);
-  queue.config_installed(2, false);
-  EXPECT_EQ(committed_epoch, 0U);
-  queue.apply(2, &next);
-  queue.config_installed(3, true);
-  EXPECT_EQ(committed_epoch, 3U);
-}
-
-/// Provides a proposer that always has a change to propose.
-class ConfigProposerTest : public MembershipComponents {
- protected:
-  ConfigProposer::Callbacks callbacks() {
-    ConfigProposer::Callbacks callbacks;
-    callbacks.is_running = [] { return true; };
-    callbacks.compose = [this](LocalTime) {
-      return std::make_shared<ClusterConfig>(next_config(self_.config()));
-    };
-    callbacks.persist_vote = [this](MembershipMessage vote) { votes_.push_back(std::move(vote)); };
-    return callbacks;
+  MembershipComponents() {
+    self_.open(sample_record());
+    self_.record.acceptor = {};
+    self_.install(self_.record.cluster_config);
   }
 
-  std::vector<MembershipMessage> votes_;
-  Acceptor acceptor_;
-  ConfigProposer proposer_{self_, acceptor_, ports_, callbacks()};
+  ComponentPorts ports_;
+  LocalMember self_{{}, ports_};
+  VoterCensus census_{self_};
+  Admissions admissions_{self_};
+  Discovery discovery_{self_, nullptr};
+  int proposals_ = 0;
+  ConfigSync sync_{self_, consensus_, nullptr};
+  Consensus consensus_{self_, sync_, [this](LocalTime) {
+                         ++proposals_;
+                         return std::make_shared<ClusterConfig>(next_config(self_.config()));
+                       }};
+  ChangeRequests changes_{self_, census_, admissions_, discovery_, consensus_, sync_};
 };
 
-TEST_F(ConfigProposerTest, SendsPrepareOnlyAfterItsOwnPromiseIsSynced) {
-  proposer_.propose({});
+TEST_F(MembershipComponents, AChangeCompletesOnlyWhenItsOwnProposalWins) {
+  bool is_committed = false;
+  const auto edit = [](ClusterConfig* config) {
+    ++config->protocol_version;
+    return Result<>();
+  };
+  changes_.submit(edit, [&](const Result<uint64_t>& epoch) { is_committed = epoch.has_value(); },
+                  100, {});
+  ClusterConfig next = self_.config();
+  changes_.apply(&next);
+  changes_.config_installed(/*is_own=*/false);
+  EXPECT_FALSE(is_committed);
+  changes_.apply(&next);
+  changes_.config_installed(/*is_own=*/true);
+  EXPECT_TRUE(is_committed);
+}
+
+TEST_F(MembershipComponents, PrepareIsSentOnlyAfterTheOwnPromiseIsSynced) {
+  consensus_.propose({});
   EXPECT_TRUE(ports_.sent.empty());
-  ASSERT_EQ(votes_.size(), 1U);
-  proposer_.receive(std::get<Prepared>(votes_[0]));
+  ASSERT_EQ(ports_.writes.size(), 1U);
+  ports_.writes[0]({});
   EXPECT_EQ(ports_.sent.size(), 2U);
 }
 
-TEST_F(ConfigProposerTest, TriesAgainIfARivalThatHasItsPromiseFails) {
-  proposer_.propose({});
-  Prepared promise = std::get<Prepared>(votes_.at(0));
-  proposer_.receive(promise);
+TEST_F(MembershipComponents, AProposerTriesAgainIfARivalThatHasItsPromiseFails) {
+  consensus_.propose({});
+  ports_.writes.at(0)({});
+  Acceptor& acceptor = self_.record.acceptor;
   const Member& other = self_.config().members.back();
+  const Prepared promise{{other.id, other.directory, self_.config().cluster_id},
+                         acceptor.instance,
+                         acceptor.promised,
+                         {},
+                         nullptr};
   const Ballot rival{promise.ballot.number + 1, other.id};
-  ASSERT_TRUE(acceptor_.prepare(promise.instance, rival));
-  promise.sender.node = other.id;
-  promise.sender.directory = other.directory;
-  proposer_.receive(promise);
+  ASSERT_TRUE(acceptor.prepare(promise.instance, rival));
+  consensus_.receive(promise);
 
   LocalTime later;
-  later.mono_us = proposer_.next_deadline_us();
+  later.mono_us = consensus_.next_deadline_us();
   ASSERT_NE(later.mono_us, Liveness::kNever);
-  proposer_.tick(later);
-  ASSERT_EQ(votes_.size(), 2U);
-  EXPECT_GT(std::get<Prepared>(votes_[1]).ballot, rival);
+  consensus_.tick(later);
+  EXPECT_EQ(ports_.writes.size(), 2U);
+  EXPECT_GT(acceptor.promised, rival);
 }
 
-TEST_F(MembershipComponents, RecordStoreRunsAnActionOnlyAfterItsSyncAndWhileRunning) {
-  RecordStore store(ports_, [] { return 0; });
-  store.open(record_);
+TEST_F(MembershipComponents, AnActionRunsOnlyAfterItsSyncAndWhileRunning) {
   int actions = 0;
-  store.persist([&](LocalTime) { ++actions; });
-  store.persist([&](LocalTime) { ++actions; });
+  self_.persist([&](LocalTime) { ++actions; });
+  self_.persist([&](LocalTime) { ++actions; });
   EXPECT_EQ(actions, 0);
-  store.persisted(1, {});
+  ports_.writes[0]({});
   EXPECT_EQ(actions, 1);
-  store.leave({}, false, "removed");
-  store.persisted(2, {});
+  self_.leave({}, false, "removed");
+  ports_.writes[1]({});
   EXPECT_EQ(actions, 1);
 }
 
@@ -132,38 +120,41 @@ TEST_F(MembershipComponents, ConfigWithAnOversizedReplicationFactorIsInvalid) {
   EXPECT_FALSE(is_valid(config));
 }
 
-TEST_F(MembershipComponents, JoinerFailsAnUnansweredRequestAtItsDeadline) {
-  Joiner joiner(self_, ports_);
-  joiner.request_join(7, sample_member(2).peer_address, sample_member(1), true, 100);
-  joiner.tick({99, 0});
-  EXPECT_TRUE(ports_.last_error.empty());
-  joiner.tick({100, 0});
-  EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
+TEST(JoinRequests, AnUnansweredRequestFailsAtItsDeadline) {
+  World world(44);
+  world.add({});
+  world.config(world.add({0})).auto_join = false;
+  world.start(0);
+  world.start(1);
+  world.run_ms(3'000);
+  world.hang(0, true);
+  const ChangeToken asked = world.request_change(1, {.node = World::text(0), .now = true});
+  EXPECT_EQ(world.change_outcome(1, asked, 999), "pending");
+  EXPECT_TRUE(world.change_outcome(1, asked, 2).starts_with("NOMAJORITY no answer"));
 }
 
 TEST_F(MembershipComponents, AdmissionsRecordsANewDataDirectoryAfterADelay) {
-  Admissions admissions(self_, ports_);
-  admissions.note_directory(2, 5000, {});
+  admissions_.note_directory(2, 5000, {});
   ClusterConfig next = self_.config();
-  admissions.admit({}, &next);
+  admissions_.admit({}, &next);
   EXPECT_EQ(next.members[1].directory, 1002U);
-  admissions.admit({admissions.next_deadline_us(), 0}, &next);
+  admissions_.admit({admissions_.next_deadline_us(), 0}, &next);
   EXPECT_EQ(next.members[1].directory, 5000U);
 }
 
 TEST_F(MembershipComponents, MoveDriverIgnoresARepeatedReport) {
-  int proposals = 0;
-  MoveDriver driver(self_, liveness_, ports_, 2, [&](LocalTime) { ++proposals; });
+  MoveDriver driver(self_, consensus_);
   ProgressReport report;
   report.sender.node = 2;
   report.progress.epoch = 5;
   driver.receive(report, {});
+  consensus_.abandon();
   driver.receive(report, {});
-  EXPECT_EQ(proposals, 1);
+  EXPECT_EQ(proposals_, 1);
 }
 
 TEST_F(MembershipComponents, ClockSyncStopsWaitingAtTheStartupDeadline) {
-  ClockSync clock_sync(self_, liveness_, ports_, [] {});
+  ClockSync clock_sync(self_);
   clock_sync.set_startup_deadline(100);
   EXPECT_FALSE(clock_sync.knows_time());
   EXPECT_EQ(clock_sync.next_deadline_us(), 100U);
@@ -172,11 +163,11 @@ TEST_F(MembershipComponents, ClockSyncStopsWaitingAtTheStartupDeadline) {
 }
 
 TEST_F(MembershipComponents, FlushCoordinatorRefusesToFlushWithoutAMajority) {
-  ClusterClock cluster_clock;
-  const VoterCensus census(self_, liveness_);
-  FlushCoordinator flusher(self_, liveness_, census, cluster_clock, ports_, 1000, nullptr);
-  flusher.begin(7, {}, {});
-  EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
+  self_.liveness.set_members(self_.config(), self_.id(), 1);
+  FlushCoordinator flusher(self_, census_, changes_);
+  std::string error;
+  flusher.begin({}, [&](const Result<>& result) { error = result ? "" : result.error(); }, {});
+  EXPECT_TRUE(error.starts_with("NOMAJORITY"));
 }
 
 }  // namespace

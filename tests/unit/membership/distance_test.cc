@@ -1,4 +1,4 @@
-#include "replication/membership/gossip/distance.h"
+#include "replication/membership/gossip/response_times.h"
 
 #include <gtest/gtest.h>
 

@@ -21,9 +21,10 @@ class Edits : public testing::Test {
     }
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
   }
-  membership::ChangeToken put(std::size_t node, const Keyspace& keyspace) {
-    return world_.request_edit(node, [keyspace](membership::ClusterConfig* next) -> std::string {
-      return put_keyspace(next->keyspaces, keyspace) ? "" : "ERR too many";
+  ChangeToken put(std::size_t node, const Keyspace& keyspace) {
+    return world_.request_edit(node, [keyspace](membership::ClusterConfig* next) {
+      return put_keyspace(next->keyspaces, keyspace) ? Result<>()
+                                                     : Result<>(make_error("ERR too many"));
     });
   }
   const membership::ClusterConfig& cluster_config(std::size_t node) {
@@ -49,7 +50,7 @@ Keyspace with_write_quorum(const std::string& pattern) {
 
 TEST_F(Edits, AreCommittedAndKnownToAll) {
   found();
-  const membership::ChangeToken asked = put(1, with_resolver("a*"));
+  const ChangeToken asked = put(1, with_resolver("a*"));
   EXPECT_EQ(world_.change_outcome(1, asked), "ok");
   EXPECT_EQ(cluster_config(1).keyspaces, Keyspaces{with_resolver("a*")});
   EXPECT_TRUE(world_.run_until(
@@ -61,14 +62,14 @@ TEST_F(Edits, AreCommittedAndKnownToAll) {
 
 TEST_F(Edits, AnInvalidResultIsRefusedAndLaterEditsCommit) {
   found();
-  const membership::ChangeRequests::ConfigEdit invalid[] = {
+  const membership::ConfigEdit invalid[] = {
       [](membership::ClusterConfig* next) {
         next->users.push_back({"", "on"});
-        return std::string();
+        return Result<>();
       },
       [](membership::ClusterConfig* next) {
         next->settings.push_back({"name", std::string(membership::kNameBytesMax + 1, 'v')});
-        return std::string();
+        return Result<>();
       },
   };
   for (std::size_t node = 0; node < std::size(invalid); ++node) {
@@ -82,8 +83,8 @@ TEST_F(Edits, AnInvalidResultIsRefusedAndLaterEditsCommit) {
 
 TEST_F(Edits, ConcurrentEditsBothApply) {
   found();
-  const membership::ChangeToken first = put(0, with_resolver("a*"));
-  const membership::ChangeToken second = put(2, with_resolver("b*"));
+  const ChangeToken first = put(0, with_resolver("a*"));
+  const ChangeToken second = put(2, with_resolver("b*"));
   EXPECT_EQ(world_.change_outcome(0, first), "ok");
   EXPECT_EQ(world_.change_outcome(2, second), "ok");
   EXPECT_TRUE(world_.run_until([&] { return cluster_config(1).keyspaces.size() == 2; }, 2'000));
@@ -108,8 +109,8 @@ TEST_F(Edits, WithoutAMajorityNothingChanges) {
 
 TEST_F(Edits, RejectedEditReturnsItsError) {
   found();
-  const membership::ChangeToken asked = world_.request_edit(
-      0, [](membership::ClusterConfig*) { return std::string("ERR not this"); });
+  const ChangeToken asked = world_.request_edit(
+      0, [](membership::ClusterConfig*) { return Result<>(make_error("ERR not this")); });
   EXPECT_EQ(world_.change_outcome(0, asked), "ERR not this");
 }
 

@@ -22,18 +22,15 @@ class ThreeNodeFlushTest : public testing::Test {
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
     world_.run_ms(1'000);
   }
-  void request(std::size_t node, membership::FlushToken token,
-               const membership::DatabaseChange& change = {}) {
-    world_.step(node, [&](membership::Membership& machine, membership::LocalTime now) {
-      machine.request_flush(token, now, change);
-    });
+  void request(std::size_t node, ChangeToken token, const membership::DatabaseChange& change = {}) {
+    world_.request_flush(node, token, change);
   }
   bool await_barrier(std::size_t node, bool is_raised, uint64_t ms_max) {
     return world_.run_until(
         [&] { return (world_.driver(node).installed->barrier != 0) == is_raised; }, ms_max);
   }
   /// Returns the flush's error (empty on success), or "pending" if it takes longer than `ms_max`.
-  std::string outcome(std::size_t node, membership::FlushToken token, uint64_t ms_max = 1'250) {
+  std::string outcome(std::size_t node, ChangeToken token, uint64_t ms_max = 1'250) {
     auto& done = world_.driver(node).flushes_done;
     world_.run_until([&] { return done.contains(token); }, ms_max);
     return done.contains(token) ? done[token] : "pending";
@@ -164,7 +161,7 @@ TEST_F(ThreeNodeFlushTest, AMemberWhoseBarrierWasLiftedAppliesNothing) {
   world_.driver(1).shards_highest = membership::kUnsettledStamp;
   const auto lifted = world_.request_edit(2, [](membership::ClusterConfig* next) {
     membership::set_barrier(0, next);
-    return std::string();
+    return Result<>();
   });
   ASSERT_EQ(world_.change_outcome(2, lifted), "ok");
   world_.driver(1).shards_highest = 1;
@@ -251,10 +248,8 @@ struct FiveNodeFlush {
     EXPECT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 5'000));
     world.run_ms(1'000);
     const auto stamp = [&] { return world.driver(0).installed->flush_stamp; };
-    world.step(0, [&](membership::Membership& machine, membership::LocalTime now) {
-      machine.request_flush(
-          1, now, {.flushed = only_database(database), .has_local_quorums = has_local_quorums});
-    });
+    world.request_flush(
+        0, 1, {.flushed = only_database(database), .has_local_quorums = has_local_quorums});
     world.run_until([&] { return !crashes_late || stamp() != 0; }, 1'000);
     for (std::size_t node = all.size() - down; node < all.size(); ++node) {
       world.crash(node);
@@ -290,9 +285,7 @@ TEST(Flush, WorksAloneAndNotBeforeFormation) {
   world.start(1);
   world.run_ms(100);
   for (const std::size_t node : {0, 1}) {
-    world.step(node, [](membership::Membership& machine, membership::LocalTime now) {
-      machine.request_flush(9, now);
-    });
+    world.request_flush(node, 9);
   }
   world.run_ms(100);
   EXPECT_EQ(world.driver(0).flushes_done[9], "");

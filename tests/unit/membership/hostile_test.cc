@@ -56,8 +56,8 @@ MembershipMessage random_message(World& world, std::size_t node) {
     gossip->message.sequence = pick_id(world, node);
     gossip->message.subject = pick_id(world, node);
     gossip->message.incarnation = pick_id(world, node);
-  } else if (auto* answer = std::get_if<StampAnswer>(&message)) {
-    *answer = {answer->sender, pick_id(world, node), pick_id(world, node), pick_id(world, node)};
+  } else if (auto* carrier = std::get_if<SurveyMessage>(&message)) {
+    std::visit([&](auto& each) { each.id = pick_id(world, node); }, carrier->message);
   }
   return message;
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "replication/membership/changes/ring_plan.h"
+#include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
@@ -469,8 +470,8 @@ TEST_F(RingChanges, OneBatchDoesNotRemoveAMajorityOfTheReplicas) {
   ClusterConfig config = cluster_config(0);
   const StagedChange both[] = {{ChangeKind::kRemove, world_.machine(1).self(), {}},
                                {ChangeKind::kRemove, world_.machine(2).self(), {}}};
-  EXPECT_THAT(apply_changes(both, /*may_lose=*/false, &config), HasSubstr(" FORCE"));
-  EXPECT_EQ(apply_changes(both, /*may_lose=*/true, &config), "");
+  EXPECT_THAT(error_of(apply_changes(both, /*may_lose=*/false, &config)), HasSubstr(" FORCE"));
+  EXPECT_TRUE(apply_changes(both, /*may_lose=*/true, &config));
 }
 
 TEST_F(RingChanges, ADirectoryThatReturnsDoesNotVoteForItsOwnReplacement) {

@@ -53,7 +53,7 @@ TEST(RingPlan, RemovingNRestoresTheEnclosingLayersOwners) {
   EXPECT_EQ(one.ring.owners(16).size(), 1u);
   ClusterConfig next = next_config(one);
   ASSERT_TRUE(remove_keyspace(next.keyspaces, "a*"));
-  ASSERT_EQ(add_layers(&next), "");
+  ASSERT_TRUE(add_layers(&next));
   start_moves(&next);
   const ClusterConfig end = settled(next);
   ASSERT_EQ(end.layers.size(), 1u) << "it may have an n again, and moves then";
@@ -117,13 +117,14 @@ TEST(RingPlan, APartitionsNumberHas16Bits) {
   ClusterConfig next = next_config(cluster_config);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 2)));
   const ClusterConfig before = next;
-  EXPECT_THAT(add_layers(&next), StartsWith("ERR at most 3 patterns can have their own replication "
-                                            "factor (n) or leader-datacenter; already used by: "
-                                            "a* b* c* "));
+  EXPECT_THAT(error_of(add_layers(&next)),
+              StartsWith("ERR at most 3 patterns can have their own replication "
+                         "factor (n) or leader-datacenter; already used by: "
+                         "a* b* c* "));
   EXPECT_EQ(next, before);
   next = next_config(cluster_config);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 3)));
-  EXPECT_EQ(add_layers(&next), "") << "the cluster's own N needs none";
+  EXPECT_TRUE(add_layers(&next)) << "the cluster's own N needs none";
 }
 
 TEST(RingPlan, TheOnlyReplicaOfAPatternsKeysIsNotRemoved) {

@@ -42,11 +42,11 @@ class RandomChanges {
     } else if (below(12) == 0) {
       changes = change_replicas(&next);
     } else if (below(3) == 0) {
-      changes = apply_change(random_change(), below(4) == 0, &next).empty();
+      changes = apply_change(random_change(), below(4) == 0, &next).has_value();
     } else if (below(4) == 0) {
-      changes = stage_change(random_change(), &next).empty();
+      changes = stage_change(random_change(), &next).has_value();
     } else if (below(6) == 0) {
-      changes = apply_staged(&next).empty();
+      changes = apply_staged(&next).has_value();
     } else {
       changes = advance_moves(random_progress(), 2, &next);
     }
@@ -84,7 +84,7 @@ class RandomChanges {
     const Keyspaces before = next->keyspaces;
     EXPECT_TRUE(put_keyspace(next->keyspaces,
                              with_replicas(kPatterns[below(4)], static_cast<uint8_t>(below(6)))));
-    if (!add_layers(next).empty()) {
+    if (!add_layers(next).has_value()) {
       next->keyspaces = before;
       return false;
     }

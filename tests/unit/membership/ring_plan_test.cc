@@ -181,7 +181,7 @@ TEST(RingPlan, RefusalsSayWhatIsWrongAndWhatToDo) {
 TEST(RingPlan, GivenUpPartitionsGetOwnersAtOnce) {
   const ClusterConfig start = founded(2, 16, 1);
   ClusterConfig next = next_config(start);
-  ASSERT_EQ(apply_change(remove_of(1), true, &next), "");
+  ASSERT_TRUE(apply_change(remove_of(1), true, &next));
   start_moves(&next);
   EXPECT_TRUE(may_follow(start, next));
   EXPECT_EQ(replicas_on(next, 2), 16u);
@@ -190,23 +190,22 @@ TEST(RingPlan, GivenUpPartitionsGetOwnersAtOnce) {
 TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
   const ClusterConfig start = founded(3, 16, 3);
   ClusterConfig staged = next_config(start);
-  ASSERT_EQ(stage_change(join_of(4), &staged), "");
-  ASSERT_EQ(stage_change(join_of(4), &staged), "") << "staged already";
-  ASSERT_EQ(stage_change(leave_of(1), &staged), "");
-  EXPECT_THAT(stage_change(leave_of(8), &staged), StartsWith("ERR "));
+  ASSERT_TRUE(stage_change(join_of(4), &staged));
+  ASSERT_TRUE(stage_change(join_of(4), &staged)) << "staged already";
+  ASSERT_TRUE(stage_change(leave_of(1), &staged));
+  EXPECT_THAT(error_of(stage_change(leave_of(8), &staged)), StartsWith("ERR "));
   EXPECT_EQ(staged.staged.size(), 2u);
   EXPECT_EQ(staged.members, start.members);
   EXPECT_EQ(change_text(staged.staged[1], staged), "leave node-1 (127.0.0.1:17001)");
 
-  const RingPlan plan = plan_staged(staged);
-  EXPECT_EQ(plan.error, "");
+  const RingPlan plan = plan_staged(staged).value();
   EXPECT_EQ(plan.members.size(), 4u);
   EXPECT_EQ(plan.moves.size(), 16u);
   EXPECT_EQ(plan.replicas_to_receive, (std::map<NodeId, uint32_t>{{4, 16}}));
   EXPECT_TRUE(plan.crowded.empty());
 
   ClusterConfig next = next_config(staged);
-  ASSERT_EQ(apply_staged(&next), "");
+  ASSERT_TRUE(apply_staged(&next));
   start_moves(&next);
   EXPECT_TRUE(next.staged.empty());
   const ClusterConfig end = settled(next);
@@ -219,11 +218,11 @@ TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
 
 TEST(RingPlan, ReportsReplicasThatShareANodeOrZone) {
   ClusterConfig two = founded(2, 16, 3);
-  EXPECT_EQ(plan_staged(two).crowded.size(), 16u);
+  EXPECT_EQ(plan_staged(two).value().crowded.size(), 16u);
   ClusterConfig zones = founded(3, 16, 3);
   zones.members[0].zone = "east";
-  ASSERT_EQ(plan_staged(zones).crowded.size(), 16u);
-  EXPECT_EQ(plan_staged(zones).crowded[0].zones, 2u);
+  ASSERT_EQ(plan_staged(zones).value().crowded.size(), 16u);
+  EXPECT_EQ(plan_staged(zones).value().crowded[0].zones, 2u);
 }
 
 TEST(RingPlan, NamesFindMembersUnlessTwoHaveThem) {

@@ -40,7 +40,7 @@ ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replica
 
 ClusterConfig after(const ClusterConfig& cluster_config, const StagedChange& change) {
   ClusterConfig next = next_config(cluster_config);
-  EXPECT_EQ(apply_change(change, false, &next), "");
+  EXPECT_TRUE(apply_change(change, false, &next));
   start_moves(&next);
   EXPECT_TRUE(may_follow(cluster_config, next));
   return next;
@@ -49,7 +49,7 @@ ClusterConfig after(const ClusterConfig& cluster_config, const StagedChange& cha
 std::string refusal(const ClusterConfig& cluster_config, const StagedChange& change) {
   ClusterConfig next = next_config(cluster_config);
   const ClusterConfig before = next;
-  std::string error = apply_change(change, false, &next);
+  std::string error = error_of(apply_change(change, false, &next));
   EXPECT_EQ(next, before) << "refused and changed";
   return error;
 }
@@ -92,7 +92,7 @@ Keyspace with_replicas(std::string pattern, uint8_t copies) {
 ClusterConfig with_row(const ClusterConfig& cluster_config, std::string pattern, uint8_t copies) {
   ClusterConfig next = next_config(cluster_config);
   EXPECT_TRUE(put_keyspace(next.keyspaces, with_replicas(std::move(pattern), copies)));
-  EXPECT_EQ(add_layers(&next), "");
+  EXPECT_TRUE(add_layers(&next));
   start_moves(&next);
   EXPECT_TRUE(is_valid(next));
   EXPECT_TRUE(may_follow(cluster_config, next));

@@ -9,6 +9,11 @@
 
 namespace kindred::membership_test {
 
+/// Returns an empty string on success.
+inline std::string error_of(const Result<>& result) {
+  return result ? "" : result.error();
+}
+
 membership::StagedChange join_of(NodeId id);
 membership::StagedChange leave_of(NodeId id);
 membership::StagedChange remove_of(NodeId id);

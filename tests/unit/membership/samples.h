@@ -76,26 +76,27 @@ inline membership::SwimMessage sample_exchange() {
 
 inline std::vector<membership::MembershipMessage> sample_messages() {
   const membership::Sender sender{1, 1001, 77};
-  return {sample_hello(),
-          membership::ConfigOffer{sender, sample_config()},
-          membership::ConfigRequest{sender},
-          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_ping()},
-          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_digest()},
-          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_exchange()},
-          membership::StampQuery{sender, 6, {1, 9}, {4, 5}},
-          membership::StampAnswer{sender, 6, 7, 8},
-          membership::Prepare{sender, {1, 2}, {3, 1}},
-          membership::Prepared{sender, {1, 2}, {3, 1}, {}, nullptr},
-          membership::Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_config()},
-          membership::Accept{sender, {1, 2}, {3, 1}, sample_config()},
-          membership::Accepted{sender, {1, 2}, {3, 1}},
-          membership::Refused{sender, {1, 2}, {3, 1}, {4, 2}},
-          membership::ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
-          membership::JoinRequest{sender, 8, 77, sample_member(4), true},
-          membership::JoinReply{sender, 8, "ERR no", 3},
-          membership::Goodbye{sender},
-          membership::AddressUpdate{
-              sender, {1, 2}, {{{2, 3, {"10.0.0.2", 17002}, {"10.0.0.2", 7002}}}}, 9, true}};
+  return {
+      sample_hello(),
+      membership::ConfigOffer{sender, sample_config()},
+      membership::ConfigRequest{sender},
+      membership::Gossip{sender, 1'700'000'000'000, {1, 2}, sample_ping()},
+      membership::Gossip{sender, 1'700'000'000'000, {1, 2}, sample_digest()},
+      membership::Gossip{sender, 1'700'000'000'000, {1, 2}, sample_exchange()},
+      membership::SurveyMessage{sender, {1, 9}, survey::Request{6, survey::Topic::kStamp, "query"}},
+      membership::SurveyMessage{sender, {1, 9}, survey::Reply{6, survey::Topic::kStamp, "answer"}},
+      membership::Prepare{sender, {1, 2}, {3, 1}},
+      membership::Prepared{sender, {1, 2}, {3, 1}, {}, nullptr},
+      membership::Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_config()},
+      membership::Accept{sender, {1, 2}, {3, 1}, sample_config()},
+      membership::Accepted{sender, {1, 2}, {3, 1}},
+      membership::Refused{sender, {1, 2}, {3, 1}, {4, 2}},
+      membership::ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
+      membership::JoinRequest{sender, 8, 77, sample_member(4), true},
+      membership::JoinReply{sender, 8, "ERR no", 3},
+      membership::Goodbye{sender},
+      membership::AddressUpdate{
+          sender, {1, 2}, {{{2, 3, {"10.0.0.2", 17002}, {"10.0.0.2", 7002}}}}, 9, true}};
 }
 
 inline membership::NodeRecord sample_record() {

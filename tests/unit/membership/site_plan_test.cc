@@ -40,7 +40,7 @@ ClusterConfig formed_in(std::string_view sites, uint32_t replicas) {
 ClusterConfig after_matching(const ClusterConfig& config, std::vector<StagedChange> changes) {
   changes.push_back({ChangeKind::kMatchReplicas, 0, {}});
   ClusterConfig next = next_config(config);
-  EXPECT_EQ(apply_changes(changes, false, &next), "");
+  EXPECT_TRUE(apply_changes(changes, false, &next));
   start_moves(&next);
   EXPECT_TRUE(may_follow(config, next));
   return next;
@@ -185,7 +185,7 @@ TEST(SitePlan, ALeaderSiteComesFirstWithoutMovingData) {
   for (const char* site : {"e", "w"}) {
     config = next_config(config);
     config.keyspaces = {{.pattern = "a*", .leader_datacenter = site}};
-    ASSERT_EQ(add_layers(&config), "");
+    ASSERT_TRUE(add_layers(&config));
     start_moves(&config);
     EXPECT_TRUE(config.moves.empty());
     ASSERT_EQ(config.ring.layers(), 2U);

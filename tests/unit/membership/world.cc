@@ -40,8 +40,8 @@ class World::Ports final : public MembershipPorts {
     driver().progress_reports_sent += std::holds_alternative<ProgressReport>(message) ? 1 : 0;
     world_.send(self_, to, message);
   }
-  void persist(const NodeRecord& record, PersistToken token) override {
-    world_.sync_later(self_, record, token);
+  void persist(const NodeRecord& record, Synced synced) override {
+    world_.sync_later(self_, record, std::move(synced));
   }
   void installed(std::shared_ptr<const ClusterConfig> cluster_config, NodeId self,
                  bool replicas_bootstrapping) override {
@@ -63,17 +63,8 @@ class World::Ports final : public MembershipPorts {
     EXPECT_NE(before != driver().alive.end() && before->second, is_up) << "said twice";
     driver().alive[member] = is_up;
   }
-  void collect_stamp(StampToken token, const std::vector<NodeId>&) override {
-    later(100, [this, token](Membership& machine, LocalTime now) {
-      machine.stamp_collected(token, driver().shards_highest, now);
-    });
-  }
-  void flush_done(FlushToken token, std::string_view error) override {
-    EXPECT_TRUE(driver().flushes_done.emplace(token, error).second) << "answered twice";
-  }
-  void change_done(ChangeToken token, std::string_view error, uint64_t epoch) override {
-    EXPECT_TRUE(driver().changes_done.emplace(token, std::pair(std::string(error), epoch)).second)
-        << "answered twice";
+  void collect_stamp(const std::vector<NodeId>&, StampCollected done) override {
+    later(100, [this, done](Membership&, LocalTime now) { done(driver().shards_highest, now); });
   }
   void left(std::string_view why, bool restarts_empty) override {
     driver().left = why;
@@ -142,7 +133,7 @@ void World::resolve(std::size_t node, const std::vector<std::size_t>& listed) {
 
 void World::start(std::size_t node) {
   Node& started = nodes_[node];
-  ++started.incarnation;
+  started.config.survey_id_seed = ++started.incarnation << 32;
   started.is_hung = false;
   started.driver = std::make_unique<Driver>();
   started.ports = std::make_unique<Ports>(*this, node);
@@ -207,41 +198,46 @@ void World::part(const std::vector<std::size_t>& side, const std::vector<std::si
   }
 }
 
-ChangeToken World::request_change(std::size_t node, const RingChange& change) {
-  const ChangeToken token = ++last_change_;
-  step(node, [&](Membership& machine, LocalTime now) {
-    machine.changes().request_change(token, change, now);
-  });
-  return token;
+/// Returns a callback that records the outcome of a change under a new token, `last_change_`.
+ChangeDone World::record_outcome(std::size_t node) {
+  return [this, node, token = ++last_change_](const Result<uint64_t>& epoch) {
+    EXPECT_TRUE(driver(node).changes_done.emplace(token, epoch ? "" : epoch.error()).second)
+        << "answered twice";
+  };
 }
 
-ChangeToken World::request_edit(std::size_t node, const ChangeRequests::ConfigEdit& edit) {
-  const ChangeToken token = ++last_change_;
+ChangeToken World::request_change(std::size_t node, const RingChange& change) {
   step(node, [&](Membership& machine, LocalTime now) {
-    machine.changes().request_edit(token, edit, now);
+    machine.changes().request(change, record_outcome(node), now);
   });
-  return token;
+  return last_change_;
+}
+
+ChangeToken World::request_edit(std::size_t node, const ConfigEdit& edit) {
+  step(node, [&](Membership& machine, LocalTime now) {
+    machine.changes().request_edit(edit, record_outcome(node), now);
+  });
+  return last_change_;
+}
+
+void World::request_flush(std::size_t node, ChangeToken token, const DatabaseChange& change) {
+  const auto done = [this, node, token](const Result<>& result) {
+    EXPECT_TRUE(driver(node).flushes_done.emplace(token, result ? "" : result.error()).second)
+        << "answered twice";
+  };
+  step(node, [&](Membership& machine, LocalTime now) { machine.request_flush(change, done, now); });
 }
 
 ChangeToken World::commit_staged(std::size_t node) {
-  const ChangeToken token = ++last_change_;
-  step(node,
-       [&](Membership& machine, LocalTime now) { machine.changes().commit_staged(token, now); });
-  return token;
+  return request_change(node, {.action = RingChange::Action::kCommit});
 }
 
 ChangeToken World::clear_staged(std::size_t node) {
-  const ChangeToken token = ++last_change_;
-  step(node,
-       [&](Membership& machine, LocalTime now) { machine.changes().clear_staged(token, now); });
-  return token;
+  return request_change(node, {.action = RingChange::Action::kClear});
 }
 
 ChangeToken World::recover(std::size_t node, const std::vector<std::string>& lost) {
-  const ChangeToken token = ++last_change_;
-  step(node,
-       [&](Membership& machine, LocalTime now) { machine.changes().recover(token, lost, now); });
-  return token;
+  return request_change(node, {.action = RingChange::Action::kRecover, .lost = lost});
 }
 
 std::string World::change_outcome(std::size_t node, ChangeToken token, uint64_t ms_max) {
@@ -250,7 +246,7 @@ std::string World::change_outcome(std::size_t node, ChangeToken token, uint64_t 
   if (!done.contains(token)) {
     return "pending";
   }
-  return done[token].first.empty() ? "ok" : done[token].first;
+  return done[token].empty() ? "ok" : done[token];
 }
 
 void World::set_clock_ahead_ms(std::size_t node, int64_t ahead_ms) {
@@ -396,8 +392,8 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
   }
 }
 
-void World::sync_later(std::size_t node, const NodeRecord& record, PersistToken token) {
-  Write write{token, {}};
+void World::sync_later(std::size_t node, const NodeRecord& record, MembershipPorts::Synced synced) {
+  Write write{std::move(synced), {}};
   peer::encode_node_record(record, &write.bytes);
   Node& writing = nodes_[node];
   writing.unsynced.push_back(std::move(write));
@@ -419,7 +415,7 @@ void World::sync_next(std::size_t node) {
   if (writing.disk->cluster_config != nullptr) {
     check_config(*writing.disk->cluster_config);
   }
-  step(node, [&](Membership& machine, LocalTime now) { machine.persisted(write.token, now); });
+  step(node, [&](Membership&, LocalTime now) { write.synced(now); });
 }
 
 void World::deliver_link(std::size_t to, std::size_t about, bool is_up) {

@@ -16,6 +16,9 @@
 
 namespace kindred::membership_test {
 
+/// A test's id for a flush or another change that it has requested.
+using ChangeToken = uint64_t;
+
 /// Simulates the membership state machines of several nodes on one thread with a virtual clock. The
 /// network can delay and drop messages or partition, and disks keep synced data. Messages and
 /// records are serialized. The same `prng_seed` reproduces the same run.
@@ -32,9 +35,8 @@ class World {
     NodeId self = 0;
     bool is_bootstrapping = false;
     std::map<NodeId, bool> alive;
-    std::map<membership::FlushToken, std::string> flushes_done;
-    std::map<membership::ChangeToken, std::pair<std::string, uint64_t>>
-        changes_done;  // error, epoch
+    std::map<ChangeToken, std::string> flushes_done;
+    std::map<ChangeToken, std::string> changes_done;  // The error, or empty on success.
     std::optional<std::string> left;
     bool restarts_empty = false;
     std::optional<std::string> fatal;
@@ -97,15 +99,15 @@ class World {
   /// Returns the sender header of the node's messages.
   membership::Sender sender(std::size_t node);
   /// Requests a ring change. Use change_outcome() to get the result.
-  membership::ChangeToken request_change(std::size_t node, const membership::RingChange& change);
-  membership::ChangeToken request_edit(std::size_t node,
-                                       const membership::ChangeRequests::ConfigEdit& edit);
-  membership::ChangeToken commit_staged(std::size_t node);
-  membership::ChangeToken clear_staged(std::size_t node);
-  membership::ChangeToken recover(std::size_t node, const std::vector<std::string>& lost = {});
+  ChangeToken request_change(std::size_t node, const membership::RingChange& change);
+  ChangeToken request_edit(std::size_t node, const membership::ConfigEdit& edit);
+  void request_flush(std::size_t node, ChangeToken token,
+                     const membership::DatabaseChange& change = {});
+  ChangeToken commit_staged(std::size_t node);
+  ChangeToken clear_staged(std::size_t node);
+  ChangeToken recover(std::size_t node, const std::vector<std::string>& lost = {});
   /// "ok", the error, or "pending" after `ms_max`.
-  std::string change_outcome(std::size_t node, membership::ChangeToken token,
-                             uint64_t ms_max = 1'250);
+  std::string change_outcome(std::size_t node, ChangeToken token, uint64_t ms_max = 1'250);
   static std::string text(std::size_t node) { return membership::address_text(address(node)); }
   /// Calls a step of a node with its local time.
   void step(std::size_t node,
@@ -131,7 +133,7 @@ class World {
  private:
   class Ports;
   struct Write {
-    membership::PersistToken token;
+    membership::MembershipPorts::Synced synced;
     std::string bytes;
   };
   struct Node {
@@ -155,7 +157,8 @@ class World {
   void send(std::size_t from, const membership::Address& to,
             const membership::MembershipMessage& message);
   void sync_later(std::size_t node, const membership::NodeRecord& record,
-                  membership::PersistToken token);
+                  membership::MembershipPorts::Synced synced);
+  membership::ChangeDone record_outcome(std::size_t node);
   void sync_next(std::size_t node);
   void deliver_link(std::size_t to, std::size_t about, bool is_up);
   bool run_one(uint64_t end_us);
@@ -171,7 +174,7 @@ class World {
   std::map<std::pair<std::size_t, std::size_t>, uint64_t> last_delivery_us_;
   std::map<std::tuple<membership::ClusterId, uint32_t, uint64_t>, membership::ClusterConfig>
       configs_;
-  membership::ChangeToken last_change_ = 0;
+  ChangeToken last_change_ = 0;
   std::string violation_;
   std::string config_violation_;
 };

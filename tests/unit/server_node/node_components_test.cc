@@ -26,9 +26,9 @@ struct FakeComponentHost final : TaskRunner, UserDirectoryPorts {
   bool has_background_thread() const override { return true; }
   void run_in_background(std::function<void()> task) override { task(); }
   void run_on_main(std::function<void()> task) override { task(); }
-  void edit_cluster_config(std::function<std::string(membership::ClusterConfig*)> edit,
-                           std::function<void(std::string_view, uint64_t)> done) override {
-    done(edit(cluster.get()), 1);
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
+    const Result<> edited = edit(cluster.get());
+    edited ? done(uint64_t{1}) : done(make_error(edited.error()));
   }
   void publish_users(std::shared_ptr<const access::Users>, access::Replacement) override {}
   bool has_peers() override { return true; }
@@ -99,12 +99,12 @@ TEST_F(NodeComponentsTest, CatalogServiceRepliesOnlyToADifferentDigest) {
 
 TEST_F(NodeComponentsTest, UserDirectoryStoresUsersInTheClusterConfiguration) {
   UserDirectory users(config_, host_, host_, *log_);
-  ASSERT_EQ(users.load(), "");
+  ASSERT_TRUE(users.load());
   users.start(nullptr);
   std::string result = "no reply";
   const auto add_user = [&] {
     users.execute({access::UserChange::Kind::kSet, "alice", {"on"}},
-                  [&](const std::string& error, uint64_t) { result = error; });
+                  [&](const Result<uint64_t>& count) { result = count ? "" : count.error(); });
   };
   add_user();
   EXPECT_NE(result.find("needs a cluster-secret"), std::string::npos) << result;

@@ -56,7 +56,7 @@ class OkService final : public session::NodeService {
   void undrain(ClientToken token) override { client_.status_done(token, ""); }
   void can_stop(ClientToken token, std::string) override { client_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
-  void change_ring(ClientToken token, session::RingRequest) override {
+  void change_ring(ClientToken token, membership::RingChange) override {
     client_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
   void ring_metrics(ClientToken token) override { client_.ring_metrics_done(token, {}); }

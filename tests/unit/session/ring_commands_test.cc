@@ -143,7 +143,7 @@ TEST_F(RingBackupTest, RejectsPathsAsNames) {
 
 class RingChangesTest : public testing::Test {
  protected:
-  const RingRequest& asked() { return worker_.service().ring_requests().back().second; }
+  const membership::RingChange& asked() { return worker_.service().ring_requests().back().second; }
   ClientToken token() { return worker_.service().ring_requests().back().first; }
 
   Worker<ScriptedService> worker_;
@@ -152,7 +152,7 @@ class RingChangesTest : public testing::Test {
 
 TEST_F(RingChangesTest, AStagedChangeIsOk) {
   receive(session_, line("RING LEAVE node-2"));
-  EXPECT_EQ(asked().kind, RingRequest::kLeave);
+  EXPECT_EQ(asked().kind, membership::ChangeKind::kLeave);
   EXPECT_EQ(asked().node, "node-2");
   EXPECT_FALSE(asked().now);
   worker_.service().client().number_done(token(), 7);
@@ -161,20 +161,20 @@ TEST_F(RingChangesTest, AStagedChangeIsOk) {
 
 TEST_F(RingChangesTest, ACommitReturnsItsEpoch) {
   receive(session_, line("RING JOIN 127.0.0.1:17002 now"));
-  EXPECT_EQ(asked().kind, RingRequest::kJoin);
+  EXPECT_EQ(asked().kind, membership::ChangeKind::kJoin);
   EXPECT_EQ(asked().node, "127.0.0.1:17002");
   EXPECT_TRUE(asked().now);
   worker_.service().client().number_done(token(), 8);
   EXPECT_EQ(sent(session_), ":8\r\n");
   receive(session_, line("RING COMMIT"));
-  EXPECT_EQ(asked().kind, RingRequest::kCommit);
+  EXPECT_EQ(asked().action, membership::RingChange::Action::kCommit);
   worker_.service().client().number_done(token(), 9);
   EXPECT_EQ(sent(session_), ":9\r\n");
 }
 
 TEST_F(RingChangesTest, ForceAndNowMayComeInAnyOrderAfterTheNodes) {
   receive(session_, line("RING REMOVE node-2 node-3 NOW FORCE"));
-  EXPECT_EQ(asked().kind, RingRequest::kRecover);
+  EXPECT_EQ(asked().action, membership::RingChange::Action::kRecover);
   EXPECT_EQ(asked().lost, (std::vector<std::string>{"node-2", "node-3"}));
   worker_.service().client().status_done(token(), "NOMAJORITY 1 of 3 members answered");
   EXPECT_EQ(sent(session_), "-NOMAJORITY 1 of 3 members answered\r\n");

@@ -102,10 +102,10 @@ class ScriptedService final : public session::NodeService {
   void undrain(ClientToken token) override { other_tokens_.push_back(token); }
   void can_stop(ClientToken token, std::string) override { other_tokens_.push_back(token); }
   void clear_gossip(ClientToken token) override { other_tokens_.push_back(token); }
-  void change_ring(ClientToken token, session::RingRequest request) override {
+  void change_ring(ClientToken token, membership::RingChange request) override {
     ring_requests_.emplace_back(token, std::move(request));
   }
-  std::vector<std::pair<ClientToken, session::RingRequest>>& ring_requests() {
+  std::vector<std::pair<ClientToken, membership::RingChange>>& ring_requests() {
     return ring_requests_;
   }
   void ring_metrics(ClientToken token) override { other_tokens_.push_back(token); }
@@ -191,7 +191,7 @@ class ScriptedService final : public session::NodeService {
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;
   std::vector<std::pair<ClientToken, Await>> awaits_;
-  std::vector<std::pair<ClientToken, session::RingRequest>> ring_requests_;
+  std::vector<std::pair<ClientToken, membership::RingChange>> ring_requests_;
   std::vector<std::pair<ClientToken, session::BackupRequest>> backups_;
   std::vector<std::pair<ClientToken, bool>> saves_;
   std::vector<std::pair<ClientToken, std::optional<PartitionIndex>>> repairs_;

@@ -1,4 +1,4 @@
-#include "replication/membership/addresses/address_book.h"
+#include "replication/membership/node_record.h"
 
 #include <algorithm>
 

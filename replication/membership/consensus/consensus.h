@@ -6,30 +6,22 @@
 #include <optional>
 #include <utility>
 
+#include "replication/membership/consensus/config_sync.h"
 #include "replication/membership/consensus/paxos.h"
-#include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
-#include "replication/membership/ports.h"
 
 namespace kindred::membership {
 
-/// Runs this node's Paxos proposals for the next cluster configuration, including resends, backoff
-/// and recovery from a failed proposer. See docs/design/membership.md.
-class ConfigProposer {
+/// Agrees with the other members on the next cluster configuration, by Paxos. It runs this node's
+/// proposals, including resends, backoff and recovery from a failed proposer, and votes on those of
+/// others. Each vote is synced to disk before it counts. See docs/design/membership.md.
+class Consensus {
  public:
-  struct Callbacks {
-    std::function<bool()> is_running;
-    /// Returns the configuration to propose, or null if nothing needs to change.
-    std::function<std::shared_ptr<const ClusterConfig>(LocalTime)> compose;
-    /// Syncs the acceptor to disk, and later passes this node's own vote to receive().
-    std::function<void(MembershipMessage)> persist_vote;
-    /// Reports that a majority has accepted a configuration.
-    std::function<void(const std::shared_ptr<const ClusterConfig>&)> chosen;
-    std::function<void()> message_rejected;
-  };
+  /// Returns the configuration to propose, or null if nothing needs to change.
+  using Compose = std::function<std::shared_ptr<const ClusterConfig>(LocalTime)>;
 
-  /// `acceptor` is this node's own Paxos state. It and `ports` must outlive this object.
-  ConfigProposer(LocalMember self, Acceptor& acceptor, MembershipPorts& ports, Callbacks callbacks);
+  Consensus(LocalMember& self, ConfigSync& sync, Compose compose)
+      : self_(self), sync_(sync), compose_(std::move(compose)) {}
 
   /// Starts a Paxos proposal for the pending configuration changes. If there are none and
   /// `recovers` is set, it instead proposes the configuration that this node last voted for, in
@@ -38,12 +30,10 @@ class ConfigProposer {
   /// Makes tick() call propose() at `due_us`. Liveness::kNever cancels this.
   void schedule(uint64_t due_us) { scheduled_us_ = due_us; }
   uint64_t scheduled_us() const { return scheduled_us_; }
-  /// Call this after voting for a proposal. If its proposer fails, this node later completes it.
-  void schedule_recovery(LocalTime now);
   void abandon();
-  /// Sets the round-trip time to the farthest voter.
-  void set_distance(uint64_t distance_us) { distance_us_ = distance_us; }
 
+  void receive(const Address& from, const Prepare& prepare, LocalTime now);
+  void receive(const Address& from, const Accept& accept, LocalTime now);
   void receive(const Prepared& prepared);
   void receive(const Accepted& accepted);
   void receive(const Refused& refused, LocalTime now);
@@ -61,12 +51,15 @@ class ConfigProposer {
   uint64_t next_deadline_us() const;
 
  private:
+  bool may_vote(const Address& from, const Sender& sender, ConfigNumber instance, LocalTime now);
+  void vote(const Address& to, MembershipMessage answer);
   void send_proposal();
+  void schedule_recovery(LocalTime now);
 
-  LocalMember self_;
-  Acceptor& acceptor_;
-  MembershipPorts& ports_;
-  Callbacks callbacks_;
+  LocalMember& self_;
+  ConfigSync& sync_;
+  const Compose compose_;
+  Acceptor& acceptor_ = self_.record.acceptor;
   std::optional<Proposer> attempt_;
   std::shared_ptr<const ClusterConfig> own_proposal_;
   /// Whether Paxos Accept messages were sent for `own_proposal_`. If so, the proposal may still be
@@ -77,7 +70,6 @@ class ConfigProposer {
   uint64_t highest_ballot_number_ = 0;
   uint64_t resend_us_ = Liveness::kNever;
   uint64_t resend_pause_us_ = 0;
-  uint64_t distance_us_ = 0;
   uint64_t propose_from_us_ = 0;  // The earliest time for the next proposal.
   uint64_t scheduled_us_ = Liveness::kNever;
   /// If this node has voted for a configuration and has not learned the outcome by this time, it
