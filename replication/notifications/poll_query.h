@@ -24,9 +24,8 @@ struct PollQuery {
     kListeners,  // Counts the subscribers of each given channel.
     kPatterns,   // Counts the subscribers of each pattern.
     /// Counts the workers whose cluster configuration is older than version `number`, those with
-    /// unfinished writes, and those still erasing obsolete records, as well as the nodes that
-    /// answer.
-    /// `worker_state` names the counts.
+    /// unfinished writes, and those still erasing obsolete records. `worker_state` names the
+    /// counts.
     kState,
     /// Runs SCRIPT KILL, or FUNCTION KILL if `number` is 1. The answer counts the outcomes under
     /// the names in `kill_result`.
@@ -88,7 +87,6 @@ namespace worker_state {
 inline constexpr const char* kBehind = "behind";
 inline constexpr const char* kWrites = "writes";
 inline constexpr const char* kSweeps = "sweeps";
-inline constexpr const char* kNodes = "nodes";
 }  // namespace worker_state
 
 /// The answer to a query: named counts that are summed over all responders. An answer with a single

@@ -17,6 +17,7 @@ enum class Topic : uint8_t {
   kHealth,      // RING CANSTOP, RING DRAIN and readiness
   kBackupStep,  // RING BACKUP
   kStamp,       // FLUSHALL, FLUSHDB and SWAPDB
+  kEpoch,       // The confirmation of ACL changes and of cluster-wide directives
   kWorkers,     // PUBLISH and the other kinds of notifications::PollQuery
 
   // The remaining topics get no answers.

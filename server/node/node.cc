@@ -80,10 +80,10 @@ Node::Node(Setup setup)
                      [this](const std::string& bytes) {
                        return storage_.directory().write(kNodeRecordFile, bytes);
                      }),
-      keyspaces_(context_, channel_, membership_, views_, notifications_, resolvers_),
+      keyspaces_(context_, channel_, membership_, notifications_, resolvers_),
       runtime_config_(context_, config_,
                       {channel_, storage_, monitor_, listeners_, membership_, users_, *access_log_,
-                       notifications_, keyspaces_, health_}) {}
+                       notifications_, health_}) {}
 
 std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));

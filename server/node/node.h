@@ -110,7 +110,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) override;
   bool has_peers() override;
   void once_known(uint64_t epoch, const std::function<void()>& done) override {
-    keyspaces_.once_known(epoch, done);
+    membership_.once_known(epoch, done);
   }
 
   const std::string version_;

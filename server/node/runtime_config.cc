@@ -155,7 +155,7 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
         if (!epoch) {
           return context_.workers.reply_status(requester, epoch.error());
         }
-        parts_.keyspaces.once_known(*epoch, [this, requester, local] { set(requester, local); });
+        parts_.membership.once_known(*epoch, [this, requester, local] { set(requester, local); });
       });
 }
 

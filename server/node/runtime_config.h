@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "server/node/cluster/health_host.h"
-#include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/disk/storage_lifecycle.h"
@@ -33,7 +32,6 @@ class RuntimeConfig {
     UserDirectory& users;
     access::AccessLog& access_log;
     NotificationService& notifications;
-    KeyspaceChanges& keyspaces;
     HealthHost& health;
   };
 

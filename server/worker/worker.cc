@@ -118,7 +118,6 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
   if (query.kind == notifications::PollQuery::Kind::kState && state_.driver) {
     tally[notifications::worker_state::kWrites] += state_.driver->shard().has_late_writes() ? 1 : 0;
     tally[notifications::worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
-    tally[notifications::worker_state::kNodes] += index() == 0 ? 1 : 0;
   } else if (query.kind == notifications::PollQuery::Kind::kLargeKeys && state_.driver) {
     for (const auto& [hash, entry] : state_.driver->shard().largest_keys(1, state_.now).entries()) {
       if (entry.size.bytes >= query.number) {

@@ -8,7 +8,7 @@
 namespace kindred::node {
 namespace {
 
-constexpr uint64_t kEpochCheckMs = 2;
+constexpr uint64_t kWaitingRetryMs = colocation::MigrationDriver::kTickMs;
 constexpr uint64_t kRunningMigrationWaitMs = 10'000;
 /// Colocated keys may use this fraction of `maxmemory`, which applies to each node.
 constexpr uint64_t kMaxmemoryPerColocation = 4;
@@ -42,9 +42,10 @@ Result<uint64_t> apply_request(const session::KeyspaceRequest& request, Keyspace
 void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                                        uint64_t waited_ms) {
   if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
-    return check_later([this, request, done, waited_ms] {
-      change_keyspaces(request, done, waited_ms + kEpochCheckMs);
+    waiting_.emplace_back([this, request, done, waited_ms] {
+      change_keyspaces(request, done, waited_ms + kWaitingRetryMs);
     });
+    return retry_timer_.active() ? void() : retry_timer_.start(kWaitingRetryMs);
   }
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
@@ -145,7 +146,7 @@ void KeyspaceChanges::log_colocations(const membership::ClusterConfig& before) {
 
 bool KeyspaceChanges::may_migrate() {
   return migration_driver_->is_idle() &&
-         views_.live_members().live.size() == cluster_config()->members.size();
+         channel_.surveys().live_peers().size() + 1 == cluster_config()->members.size();
 }
 
 core::QuorumDefaults KeyspaceChanges::quorum_defaults() const {
@@ -199,37 +200,9 @@ void KeyspaceChanges::colocate(Colocations wanted,
   migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }
 
-void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& done) {
-  const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000 +
-                              membership::kRoundTripsPerRequest * membership_.state().farthest_us();
-  await_epoch(epoch, io::Loop::mono_us() + timeout_us, done);
-}
-
-void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
-                                  const std::function<void()>& done) {
-  const auto check = [this, epoch, deadline_us, done](notifications::Tally tally, bool) {
-    // A query gives up on a slow member before the request timeout, so count the answers.
-    const bool is_known =
-        tally[notifications::worker_state::kBehind] == 0 &&
-        tally[notifications::worker_state::kNodes] >= views_.live_members().live.size();
-    if (is_known || io::Loop::mono_us() >= deadline_us) {
-      return done();
-    }
-    check_later([this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });
-  };
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch}, check);
-}
-
-void KeyspaceChanges::check_later(std::function<void()> check) {
-  epoch_checks_.push_back(std::move(check));
-  if (!epoch_timer_.active()) {
-    epoch_timer_.start(kEpochCheckMs);
-  }
-}
-
-void KeyspaceChanges::repeat_epoch_checks() {
-  for (const auto& check : std::exchange(epoch_checks_, {})) {
-    check();
+void KeyspaceChanges::retry_waiting() {
+  for (const auto& retry : std::exchange(waiting_, {})) {
+    retry();
   }
 }
 
@@ -261,7 +234,10 @@ void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_firs
 }
 
 NodeId KeyspaceChanges::driver_for(NodeId named) {
-  return channel_.surveys().is_live(named) ? named : std::ranges::min(views_.live_members().live);
+  const survey::Surveys& members = channel_.surveys();
+  const NodeId lowest_peer =
+      members.live_peers().empty() ? members.self() : members.live_peers().front();
+  return members.is_live(named) ? named : std::min(members.self(), lowest_peer);
 }
 
 void KeyspaceChanges::ask_members(uint64_t epoch,

@@ -11,7 +11,6 @@
 #include "replication/colocation/migration_driver.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
-#include "server/node/cluster/view_publisher.h"
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
 
@@ -27,12 +26,10 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   using Done = std::function<void(const Result<uint64_t>& count)>;
 
   KeyspaceChanges(const NodeContext& context, PeerChannel& channel, MembershipHost& membership,
-                  const ViewPublisher& views, NotificationService& notifications,
-                  const plugins::ResolverRegistry& resolvers)
+                  NotificationService& notifications, const plugins::ResolverRegistry& resolvers)
       : context_(context),
         channel_(channel),
         membership_(membership),
-        views_(views),
         notifications_(notifications),
         resolvers_(resolvers) {}
 
@@ -41,9 +38,6 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   /// `waited_ms` is for that repetition.
   void change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                         uint64_t waited_ms = 0);
-  /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
-  /// the request timeout.
-  void once_known(uint64_t epoch, const std::function<void()>& done);
   /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
   void cluster_changed(const membership::ClusterConfig* before);
 
@@ -51,9 +45,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   void tick_key_migration();
   void tick_colocation();
   void log_colocations(const membership::ClusterConfig& before);
-  void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
-  void check_later(std::function<void()> check);
-  void repeat_epoch_checks();
+  void retry_waiting();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.
@@ -85,7 +77,6 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   const NodeContext& context_;
   PeerChannel& channel_;
   MembershipHost& membership_;
-  const ViewPublisher& views_;
   NotificationService& notifications_;
   const plugins::ResolverRegistry& resolvers_;
   std::optional<colocation::MigrationDriver>
@@ -93,8 +84,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   io::Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
   std::optional<colocation::AutoColocation> auto_colocation_;  // Present from the same moment.
   io::Timer colocation_timer_{context_.workers.main_loop(), [this] { tick_colocation(); }};
-  std::vector<std::function<void()>> epoch_checks_;
-  io::Timer epoch_timer_{context_.workers.main_loop(), [this] { repeat_epoch_checks(); }};
+  std::vector<std::function<void()>> waiting_;  // The requests that wait for a key migration.
+  io::Timer retry_timer_{context_.workers.main_loop(), [this] { retry_waiting(); }};
 };
 
 }  // namespace kindred::node

@@ -6,6 +6,7 @@
 
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "replication/base/fields.h"
 #include "server/io/interfaces.h"
 #include "server/io/random_number.h"
 
@@ -13,6 +14,8 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kLinkSweepUs = 10'000'000;
+/// A member that lacks a configuration does not answer, so it is soon asked again.
+constexpr uint64_t kEpochRepeatUs = 2'000;
 
 /// Returns an empty string if the node was not a member.
 std::string last_announced_host(const membership::NodeRecord& record) {
@@ -25,6 +28,20 @@ std::string last_announced_host(const membership::NodeRecord& record) {
 }
 
 }  // namespace
+
+MembershipHost::MembershipHost(const NodeContext& context, PeerChannel& channel,
+                               NodeRecordWriter& record_writer, MembershipListener& listener)
+    : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {
+  channel.surveys().serve(survey::Topic::kEpoch, [this](NodeId, const survey::Request& request,
+                                                        const survey::Respond& respond) {
+    const auto epoch = codec::decode<uint64_t>(request.body);
+    const auto cluster = channel_.cluster_config();
+    if (epoch && cluster != nullptr && cluster->epoch >= *epoch) {
+      // The jobs that pass the configuration to the workers have been queued already.
+      context_.workers.after_queued_jobs([respond] { respond(""); });
+    }
+  });
+}
 
 void MembershipHost::start(membership::NodeRecord record) {
   // Until a worker has reported its progress, assume that its partition transfers to and from other
@@ -90,6 +107,17 @@ void MembershipHost::change_ring(const membership::RingChange& change,
 void MembershipHost::edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) {
   membership_.changes().request_edit(std::move(edit), std::move(done), local_time());
   after_step();
+}
+
+void MembershipHost::once_known(uint64_t epoch, std::function<void()> done) {
+  const uint64_t distance_us = membership_.farthest_us();
+  const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000 +
+                              membership::kRoundTripsPerRequest * distance_us;
+  channel_.surveys().ask({.topic = survey::Topic::kEpoch,
+                          .body = codec::encode(epoch),
+                          .deadline_us = io::Loop::mono_us() + timeout_us,
+                          .repeat_us = kEpochRepeatUs + distance_us},
+                         [then = std::move(done)](const survey::Answers&, uint64_t) { then(); });
 }
 
 void MembershipHost::flush(membership::DatabaseChange change,
@@ -269,17 +297,6 @@ void MembershipHost::collect_stamp(const std::vector<NodeId>& absent, StampColle
         then(std::ranges::max(stamps), local_time());
         after_step();
       });
-}
-
-void MembershipHost::log(membership::LogLevel level, std::string_view text) {
-  switch (level) {
-    case membership::LogLevel::kDebug:
-      return context_.log.debug(text);
-    case membership::LogLevel::kNotice:
-      return context_.log.notice(text);
-    case membership::LogLevel::kWarning:
-      return context_.log.warning(text);
-  }
 }
 
 }  // namespace kindred::node

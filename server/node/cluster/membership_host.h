@@ -37,8 +37,7 @@ class MembershipListener {
 class MembershipHost final : public worker::ReplicaEvents, private membership::MembershipPorts {
  public:
   MembershipHost(const NodeContext& context, PeerChannel& channel, NodeRecordWriter& record_writer,
-                 MembershipListener& listener)
-      : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {}
+                 MembershipListener& listener);
 
   /// Starts the membership protocol, after waiting up to a second for DNS names to resolve.
   void start(membership::NodeRecord record);
@@ -63,6 +62,9 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   void change_ring(const membership::RingChange& change, membership::ChangeDone done);
   /// Proposes a change to the cluster configuration.
   void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done);
+  /// Calls `done` once all workers of all live members use version `epoch` of the cluster
+  /// configuration, or after the request timeout.
+  void once_known(uint64_t epoch, std::function<void()> done);
   /// Implements FLUSHALL, FLUSHDB and SWAPDB.
   void flush(membership::DatabaseChange change, membership::FlushCoordinator::Done done);
   void clear_gossip();
@@ -97,7 +99,10 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
     listener_.left(why, restarts_empty);
   }
   void fatal(std::string_view text) override { listener_.fatal(text); }
-  void log(membership::LogLevel level, std::string_view text) override;
+  void log(membership::LogLevel level, std::string_view text) override {
+    level == membership::LogLevel::kWarning ? context_.log.warning(text)
+                                            : context_.log.notice(text);
+  }
   uint64_t random() override { return io::random_number(); }
 
   const NodeContext& context_;

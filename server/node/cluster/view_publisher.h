@@ -17,13 +17,6 @@ namespace kindred::node {
 /// ClusterView. It avoids nodes that are down, still copying their data, or drained by RING DRAIN.
 class ViewPublisher {
  public:
-  struct LiveMembers {
-    std::vector<NodeId> live;
-    std::vector<NodeId>
-        preferred;  // The live members that have all their data and are not drained.
-    friend bool operator==(const LiveMembers&, const LiveMembers&) = default;
-  };
-
   ViewPublisher(const NodeContext& context, PeerChannel& channel,
                 const membership::Membership& membership, const health::ClusterHealth& health)
       : context_(context), channel_(channel), membership_(membership), health_(health) {}
@@ -32,13 +25,20 @@ class ViewPublisher {
   std::shared_ptr<const worker::ClusterView> reset();
   /// Publishes the members' statuses, and the view if it has changed.
   void refresh();
-  LiveMembers live_members() const;
   /// Returns the live nodes that store the partition. Nodes that are still copying their data come
   /// last, because their key counts may be incomplete. So do drained nodes. Of the others, those in
   /// this data centre come first.
   std::vector<NodeId> reachable_replicas(uint16_t partition);
 
  private:
+  struct LiveMembers {
+    std::vector<NodeId> live;
+    /// The live members that have all their data and are not drained.
+    std::vector<NodeId> preferred;
+    friend bool operator==(const LiveMembers&, const LiveMembers&) = default;
+  };
+
+  LiveMembers live_members() const;
   void refresh_sentinel_view();
   NodeId entry_node() const;
   std::vector<NodeId> first_live_holders(const LiveMembers& members) const;
