@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/fields.h"
+
 namespace kindred::bench {
 namespace {
 
@@ -130,6 +132,8 @@ void GossipWorld::take_effects(uint32_t node) {
     ++changes_[std::size_t{node} * size() + member];
   }
   for (membership::SwimEffects::Send& send : effects.sends) {
+    ++messages_sent_;
+    bytes_sent_ += codec::encode(send.message).size();
     const uint32_t to = index_of(send.to);
     if (!is_lost_ || !is_lost_(node, to)) {
       const uint64_t at_us = now_us_ + kLatencyUsMin + random_() % kLatencyUsSpread;
@@ -188,22 +192,6 @@ uint32_t GossipWorld::changes(uint32_t node, uint32_t other) const {
 
 void GossipWorld::forget_changes() {
   std::ranges::fill(changes_, uint16_t{0});
-}
-
-uint64_t GossipWorld::messages_sent() const {
-  uint64_t sum = 0;
-  for (const Node& node : nodes_) {
-    sum += node.machine != nullptr ? node.machine->metrics().messages_sent : 0;
-  }
-  return sum;
-}
-
-uint64_t GossipWorld::bytes_sent() const {
-  uint64_t sum = 0;
-  for (const Node& node : nodes_) {
-    sum += node.machine != nullptr ? node.machine->metrics().bytes_sent : 0;
-  }
-  return sum;
 }
 
 }  // namespace kindred::bench

@@ -49,9 +49,9 @@ class GossipWorld {
   /// How often `node` has changed its opinion of `other`.
   uint32_t changes(uint32_t node, uint32_t other) const;
   void forget_changes();
-  /// Return the total messages and bytes sent by the nodes that have not been killed.
-  uint64_t messages_sent() const;
-  uint64_t bytes_sent() const;
+  /// Return the total messages and bytes that the nodes have sent.
+  uint64_t messages_sent() const { return messages_sent_; }
+  uint64_t bytes_sent() const { return bytes_sent_; }
 
  private:
   static constexpr uint32_t kTick = UINT32_MAX;
@@ -80,6 +80,8 @@ class GossipWorld {
   uint32_t index_of(NodeId id) const;
   uint32_t store(membership::SwimMessage message);
 
+  uint64_t messages_sent_ = 0;
+  uint64_t bytes_sent_ = 0;
   const membership::SwimConfig config_;
   std::mt19937_64 random_;
   uint64_t now_us_ = 1'000'000'000;

@@ -30,23 +30,6 @@ void fields(auto& /*io*/, Of<membership::ConfigRequest> auto& /*request*/) {}
 
 void fields(auto& /*io*/, Of<membership::Goodbye> auto& /*goodbye*/) {}
 
-void fields(auto& io, Of<membership::Rumour> auto& rumour) {
-  io(rumour.node, rumour.incarnation);
-  io.choice(rumour.state, membership::SwimState::kDead);
-  io(rumour.flags);
-  io.check(rumour.state != membership::SwimState::kUnknown);
-}
-
-/// Keep this field list consistent with encoded_bytes().
-void fields(auto& io, Of<membership::SwimMessage> auto& message) {
-  io.choice(message.kind, membership::SwimKind::kExchangeReply);
-  io.check(message.kind >= membership::SwimKind::kPing);
-  io(message.sequence, message.subject, message.incarnation, message.flags, message.buckets);
-  io.list(message.rumours, membership::Swim::rumours_max(message.kind));
-  io.list(message.digests, membership::Swim::kBuckets);
-  io.check(message.digests.size() == membership::Swim::digests_of(message.kind));
-}
-
 void fields(auto& io, Of<membership::Gossip> auto& gossip) {
   io(gossip.unix_ms, gossip.version, gossip.message, gossip.address_digest, gossip.newest_protocol);
 }
@@ -120,12 +103,7 @@ namespace kindred::peer {
 
 namespace {
 
-constexpr uint8_t kMessageVersion = 1;
-
 void message_fields(auto& io, codec::Of<membership::MembershipMessage> auto& message) {
-  uint8_t version = kMessageVersion;
-  io(version);
-  io.check(version == kMessageVersion);
   io(message);
   std::visit([&io](auto& each) { io(each.sender); }, message);
 }

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/changes/site_plan.h"
 #include "replication/ring/mix.h"
@@ -382,6 +383,8 @@ void ChangeRequests::recover(const RingChange& change, Pending pending, LocalTim
 // Raises the configuration's generation number, so that the result overrides anything that other
 // members have committed under the old generation.
 void ChangeRequests::install_without_vote(const ConfigEdit& edit, Pending pending) {
+  KINDRED_ASSERT(!self_.is_storing_config(),
+                 "A forced configuration derives from the newest one that this node has.");
   auto next = std::make_shared<ClusterConfig>(next_config(self_.config()));
   if (const Result<> edited = edit(next.get()); !edited) {
     return pending.done(make_error(edited.error()));

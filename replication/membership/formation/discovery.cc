@@ -14,7 +14,7 @@
 namespace kindred::membership {
 namespace {
 
-constexpr uint64_t kHelloIntervalUs = 500'000;
+constexpr uint64_t kHelloIntervalUs = SwimConfig().period_us;
 constexpr uint64_t kSeedCheckUs = 10'000'000;
 constexpr uint64_t kWaitingLogUs = 5'000'000;
 /// Members reconnect to a wiped node within this time, even if its seeds do not list them.

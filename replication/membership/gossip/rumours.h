@@ -20,6 +20,13 @@ struct Rumour {
   uint64_t incarnation = 0;
   SwimState state = SwimState::kUnknown;
   uint8_t flags = 0;  // Status bits that the member publishes about itself.
+
+  static void fields(auto& io, auto& self) {
+    io(self.node, self.incarnation);
+    io.choice(self.state, SwimState::kDead);
+    io(self.flags);
+    io.check(self.state != SwimState::kUnknown);
+  }
   friend bool operator==(const Rumour&, const Rumour&) = default;
 
   /// Returns whether this rumour supersedes `other`, which must be about the same member.

@@ -27,8 +27,6 @@ constexpr std::size_t kIndirectProbesMax = 64;
 constexpr std::size_t kAskedMembersMax = 8;
 constexpr uint32_t kTransmissionsPerDoubling =
     3;  // A rumour is sent this many times for each doubling of the cluster size.
-constexpr std::size_t kFixedBytes = 1 + 8 + 8 + 8 + 1 + 4;
-constexpr std::size_t kRumourBytes = 8 + 8 + 1 + 1;
 
 std::size_t bucket_of(NodeId node) {
   return ring_detail::mix(node) % Swim::kBuckets;
@@ -418,14 +416,6 @@ uint64_t Swim::random() {
   return ring_detail::mix(++prng_state_);
 }
 
-std::size_t encoded_bytes(const SwimMessage& message) {
-  const auto list_bytes = [](std::size_t count, std::size_t each_bytes) {
-    return (count < 128 ? 1 : 2) + count * each_bytes;  // The count is a varint.
-  };
-  return kFixedBytes + list_bytes(message.rumours.size(), kRumourBytes) +
-         list_bytes(message.digests.size(), sizeof(uint64_t));
-}
-
 void Swim::receive(NodeId from, const SwimMessage& message, uint64_t now_us, SwimEffects* effects) {
   begin_step(now_us, effects);
   SwimPeer* peer = find_peer(from);
@@ -434,7 +424,6 @@ void Swim::receive(NodeId from, const SwimMessage& message, uint64_t now_us, Swi
     end_step();
     return;
   }
-  metrics_.bytes_received += encoded_bytes(message);
   hear({from, message.incarnation, SwimState::kAlive, message.flags}, Source::kItself);
   if (is_exchange(message.kind)) {
     on_exchange(*peer, message);
@@ -483,8 +472,6 @@ void Swim::send(NodeId to, SwimMessage message) {
         kTransmissionsPerDoubling * static_cast<uint32_t>(std::bit_width(peers_.size()));
     rumours_.take_for_message(config_.rumours_per_message, max_transmissions, &message.rumours);
   }
-  ++metrics_.messages_sent;
-  metrics_.bytes_sent += encoded_bytes(message);
   effects_->sends.push_back({to, std::move(message)});
 }
 
@@ -532,7 +519,6 @@ void Swim::probe_indirectly(Probe& probe) {
   }
   for (uint32_t asked = 0; asked < config_.helpers && !helpers.empty(); ++asked) {
     const std::size_t chosen = random() % helpers.size();
-    ++metrics_.ping_requests;
     send(helpers[chosen],
          {.kind = SwimKind::kPingRequest, .sequence = probe.sequence, .subject = probe.member});
     helpers.erase(helpers.begin() + static_cast<std::ptrdiff_t>(chosen));
@@ -660,7 +646,6 @@ void Swim::on_digest(const SwimPeer& from, const SwimMessage& message) {
     exchange.buckets |= ours[bucket] != message.digests[bucket] ? uint32_t{1} << bucket : 0;
   }
   if (exchange.buckets != 0) {
-    ++metrics_.exchanges;
     exchange.rumours = rumours_in(exchange.buckets);
     send(from.gossip.node, std::move(exchange));
   }

@@ -37,11 +37,10 @@ struct SwimMessage {
   std::vector<Rumour> rumours = {};
   /// For kDigest, a hash of the sender's gossip about each bucket (group of members).
   std::vector<uint64_t> digests = {};
+
+  static void fields(auto& io, auto& self);
   friend bool operator==(const SwimMessage&, const SwimMessage&) = default;
 };
-
-/// Returns the encoded size of a message, excluding the frame header.
-std::size_t encoded_bytes(const SwimMessage& message);
 
 /// The output of a call to Swim, in order. The caller clears it between calls.
 struct SwimEffects {
@@ -87,14 +86,9 @@ struct SwimConfig {
 };
 
 struct SwimMetrics {
-  uint64_t messages_sent = 0;
-  uint64_t bytes_sent = 0;  // Measured by encoded_bytes().
-  uint64_t bytes_received = 0;
-  uint64_t rejected = 0;  // Malformed messages, and rumours with an implausible incarnation.
-  uint64_t ping_requests = 0;
+  uint64_t rejected = 0;    // Malformed messages, and rumours with an implausible incarnation.
   uint64_t suspicions = 0;  // How often this node has reported a member as possibly failed.
   uint64_t refutations = 0;
-  uint64_t exchanges = 0;  // How often a comparison of gossip with a peer found a difference.
 };
 
 enum class LinkState : uint8_t { kUnknown, kUp, kDown };
@@ -281,5 +275,14 @@ class Swim {
   uint64_t next_exchange_us_ = 0;
   SwimEffects* effects_ = nullptr;  // The output of the current call.
 };
+
+void SwimMessage::fields(auto& io, auto& self) {
+  io.choice(self.kind, SwimKind::kExchangeReply);
+  io.check(self.kind >= SwimKind::kPing);
+  io(self.sequence, self.subject, self.incarnation, self.flags, self.buckets);
+  io.list(self.rumours, Swim::rumours_max(self.kind));
+  io.list(self.digests, Swim::kBuckets);
+  io.check(self.digests.size() == Swim::digests_of(self.kind));
+}
 
 }  // namespace kindred::membership

@@ -593,14 +593,5 @@ TEST_F(SingleNodeSwimTest, MembersThatStayKeepWhatIsKnownOfThem) {
   EXPECT_EQ(swim_.next_deadline_us(), Swim::kNever);
 }
 
-TEST_F(SingleNodeSwimTest, MessagesAreAsLargeAsCounted) {
-  SwimMessage message;
-  const std::size_t empty = encoded_bytes(message);
-  message.rumours.resize(3);
-  EXPECT_EQ(encoded_bytes(message), empty + 3 * 18);
-  message.digests.resize(Swim::kBuckets);
-  EXPECT_EQ(encoded_bytes(message), empty + 3 * 18 + 256);
-}
-
 }  // namespace
 }  // namespace kindred
