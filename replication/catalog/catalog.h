@@ -1,16 +1,35 @@
 #pragma once
 
 #include <array>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "replication/catalog/library_table.h"
 #include "replication/catalog/messages.h"
+#include "replication/catalog/source.h"
+#include "replication/ring/ring.h"
 
 namespace kindred::catalog {
+
+/// An index of the loaded libraries and their functions. A function name belongs to one library.
+struct LibraryTable {
+  struct Function {
+    std::shared_ptr<const Library> library;
+    const LibraryFunction* function = nullptr;  // Points into `library`.
+  };
+  std::map<std::string, std::shared_ptr<const Library>, std::less<>> libraries;
+  std::map<std::string, Function, std::less<>> functions;  // Keyed by lowercase function name.
+
+  /// Looks up a function, ignoring case. Returns null if there is none.
+  [[nodiscard]] const Function* find(std::string_view name) const;
+  /// Returns the first function name of `library` that is already in use, or an empty string.
+  [[nodiscard]] std::string conflict_with(const Library& library) const;
+  void add(const std::shared_ptr<const Library>& library);
+  void remove(const std::string& name);
+};
 
 /// These return the size that counts towards Catalog::kBytesMax.
 [[nodiscard]] size_t catalog_bytes(const Script& script);
@@ -90,6 +109,37 @@ class Catalog {
   std::array<Section, 2> sections_{Section{{CatalogKind::kScripts}},
                                    Section{{CatalogKind::kLibraries}}};
   std::shared_ptr<const LibraryTable> table_ = std::make_shared<LibraryTable>();
+};
+
+/// Returns a hash that is equal on two nodes if neither has anything to send to the other.
+[[nodiscard]] CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind);
+
+/// Returns whether the catalog has all the changes in `listed`, or later ones.
+[[nodiscard]] bool has_changes(const Catalog& catalog, const CatalogUpdate& listed);
+
+/// The protocol that keeps the nodes' catalogs equal. A change is pushed to the live peers once,
+/// and periodic comparisons repair whatever was lost. The methods return the messages to send to
+/// `peer`. Not thread-safe.
+class CatalogSync {
+ public:
+  using Messages = std::vector<CatalogMessage>;
+
+  /// Splits an update into messages that are small enough not to monopolise a link.
+  [[nodiscard]] Messages push(NodeId peer, const CatalogUpdate& update, uint64_t now_us);
+  /// Starts a comparison, after which both nodes have each other's changes.
+  [[nodiscard]] static Messages compare(const Catalog& catalog);
+  /// Answers a digest or an inventory. Pass a CatalogUpdate to Catalog::merge() instead.
+  [[nodiscard]] Messages answer(const Catalog& catalog, NodeId peer, const CatalogMessage& message,
+                                uint64_t now_us);
+  /// Records that a peer has been down, so that nothing is in transit to it any more.
+  void forget_transfers(NodeId peer) { in_transit_until_us_.erase(peer); }
+
+ private:
+  Messages answer_inventory(const Catalog& catalog, NodeId peer, const CatalogInventory& theirs,
+                            uint64_t now_us);
+
+  /// For each peer, the estimated time at which the large entries sent to it will have arrived.
+  std::map<NodeId, uint64_t> in_transit_until_us_;
 };
 
 }  // namespace kindred::catalog

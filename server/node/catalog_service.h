@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "replication/base/result.h"
-#include "replication/catalog/catalog_sync.h"
+#include "replication/catalog/catalog.h"
 #include "replication/survey/surveys.h"
 #include "server/log/log.h"
 #include "server/node/disk/node_directory.h"

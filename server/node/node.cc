@@ -173,7 +173,7 @@ void Node::make_components() {
                                        *backups_, channel_});
   cluster_reporter_.emplace(context_, channel_.surveys(), views_, membership_.state(),
                             health_.state());
-  dispatcher_.emplace(context_, channel_, data_frames_, membership_, *catalog_);
+  dispatcher_.emplace(context_, channel_, membership_, *catalog_);
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
                                       *checkpoints_, *backups_, listeners_, *catalog_,
@@ -277,7 +277,7 @@ void Node::finish_startup_scan(const storage::Inventory& inventory) {
     // Make `membership_` call membership_stepped(), which checks whether the node can now serve
     // clients.
     membership_.replicas_changed();
-    data_frames_.open();
+    dispatcher_->open_for_data();
   }
 }
 

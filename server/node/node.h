@@ -10,7 +10,6 @@
 
 #include "server/node/admin_port.h"
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/data_frame_router.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
@@ -131,7 +130,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   UserDirectory users_{config_, *this, *this, log_};
   PeerChannel channel_{context_};
   Listeners listeners_{context_, channel_, users_};
-  DataFrameRouter data_frames_{workers_, channel_};
   StorageMonitor monitor_{context_, storage_, channel_, std::bind_front(&Node::restart_node, this)};
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};

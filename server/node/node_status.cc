@@ -6,7 +6,7 @@
 
 #include "protocol/resp/ascii.h"
 #include "server/config/cluster_directives.h"
-#include "server/node/report/site_statuses.h"
+#include "server/node/report/local_reporter.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/worker/reports.h"
 #include "server/worker/settings.h"

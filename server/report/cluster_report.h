@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "protocol/resp/writer.h"
 #include "replication/health/availability.h"
 #include "server/report/node_report.h"
 
@@ -127,5 +128,8 @@ class ClusterReport {
   std::vector<WaitingNode> waiting_;
   BackupState backup_;
 };
+
+/// Writes the reply to RING REPORT, including the diagnosis. docs/report.md describes its fields.
+void write_report(resp::ReplyWriter& reply, const ClusterReport& report, bool with_partitions);
 
 }  // namespace kindred::report

@@ -273,12 +273,8 @@ Finding check_membership(const ClusterReport& report) {
       .nodes = {observed.own_name}};
 }
 
-bool has_several_sites(const ClusterReport& report) {
-  return membership::datacenters_of(report.cluster().members).size() > 1;
-}
-
 Finding check_placement(const ClusterReport& report) {
-  const std::string warning = has_several_sites(report) ? placement_warning(report.cluster()) : "";
+  const std::string warning = report.sites().empty() ? "" : placement_warning(report.cluster());
   if (warning.empty()) {
     return std::nullopt;
   }
@@ -310,7 +306,7 @@ Finding check_partitions(const ClusterReport& report) {
           fmt::format("{} of {} partitions {} no quorum.", lost.size(),
                       report.cluster().ring.partition_count(), lost.size() == 1 ? "has" : "have"),
       .effect =
-          report.observed().quorum.scope == QuorumScope::kLocal && has_several_sites(report)
+          report.observed().quorum.scope == QuorumScope::kLocal && !report.sites().empty()
               ? "Atomic commands on their keys fail with NOREPLICAS or NOQUORUM. Reads and "
                 "mergeable writes continue in each data centre that has a local quorum."
               : "Redis commands on their keys fail with NOREPLICAS or NOQUORUM. DGET, DPUT and "

@@ -5,7 +5,7 @@
 
 #include "protocol/scripts/catalog_bytes.h"
 #include "protocol/scripts/library.h"
-#include "replication/catalog/catalog_sync.h"
+#include "replication/catalog/catalog.h"
 #include "tests/scenarios/faulty_network.h"
 
 namespace kindred {

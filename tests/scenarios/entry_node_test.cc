@@ -1,4 +1,4 @@
-#include "replication/health/readiness.h"
+#include "replication/health/lifecycle.h"
 
 #include <gtest/gtest.h>
 

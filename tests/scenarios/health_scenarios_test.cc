@@ -12,8 +12,7 @@
 #include <span>
 
 #include "replication/health/availability.h"
-#include "replication/health/drain.h"
-#include "replication/health/readiness.h"
+#include "replication/health/lifecycle.h"
 
 namespace kindred::health {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/move_driver.h"
 #include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/reaping.h"
 #include "tests/unit/node/exchange_world.h"

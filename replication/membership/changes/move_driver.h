@@ -8,6 +8,12 @@
 
 namespace kindred::membership {
 
+/// Advances each move or transfer that is ready, and removes leaving members that hold no more
+/// data. Returns whether anything changed. `read_quorum` is assumed for members that have not
+/// reported theirs.
+[[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
+                                 ClusterConfig* config);
+
 /// Reports this node's progress on partition moves to the driver, which is the live member with the
 /// lowest id. On the driver, it collects the reports and advances the moves.
 class MoveDriver {

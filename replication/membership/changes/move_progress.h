@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <vector>
 
@@ -23,16 +25,16 @@ struct MemberProgress {
       1;  // The member divides partitions among its threads by their number modulo this.
 
   /// Adds the report of another shard of the same member.
-  void add(const MemberProgress& shard);
+  void add(const MemberProgress& shard) {
+    epoch = std::min(epoch, shard.epoch);
+    is_handing_off = is_handing_off || shard.is_handing_off;
+    std::ranges::copy(shard.not_bootstrapped, std::back_inserter(not_bootstrapped));
+    std::ranges::sort(not_bootstrapped);
+    std::ranges::copy(shard.released, std::back_inserter(released));
+  }
   friend bool operator==(const MemberProgress&, const MemberProgress&) = default;
 };
 /// The latest report of each member that has sent one.
 using Progress = std::map<NodeId, MemberProgress>;
-
-/// Advances each move or transfer that is ready, and removes leaving members that hold no more
-/// data. Returns whether anything changed. `read_quorum` is assumed for members that have not
-/// reported theirs.
-[[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
-                                 ClusterConfig* config);
 
 }  // namespace kindred::membership

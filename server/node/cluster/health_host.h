@@ -6,8 +6,7 @@
 #include <vector>
 
 #include "replication/health/cluster_health.h"
-#include "replication/health/drain.h"
-#include "replication/health/readiness.h"
+#include "replication/health/lifecycle.h"
 #include "replication/membership/membership.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"

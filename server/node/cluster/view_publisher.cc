@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/health/readiness.h"
+#include "replication/health/lifecycle.h"
 
 namespace kindred::node {
 

@@ -4,7 +4,7 @@
 
 #include "replication/base/fields.h"
 #include "server/node/cluster/key_counts.h"
-#include "server/report/report_reply.h"
+#include "server/report/cluster_report.h"
 #include "server/worker/settings.h"
 
 namespace kindred::node {

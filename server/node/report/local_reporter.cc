@@ -2,20 +2,22 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <numeric>
+#include <utility>
 
 #include "replication/base/fields.h"
+#include "replication/core/sites.h"
 #include "server/config/cluster_directives.h"
 #include "server/config/machine.h"
 #include "server/node/cluster/key_counts.h"
-#include "server/node/report/site_statuses.h"
 #include "server/worker/rankings.h"
 #include "server/worker/reports.h"
 
 namespace kindred::node {
-
 namespace {
 
 /// Returns the resident memory without mapped files, which the kernel can reclaim at any time.
@@ -90,7 +92,54 @@ report::NodeReport with_workers(report::NodeReport node, const session::RingMetr
   return node;
 }
 
+constexpr uint64_t kSampleMs = 1000;
+constexpr size_t kRecentSamples = 5;
+
+uint64_t process_cpu_us() {
+  static_assert(CLOCKS_PER_SEC == 1'000'000);
+  return static_cast<uint64_t>(std::clock());
+}
+
 }  // namespace
+
+std::vector<report::SiteStatus> site_statuses(const membership::Membership& membership,
+                                              PeerChannel& channel,
+                                              const core::SiteBacklogs& backlogs, uint64_t now_ms) {
+  const auto& cluster = channel.cluster_config();
+  if (cluster == nullptr) {
+    return {};
+  }
+  const core::Sites sites(*cluster, membership.self());
+  std::vector<report::SiteStatus> statuses(sites.count());
+  report::SiteStatus& own = statuses[core::kLocalSite];
+  own.is_local = true;
+  own.nodes = own.nodes_up = 1;
+  for (const membership::MemberView& member : membership.others()) {
+    report::SiteStatus& site = statuses[sites.of(member.id)];
+    ++site.nodes;
+    site.nodes_up += member.is_up ? 1 : 0;
+    const uint64_t round_trip_us = member.is_up ? member.distance.round_trip_us() : 0;
+    if (round_trip_us != 0 && (site.round_trip_us == 0 || round_trip_us < site.round_trip_us)) {
+      site.round_trip_us = round_trip_us;
+    }
+    const auto traffic = channel.wan_traffic(member.id);
+    site.bytes_sent += traffic.bytes_sent;
+    site.bytes_received += traffic.bytes_received;
+  }
+  const auto site_count = static_cast<core::SiteId>(sites.count());
+  for (core::SiteId id = 0; id < site_count; ++id) {
+    report::SiteStatus& site = statuses[id];
+    site.name = sites.name(id);
+    if (const auto found = backlogs.find(site.name); found != backlogs.end()) {
+      site.lag_ms = found->second.lag_ms(now_ms);
+      site.backlog_writes = found->second.writes;
+      site.backlog_bytes = found->second.hint_bytes;
+      site.repair_pending = found->second.partitions_to_repair;
+    }
+  }
+  std::ranges::sort(statuses.begin() + 1, statuses.end(), {}, &report::SiteStatus::name);
+  return statuses;
+}
 
 LocalReporter::LocalReporter(const NodeContext& context, const Sources& sources)
     : context_(context), sources_(sources), memory_limit_bytes_(config::usable_memory_bytes()) {
@@ -127,7 +176,7 @@ void LocalReporter::answer_status(std::string_view, const survey::Respond& respo
 
 void LocalReporter::answer_history(std::string_view request, const survey::Respond& respond) {
   if (const auto since_ms = codec::decode<uint64_t>(request)) {
-    respond(sampler_.history().encode_since(*since_ms));
+    respond(history_.encode_since(*since_ms));
   }
 }
 
@@ -204,8 +253,12 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
   if (config.maxmemory_bytes != 0) {
     node.cache = describe_cache(config::cache_settings(config), context_.shared.sessions);
   }
-  node.load = sampler_.recent_load();
-  node.transfer = sampler_.transfer();
+  for (const report::RecentLoad& load : recent_) {
+    node.load.traffic.add(load.traffic);
+    node.load.cpu_us += load.cpu_us;
+    node.load.duration_ms += load.duration_ms;
+  }
+  node.transfer = transfers_.progress();
   node.sites = site_statuses(sources_.membership, sources_.channel, backlogs,
                              context_.workers.main().state().refresh_now().cluster_ms);
   for (const membership::Member& waiting : sources_.membership.waiting_nodes()) {
@@ -226,6 +279,76 @@ int64_t LocalReporter::clock_offset_ms() const {
   }
   const auto [difference_ms, uncertainty_ms] = *others.front().clock;
   return difference_ms - std::clamp(difference_ms, -uncertainty_ms, uncertainty_ms);
+}
+
+void LocalReporter::start() {
+  sampled_us_ = io::Loop::mono_us();
+  sampled_cpu_us_ = process_cpu_us();
+  schedule();
+}
+
+// Samples are taken at whole seconds of cluster time, so that each step of the history covers the
+// same duration. The timer may fire slightly early.
+void LocalReporter::schedule() {
+  const uint64_t now_ms = context_.workers.main().state().refresh_now().cluster_ms;
+  const uint64_t nearest_second_ms = (now_ms + kSampleMs / 2) / kSampleMs * kSampleMs;
+  timer_.start(nearest_second_ms + kSampleMs - now_ms);
+}
+
+void LocalReporter::sample() {
+  if (!context_.state.is_ready) {
+    return schedule();
+  }
+  // Every worker installs this view before it takes its sample.
+  const auto view = context_.workers.main().state().view;
+  context_.workers.gather<WorkerSample>(
+      [](worker::Worker& worker, const auto& answer) { answer(take_sample(worker)); },
+      [this, view](const std::vector<WorkerSample>& parts) {
+        record_load(parts);
+        record_transfers(*view, parts);
+        schedule();
+      });
+}
+
+LocalReporter::WorkerSample LocalReporter::take_sample(worker::Worker& worker) {
+  const shard::Shard& shard = worker.driver()->shard();
+  WorkerSample sample{std::exchange(worker.hub().metrics().traffic(), {}),
+                      {.received_bytes = shard.bootstrapped_bytes(),
+                       .handoff_work = shard.hints().counts().delivered}};
+  for (const shard::Transfer& transfer : shard.transfers()) {
+    if (transfer.state == core::ReplicaState::kHandingOff) {
+      sample.transfers.handoff_work += 1 + transfer.keys;
+    } else {
+      sample.transfers.pending.push_back(transfer.partition);
+    }
+  }
+  return sample;
+}
+
+void LocalReporter::record_load(const std::vector<WorkerSample>& parts) {
+  const Now now = context_.workers.main().state().refresh_now();
+  const uint64_t cpu_us = process_cpu_us();
+  report::RecentLoad& load = recent_.emplace_back();
+  load.duration_ms = (now.mono_us - std::exchange(sampled_us_, now.mono_us)) / 1000;
+  load.cpu_us = cpu_us - std::exchange(sampled_cpu_us_, cpu_us);
+  for (const WorkerSample& part : parts) {
+    load.traffic.add(part.traffic);
+  }
+  history_.add(now.cluster_ms - std::min(now.cluster_ms, kSampleMs / 2), load.traffic);
+  if (recent_.size() > kRecentSamples) {
+    recent_.pop_front();
+  }
+}
+
+void LocalReporter::record_transfers(const worker::ClusterView& view,
+                                     const std::vector<WorkerSample>& parts) {
+  report::TransferMeter::Sample sum;
+  for (const WorkerSample& part : parts) {
+    std::ranges::copy(part.transfers.pending, std::back_inserter(sum.pending));
+    sum.received_bytes += part.transfers.received_bytes;
+    sum.handoff_work += part.transfers.handoff_work;
+  }
+  transfers_.update(*view.cluster_config, view.self, sum, io::Loop::mono_us() / 1000);
 }
 
 }  // namespace kindred::node

@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "replication/membership/changes/move_driver.h"
 #include "tests/unit/membership/ring_plans.h"
 
 namespace kindred::membership_test {

@@ -1,6 +1,3 @@
-#include "replication/membership/changes/move_progress.h"
-#include "replication/membership/changes/ring_plan.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -8,6 +5,8 @@
 #include <random>
 
 #include "replication/membership/changes/group_plan.h"
+#include "replication/membership/changes/move_driver.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/samples.h"
 

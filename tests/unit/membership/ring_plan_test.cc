@@ -1,11 +1,10 @@
-#include "replication/membership/changes/ring_plan.h"
-#include "replication/membership/changes/move_progress.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
+#include "replication/membership/changes/move_driver.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/samples.h"
 

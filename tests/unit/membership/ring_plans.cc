@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "replication/membership/changes/move_driver.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <random>
 
+#include "replication/membership/changes/move_driver.h"
 #include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/samples.h"
 

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "server/report/diagnosis.h"
-#include "server/report/transfer_meter.h"
+#include "server/report/node_report.h"
 
 namespace kindred::report {
 

@@ -2,7 +2,7 @@
 
 #include "replication/base/fields.h"
 #include "server/report/node_report.h"
-#include "server/report/traffic_history.h"
+#include "server/report/traffic.h"
 
 namespace kindred::report {
 

@@ -1,4 +1,4 @@
-#include "replication/catalog/catalog_sync.h"
+#include "replication/catalog/catalog.h"
 
 #include <gtest/gtest.h>
 

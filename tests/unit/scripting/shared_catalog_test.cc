@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "replication/catalog/catalog_sync.h"
+#include "replication/catalog/catalog.h"
 
 namespace kindred {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/report/transfer_meter.h"
+#include "server/report/node_report.h"
 
 #include <utility>
 
