@@ -6,18 +6,17 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/progress_ids.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kStatusPollUs = 100'000;
-
 /// Returns the interval at which the leader is asked for a request's status. At least one query
 /// must fall in the second half of the request timeout, because only then does a report of progress
 /// extend the deadline. A distant leader normally replies within two round trips.
 uint64_t status_poll_us(const core::ShardCore& core) {
-  return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5) +
+  return std::min(timing::kPeerTimeoutUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5) +
          core.topology.farthest_us() * 5 / 2;
 }
 constexpr uint64_t kBusyGraceUs = 4'500'000;

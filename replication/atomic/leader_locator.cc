@@ -3,14 +3,15 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kSearchRetryUs = 30'000;
+constexpr uint64_t kSearchRetryUs = timing::kPeerTimeoutUs * 3 / 10;
 /// A search is abandoned when nobody has asked for its result for this long.
-constexpr uint64_t kSearchLingerUs = 500'000;
+constexpr uint64_t kSearchLingerUs = timing::kPeerTimeoutUs * 5;
 
 }  // namespace
 

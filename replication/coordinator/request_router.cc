@@ -4,13 +4,14 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::coordinator {
 
 namespace {
 
 /// A node that is working on a large record reports progress several times within this interval.
-constexpr uint64_t kLargeSilenceUs = 250'000;
+constexpr uint64_t kLargeSilenceUs = timing::kProgressIntervalUs * 5;
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
   return std::ranges::find(op.tried, node) != op.tried.end();

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "replication/base/timing.h"
+
 namespace kindred::core {
 
 /// The numbers of operations that have ever entered and left a queue.
@@ -18,7 +20,8 @@ class BacklogDetector {
  public:
   /// Returns the time between samples, so that several reports fit into the shortest timeout.
   static uint64_t interval_ms(uint32_t request_timeout_ms) {
-    return std::clamp<uint64_t>(request_timeout_ms / 20, 5, 50);
+    return std::clamp<uint64_t>(request_timeout_ms / 20, timing::kTickUs / 1000,
+                                timing::kProgressIntervalUs / 1000);
   }
 
   bool needs_sample(QueueCounts counts) const {

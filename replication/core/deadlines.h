@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/base/timing.h"
+
 namespace kindred::core {
 
 inline constexpr uint64_t kUsPerMs = 1000;
@@ -15,7 +17,7 @@ inline constexpr uint64_t kUsPerMs = 1000;
 /// fires no earlier than the next tick.
 class Deadlines {
  public:
-  static constexpr uint64_t kTickUs = 5000;
+  static constexpr uint64_t kTickUs = timing::kTickUs;
 
   void add(uint64_t id, uint64_t at_us) {
     const uint64_t tick = std::max(at_us / kTickUs + 1, next_tick_);

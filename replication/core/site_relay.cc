@@ -4,6 +4,7 @@
 #include <boost/container/small_vector.hpp>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::core {
@@ -11,7 +12,7 @@ namespace {
 
 constexpr uint64_t kReceiptIntervalUs = 40'000;
 /// How late a receipt may be, in addition to the round trip.
-constexpr uint64_t kReceiptTimeoutUs = 200'000;
+constexpr uint64_t kReceiptTimeoutUs = timing::kBackgroundResendUs;
 constexpr uint64_t kBypassUs = 1'000'000;
 /// Further small and large messages are relayed without being kept. If their relay fails, they are
 /// lost like the messages on a broken link.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "replication/base/timing.h"
+
 namespace kindred::entropy {
 
 namespace {
@@ -9,7 +11,7 @@ namespace {
 constexpr uint64_t kSecondUs = 1'000'000;
 // The interval between token refills. Waiting work asks for tokens on every timer tick, and the
 // interval spans two ticks, so each refill knows all the work that needs a share.
-constexpr uint64_t kRefillUs = 10'000;
+constexpr uint64_t kRefillUs = timing::kTickUs * 2;
 constexpr uint64_t kRefillMaxUs = 200'000;  // One refill credits at most this much time.
 // Each kind of work may save up this much time's worth of tokens.
 constexpr uint64_t kSavedUs = 50'000;

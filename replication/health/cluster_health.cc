@@ -3,13 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/timing.h"
+
 namespace kindred::health {
 namespace {
 
-constexpr uint64_t kAnnounceIntervalUs = 500'000;
+constexpr uint64_t kAnnounceIntervalUs = timing::kGossipIntervalUs;
 /// A problem is forgotten unless it is announced again, because the news of its end may be lost.
-constexpr uint64_t kProblemLifetimeUs = 5'000'000;
-constexpr uint64_t kQueryResendUs = 200'000;
+constexpr uint64_t kProblemLifetimeUs = timing::kGossipIntervalUs * 10;
+constexpr uint64_t kQueryResendUs = timing::kBackgroundResendUs;
 constexpr uint64_t kQueryPausePerMemberUs = 20'000;
 
 }  // namespace

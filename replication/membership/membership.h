@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <set>
+#include "replication/base/timing.h"
 #include "replication/membership/addresses/address_sync.h"
 #include "replication/membership/changes/admissions.h"
 #include "replication/membership/changes/change_requests.h"
@@ -38,7 +39,7 @@ namespace kindred::membership {
 /// effects go through MembershipPorts. It is neither thread-safe nor reentrant.
 class Membership {
  public:
-  static constexpr uint64_t kHeartbeatUs = 500'000;
+  static constexpr uint64_t kHeartbeatUs = timing::kGossipIntervalUs;
   /// How long a node waits after startup for other members to report their clocks, before it falls
   /// back to its saved clock offset. See knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;

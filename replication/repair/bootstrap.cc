@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::repair {
@@ -14,7 +15,7 @@ constexpr size_t kBootstrapsMax = 8;  // The limit on concurrent bootstraps.
 constexpr size_t kPullsMax = 32;  // The limit on paged collections that a bootstrap pulls at once.
 constexpr uint32_t kBootstrapPageEntriesMax = 256;
 constexpr uint32_t kBootstrapPageBytesMax = 1U << 20;
-constexpr uint64_t kBootstrapPageTimeoutUs = 5'000'000;
+constexpr uint64_t kBootstrapPageTimeoutUs = timing::kSyncTimeoutUs;
 // The delay before retrying a source that was itself bootstrapping.
 constexpr uint64_t kSourceRetryUs = 2'000'000;
 constexpr uint64_t kParkedUs = 500'000;

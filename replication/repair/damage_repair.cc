@@ -3,13 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/timing.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::repair {
 
 namespace {
 
-constexpr uint64_t kFirstRepairRetryUs = 50'000;  // The delay doubles with each attempt.
+constexpr uint64_t kFirstRepairRetryUs =
+    timing::kUrgentResendUs;  // The delay doubles with each attempt.
 constexpr uint32_t kRepairRetryDoublingsMax = 5;
 /// Writes in a damaged page that no other replica has are given up only in this attempt or later,
 /// which leaves time for hints to arrive.

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 
@@ -25,8 +26,8 @@ bool is_before(const KeyRef& a, const KeyRef& b) {
          std::tuple(b.slot, b.hash, b.key.size(), b.key);
 }
 
-constexpr uint64_t kExchangeTimeoutUs =
-    5'000'000;  // An exchange fails after this long without progress.
+/// An exchange fails after this long without progress.
+constexpr uint64_t kExchangeTimeoutUs = timing::kSyncTimeoutUs;
 
 }  // namespace
 

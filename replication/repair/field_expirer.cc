@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/atomic/commit/participant.h"
+#include "replication/base/timing.h"
 #include "replication/causal/field_ttl.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/items.h"
@@ -27,7 +28,8 @@ bool FieldExpirer::reaches_all_replicas(uint16_t partition) const {
 }
 
 bool FieldExpirer::active() const {
-  constexpr uint64_t kSoonMs = 3000;  // This must exceed Shard::kSlowTickMs.
+  constexpr uint64_t kSoonMs =
+      timing::kSlowTickUs * 3 / 1000;  // This must exceed Shard::kSlowTickMs.
   return !attempts_.empty() || core_.field_expiries.has_due(core_.now_ms + kSoonMs) ||
          std::ranges::any_of(postponed_,
                              std::bind_front(&FieldExpirer::reaches_all_replicas, this));

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 
@@ -14,7 +15,7 @@ namespace {
 constexpr size_t kPartitionsMax = 2;
 constexpr core::ScanOptions kHandoffScan{
     .work = entropy::BackgroundWork::kTransfers, .entries_max = 128, .values_wanted = true};
-constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
+constexpr uint64_t kHandoffPageTimeoutUs = timing::kSyncTimeoutUs;
 constexpr uint64_t kRetryUs = 50'000;
 
 void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoch) {

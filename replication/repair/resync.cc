@@ -4,13 +4,14 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 namespace {
 
 constexpr size_t kResyncsMax = 64;
 constexpr uint32_t kResyncFailuresMax = 10;
-constexpr uint64_t kResyncRetryUs = 500'000;
+constexpr uint64_t kResyncRetryUs = timing::kSyncRetryUs;
 
 }  // namespace
 

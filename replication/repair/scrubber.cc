@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "replication/base/timing.h"
 #include "replication/types/collections/stored_collection.h"
 
 namespace kindred::repair {
@@ -15,7 +16,8 @@ constexpr uint32_t kScrubFailuresMax = 16;
 /// A node that has never scrubbed begins after at most this time, so that it makes progress even
 /// if it restarts often.
 constexpr uint64_t kFirstScrubMs = 300'000;
-constexpr uint64_t kScrubLookMs = 1000;  // The shard ticks at least this often.
+constexpr uint64_t kScrubLookMs =
+    timing::kSlowTickUs / 1000;  // The shard ticks at least this often.
 constexpr uint64_t kScrubAskAgainUs = 1'000'000;
 /// A request waits this long for a silent peer, and for repairs that are not making progress.
 constexpr uint64_t kScrubPatienceUs = 10'000'000;

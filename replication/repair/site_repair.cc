@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 
@@ -12,7 +13,7 @@ constexpr uint64_t kJobPollUs = 50'000;
 constexpr size_t kRunningJobsMax = 128;
 // The delay before a repair starts, which lets all nodes notice that a site has returned.
 constexpr uint64_t kJobDelayUs = 1'000'000;
-constexpr uint64_t kJobRetryUs = 500'000;
+constexpr uint64_t kJobRetryUs = timing::kSyncRetryUs;
 constexpr uint64_t kJobRetryMaxUs = 5'000'000;
 constexpr uint64_t kJobWaitMaxUs = 120'000'000;
 // Other exchanges wait this long after the last repair, so that the other replicas can finish

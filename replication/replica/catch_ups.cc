@@ -5,15 +5,16 @@
 
 #include "replication/base/assert.h"
 #include "replication/base/bytes.h"
+#include "replication/base/timing.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::replica {
 
 namespace {
 
-constexpr uint64_t kAskAgainUs = 200'000;
+constexpr uint64_t kAskAgainUs = timing::kBackgroundResendUs;
 // A catch-up fails if the peer is unresponsive for this long.
-constexpr uint64_t kCatchUpTimeoutUs = 5'000'000;
+constexpr uint64_t kCatchUpTimeoutUs = timing::kSyncTimeoutUs;
 // The maximum number of attempts. The delay between them doubles each time.
 constexpr uint32_t kCatchUpTriesMax = 8;
 // After this many pages, a catch-up reports progress so that waiting requests do not time out.

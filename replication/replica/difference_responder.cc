@@ -3,13 +3,14 @@
 #include <string>
 
 #include "replication/base/bytes.h"
+#include "replication/base/timing.h"
 
 namespace kindred::replica {
 
 namespace {
 
 constexpr size_t kServedMax = 8192;
-constexpr uint64_t kSnapshotKeptUs = 10'000'000;
+constexpr uint64_t kSnapshotKeptUs = timing::kSyncTimeoutUs * 2;
 
 }  // namespace
 

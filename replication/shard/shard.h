@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/atomic/leadership.h"
+#include "replication/base/timing.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/read/scanner.h"
@@ -249,12 +250,12 @@ class Shard {
   /// it every kTickMs while needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
-  static constexpr uint64_t kTickMs = 5;
+  static constexpr uint64_t kTickMs = timing::kTickUs / 1000;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
   bool needs_slow_tick() const {
     return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
   }
-  static constexpr uint64_t kSlowTickMs = 1000;
+  static constexpr uint64_t kSlowTickMs = timing::kSlowTickUs / 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a

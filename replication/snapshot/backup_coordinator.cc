@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/timing.h"
+
 namespace kindred::snapshot {
 namespace {
 
-constexpr uint64_t kResendMs = 100;
+constexpr uint64_t kResendMs = timing::kAgreementResendUs / 1000;
 /// This limit keeps a hung disk from delaying the whole cluster's transactions indefinitely.
 constexpr uint64_t kCaptureLeases = 5;
 

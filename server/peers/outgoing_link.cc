@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/atomic/progress_ids.h"
+#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 #include "server/peers/large_value_throttle.h"
 #include "server/tls/tls_connection.h"
@@ -253,7 +254,7 @@ void OutgoingLink::note_sent(size_t bytes) {
 }
 
 void OutgoingLink::report_busy() {
-  if (progress_us_ > busy_since_us_ + kBusyReportUs && recipient_ != 0) {
+  if (progress_us_ > busy_since_us_ + timing::kProgressIntervalUs && recipient_ != 0) {
     busy_since_us_ = progress_us_;
     context_.events.link_busy(recipient_);
     if (wan_) {

@@ -56,7 +56,6 @@ class OutgoingLink final : public io::TcpHandler {
   static constexpr uint64_t kFirstPauseMs = 50;
   static constexpr uint64_t kPauseMsMax = 1000;
   static constexpr uint64_t kUnusedUsMax = 10'000'000;
-  static constexpr uint64_t kBusyReportUs = 50'000;
   static constexpr uint64_t kHandshakeMsMax = 3000;
   static constexpr uint64_t kRenewCheckMs = 5;
   static constexpr uint64_t kReconnectMsMax = 250;

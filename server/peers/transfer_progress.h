@@ -4,6 +4,7 @@
 #include <mutex>
 #include <unordered_map>
 
+#include "replication/base/timing.h"
 #include "replication/ports/large_ports.h"
 
 namespace kindred::peers {
@@ -14,7 +15,7 @@ namespace kindred::peers {
 class TransferProgress {
  public:
   /// The minimum interval between progress reports to other nodes for one key.
-  static constexpr uint64_t kReportIntervalUs = 50'000;
+  static constexpr uint64_t kReportIntervalUs = timing::kProgressIntervalUs;
 
   void record(MessageId id, uint64_t now_us) {
     if (id != 0) {
@@ -44,7 +45,7 @@ class TransferProgress {
     uint64_t progress_us = 0;
     uint64_t reported_us = 0;
   };
-  static constexpr uint64_t kRememberedUs = 60'000'000;
+  static constexpr uint64_t kRememberedUs = timing::kExtensionUsMax;
 
   Transfer& note(uint64_t id, uint64_t now_us) {
     if (now_us > swept_us_ + kRememberedUs) {

@@ -4,14 +4,9 @@
 #include <utility>
 
 #include "replication/atomic/commit/step_router.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
-
-namespace {
-
-constexpr uint64_t kCommitRetryUs = 100'000;
-
-}  // namespace
 
 Decisions::Decision& Decisions::track(const DecisionRecord& record, LogIndex index) {
   delayed_.insert(record.request);
@@ -81,7 +76,7 @@ void Decisions::on_reply(const TransactionId& id, uint16_t participant, const Ex
     std::erase(remaining, participant);
   } else {
     decision.unsent.push_back(participant);
-    decision.retry_at_us = now.mono_us + kCommitRetryUs;
+    decision.retry_at_us = now.mono_us + timing::kAgreementResendUs;
   }
   if (!has_committed || remaining.empty()) {
     delayed_.erase(decision.record.request);

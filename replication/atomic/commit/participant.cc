@@ -6,20 +6,20 @@
 
 #include "replication/atomic/commit/step_router.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/keyspace/key_groups.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kInquiryIntervalUs = 100'000;
 /// The maximum amount of key data that one participant copies to the coordinator. It limits the
 /// coordinator's memory use for a transaction on many keys.
 constexpr size_t kCopiedBytesPerParticipant = size_t{512} << 10;
 
 /// A prepared participant normally learns the outcome within three round trips.
 uint64_t inquiry_interval_us(const core::ShardCore& core) {
-  return kInquiryIntervalUs + 3 * core.topology.farthest_us();
+  return timing::kPeerTimeoutUs + 3 * core.topology.farthest_us();
 }
 
 }  // namespace

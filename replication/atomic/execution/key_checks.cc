@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kKeyCheckResendUs = 50'000;
+constexpr uint64_t kKeyCheckResendUs = timing::kUrgentResendUs;
 
 }  // namespace
 

@@ -6,6 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
@@ -16,7 +17,6 @@ namespace {
 constexpr size_t kRetainedEntriesMax = 128;
 constexpr size_t kRetainedLargeEntriesMax = 8;
 constexpr size_t kRememberedResolutionsMax = 1024;
-constexpr uint64_t kHandoverPauseUsMax = 500'000;
 constexpr uint64_t kShortProcedureMs = 100;
 constexpr uint64_t kDrainPatienceMs = 3000;
 
@@ -125,7 +125,7 @@ void Leader::run(Now now) {
 }
 
 uint64_t Leader::handover_pause_us() const {
-  return std::min(context_.request_timeout_us() / 5, kHandoverPauseUsMax + 2 * log_.distance_us());
+  return std::min(context_.request_timeout_us() / 5, timing::kHandoverUs + 2 * log_.distance_us());
 }
 
 /// Returns false if the leader's disk has stalled. It would then wait for its requests in vain.

@@ -2,12 +2,14 @@
 
 #include <utility>
 
+#include "replication/base/timing.h"
+
 namespace kindred::atomic {
 
 namespace {
 
 // The delay before a restart. It grows by this amount with each failed attempt.
-constexpr uint64_t kRestartBackoffUs = 5'000;
+constexpr uint64_t kRestartBackoffUs = timing::kTickUs;
 constexpr uint32_t kLostAttemptsMin = 3;
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/sites/site_rules.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
@@ -23,7 +24,7 @@ constexpr uint64_t kEvictionIntervalUs = 100'000;
 /// most of its time waiting for scans that cannot evict them.
 constexpr uint64_t kEvictionDelayPerLockUs = 5;
 constexpr size_t kKeysPerQueuedRequest = 16;
-constexpr uint64_t kMergeRetryUs = 200'000;
+constexpr uint64_t kMergeRetryUs = timing::kBackgroundResendUs;
 /// The least interval between two passes over all partitions that are not merged yet.
 constexpr uint64_t kMergePassUs = 2'000;
 constexpr uint32_t kEarlyMergeAttemptsMax = 8;

@@ -3,12 +3,13 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kVoteResendUs = 60'000;
+constexpr uint64_t kVoteResendUs = timing::kPeerTimeoutUs * 6 / 10;
 /// The low bits of a term number encode the candidate's position in the group's replica list.
 /// Of two simultaneous candidates, the earlier one in the list thus gets the higher term.
 constexpr Term kTermRanks = 64;

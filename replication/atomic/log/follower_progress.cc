@@ -4,17 +4,17 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kLaggingProbeUs = 40'000;
+constexpr uint64_t kLaggingProbeUs = timing::kPeerTimeoutUs * 4 / 10;
 /// The interval at which an idle leader contacts its followers so that applied entries can be
 /// truncated. A busy leader sends that information along with new entries.
-constexpr uint64_t kCleanupProbeUs = 200'000;
+constexpr uint64_t kCleanupProbeUs = timing::kBackgroundResendUs;
 constexpr uint64_t kHandBackAfterUs = 3'000'000;
-constexpr uint64_t kTransferRetryUs = 500'000;
 
 }  // namespace
 
@@ -268,7 +268,7 @@ NodeId FollowerProgress::take_successor(Now now) {
     const bool is_due =
         follower.is_preferred && now.mono_us > follower.suitable_since_us + kHandBackAfterUs;
     if ((must_leave || is_due) && may_succeed(follower) &&
-        now.mono_us > follower.proposed_us + kTransferRetryUs + 2 * log_.distance_us()) {
+        now.mono_us > follower.proposed_us + timing::kHandoverUs + 2 * log_.distance_us()) {
       for (Follower& other : followers_) {
         other.proposed_us = now.mono_us;
       }

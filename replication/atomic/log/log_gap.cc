@@ -5,15 +5,9 @@
 
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
-
-namespace {
-
-constexpr uint64_t kGapCheckRetryUs = 50'000;
-constexpr uint64_t kGapExchangeRetryUs = 500'000;
-
-}  // namespace
 
 void LogGap::restore(const GapMark& mark) {
   mark_ = mark;
@@ -37,7 +31,7 @@ bool LogGap::verify(const KeyRef& key, const std::shared_ptr<Check>& check, Now 
   if (is_open() && !check->is_done && now.mono_us >= check->start_at_us) {
     check->start_at_us = UINT64_MAX;
     const auto then = [this, check](bool ok, Now later) {
-      *check = {ok, later.mono_us + kGapCheckRetryUs};
+      *check = {ok, later.mono_us + timing::kUrgentResendUs};
       context_.wake(group_);
     };
     context_.key_checks.start(
@@ -53,7 +47,7 @@ void LogGap::synchronise(NodeId leader, Now now) {
   }
   if (std::exchange(has_round_failed_, false)) {
     ++failed_rounds_;
-    exchange_at_us_ = now.mono_us + kGapExchangeRetryUs;
+    exchange_at_us_ = now.mono_us + timing::kSyncRetryUs;
     return;
   }
   const core::ShardCore& core = context_.core;
@@ -77,7 +71,7 @@ void LogGap::synchronise(NodeId leader, Now now) {
     merged_.clear();
     failed_rounds_ = 0;
   } else if (running_ == 0) {
-    exchange_at_us_ = now.mono_us + kGapCheckRetryUs;
+    exchange_at_us_ = now.mono_us + timing::kUrgentResendUs;
   }
 }
 

@@ -6,18 +6,19 @@
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kElectionBackoffUs = 40'000;
-constexpr uint64_t kLeaderProbeUs = 12'000;
-constexpr uint64_t kLeaderProbeValidUs = 500'000;
+constexpr uint64_t kElectionBackoffUs = timing::kPeerTimeoutUs * 4 / 10;
+constexpr uint64_t kLeaderProbeUs = timing::kPeerTimeoutUs * 12 / 100;
+constexpr uint64_t kLeaderProbeValidUs = timing::kPeerTimeoutUs * 5;
 // A follower with a non-empty log searches for the leader after this long without a message. The
 // shorter timeout applies while requests are waiting for the entries.
-constexpr uint64_t kAwaitedEntryQuietUs = 60'000;
-constexpr uint64_t kLeftoverEntryQuietUs = 600'000;
+constexpr uint64_t kAwaitedEntryQuietUs = timing::kPeerTimeoutUs * 6 / 10;
+constexpr uint64_t kLeftoverEntryQuietUs = timing::kPeerTimeoutUs * 6;
 /// After a request has waited for an entry, a follower asks for prompt commit notices for this
 /// long.
 constexpr uint64_t kAwaitsCommitsUs = 1'000'000;

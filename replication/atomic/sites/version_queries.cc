@@ -6,6 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/sites/site_rules.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
@@ -153,7 +154,7 @@ bool VersionQueries::has_quorum_among(const Query& query, std::span<const NodeId
 }
 
 void VersionQueries::advance(Queries::iterator position, Now now) {
-  constexpr uint64_t kResendUsMin = 50'000;
+  constexpr uint64_t kResendUsMin = timing::kUrgentResendUs;
   Query& query = position->second;
   if (now.mono_us < query.resend_at_us) {
     return;

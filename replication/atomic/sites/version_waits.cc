@@ -4,11 +4,12 @@
 #include <utility>
 
 #include "replication/atomic/sites/site_rules.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 uint64_t VersionWaits::pull_delay_us(const Wait& wait) const {
-  constexpr uint64_t kDelayUsMin = 5'000;
+  constexpr uint64_t kDelayUsMin = timing::kTickUs;
   const NodeId holder = wait.version.holder;
   return kDelayUsMin + (holder != 0 ? core_.topology.distance_us(holder) / 2 : 0);
 }

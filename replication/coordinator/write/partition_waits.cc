@@ -2,13 +2,15 @@
 
 #include <algorithm>
 
+#include "replication/base/timing.h"
+
 namespace kindred::coordinator {
 
 namespace {
 
 // The results are polled, because the callback of an exchange must not start another exchange.
-constexpr uint64_t kRoundPollUs = 5'000;
-constexpr uint64_t kRoundRetryUs = 200'000;
+constexpr uint64_t kRoundPollUs = timing::kTickUs;
+constexpr uint64_t kRoundRetryUs = timing::kBackgroundResendUs;
 
 }  // namespace
 

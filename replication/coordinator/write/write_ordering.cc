@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::coordinator {
 
@@ -11,7 +12,7 @@ namespace {
 
 /// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
 /// asks the leader for confirmation.
-constexpr uint64_t kLeaderAckWaitUs = 25'000;
+constexpr uint64_t kLeaderAckWaitUs = timing::kPeerTimeoutUs / 4;
 constexpr uint64_t kPrimaryWatchUs = 1'000;
 constexpr uint64_t kSuccessorWatchUs = 1'000;
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/tombstone_grace.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
@@ -392,7 +393,7 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     write.refused.push_back(from);
     // A busy replica refuses writes because its queue is full, and quick retries would add to its
     // load.
-    constexpr uint64_t kBusyRetryUs = 200'000;
+    constexpr uint64_t kBusyRetryUs = timing::kProgressIntervalUs * 4;
     const uint64_t busy_us = core_.busy.reported_us(from);
     return parts_.requests.wake_at(*op, std::max(now.mono_us + core::kEpochRetryUs,
                                                  busy_us != 0 ? busy_us + kBusyRetryUs : 0));

@@ -5,6 +5,7 @@
 #include <span>
 #include <vector>
 
+#include "replication/base/timing.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
 
@@ -16,7 +17,7 @@ class ExpiryWatch {
  public:
   /// A key is reported this long after it expires, so that a write made just before the expiry,
   /// such as PERSIST, has time to arrive.
-  static constexpr uint64_t kGraceMs = 100;
+  static constexpr uint64_t kGraceMs = timing::kExpiryGraceMs;
 
   explicit ExpiryWatch(ShardCore& core) : core_(core) {}
 

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/timing.h"
 #include "replication/core/replicas/live_count.h"
 #include "replication/ports/key_holder.h"
 
@@ -20,7 +21,7 @@ class FieldExpiryQueue {
  public:
   /// A key is examined this long after a field expires, so that a write made just before the
   /// expiry, such as HPERSIST, has been stored.
-  static constexpr uint64_t kGraceMs = 100;
+  static constexpr uint64_t kGraceMs = timing::kExpiryGraceMs;
 
   explicit FieldExpiryQueue(size_t bytes_max) : bytes_max_(bytes_max) {}
 

@@ -2,15 +2,10 @@
 
 #include <memory>
 
+#include "replication/base/timing.h"
 #include "replication/core/store/key_store.h"
 
 namespace kindred::core {
-
-namespace {
-
-constexpr uint64_t kProgressIntervalUs = 50'000;
-
-}  // namespace
 
 void PageWork::run(const KeyRef& key, SharedCollection source, Work work, Callback then, Now now) {
   if (try_now(work)) {
@@ -49,7 +44,7 @@ void PageWork::tick(Now now) {
   if (now.mono_us < report_at_us_) {
     return;
   }
-  report_at_us_ = now.mono_us + kProgressIntervalUs;
+  report_at_us_ = now.mono_us + timing::kProgressIntervalUs;
   const auto recent = running_.upper_bound(std::exchange(counter_at_report_, counter_));
   for (auto work = running_.begin(); work != recent; ++work) {
     large_.note_progress(work->second.key.hash());

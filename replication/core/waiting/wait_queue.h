@@ -7,6 +7,7 @@
 #include <span>
 #include <vector>
 
+#include "replication/base/timing.h"
 #include "replication/ports/messages.h"
 
 namespace kindred::core {
@@ -24,7 +25,7 @@ class WaitQueue {
   };
 
   /// A woken client that does not respond within this time is skipped.
-  static constexpr uint64_t kTimeoutUs = 100'000;
+  static constexpr uint64_t kTimeoutUs = timing::kPeerTimeoutUs;
   /// Nodes renew each client's wait about once a second. A wait that is not renewed for this long
   /// is dropped.
   static constexpr uint64_t kRenewalTimeoutUs = 5'000'000;

@@ -3,11 +3,12 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::membership {
 namespace {
 
-constexpr uint64_t kResendUs = 100'000;
+constexpr uint64_t kResendUs = timing::kAgreementResendUs;
 constexpr uint64_t kResendUsMax = 1'000'000;
 constexpr uint64_t kPauseUs = 20'000;
 constexpr uint64_t kPauseUsMax = 2'000'000;

@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <utility>
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/membership/addresses/identity.h"
 
 namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kForeignAnswerUs = 1'000'000;
-constexpr uint64_t kConfigRequestIntervalUs = 100'000;
+constexpr uint64_t kConfigRequestIntervalUs = timing::kAgreementResendUs;
 
 /// Returns whether the history of `later`, a configuration that follows a forced removal, includes
 /// `ours`. If it does not, the forced removal discarded changes that this node has applied.

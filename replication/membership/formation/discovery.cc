@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/membership/addresses/identity.h"
 #include "replication/membership/changes/group_plan.h"
 #include "replication/membership/changes/protocol_upgrade.h"
@@ -14,7 +15,7 @@
 namespace kindred::membership {
 namespace {
 
-constexpr uint64_t kHelloIntervalUs = 500'000;
+constexpr uint64_t kHelloIntervalUs = timing::kGossipIntervalUs;
 constexpr uint64_t kSeedCheckUs = 10'000'000;
 constexpr uint64_t kWaitingLogUs = 5'000'000;
 /// Members reconnect to a wiped node within this time, even if its seeds do not list them.

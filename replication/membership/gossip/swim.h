@@ -5,6 +5,7 @@
 #include <span>
 #include <vector>
 
+#include "replication/base/timing.h"
 #include "replication/membership/gossip/accrual.h"
 #include "replication/membership/gossip/rumours.h"
 #include "replication/ring/ring.h"
@@ -66,7 +67,7 @@ struct SwimEffects {
 };
 
 struct SwimConfig {
-  uint64_t period_us = 500'000;
+  uint64_t period_us = timing::kGossipIntervalUs;
   uint32_t fan_out = 6;  // The number of members probed in each period.
   uint32_t helpers = 3;  // The number of members that are asked to probe a peer indirectly.
   uint32_t rumours_per_message = 48;  // This keeps a message at about one kilobyte.

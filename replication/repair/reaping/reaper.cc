@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/causal/write.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/store/local_key_state.h"
@@ -18,7 +19,7 @@ constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kCacheItemBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
-constexpr uint64_t kResendCommitUs = 200'000;
+constexpr uint64_t kResendCommitUs = timing::kBackgroundResendUs;
 constexpr uint64_t kIdleMsMax = 24ULL * 3600 * 1000;
 
 // A cache can create a tombstone for every write. Its rounds are therefore larger and more

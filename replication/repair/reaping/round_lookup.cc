@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <vector>
 
+#include "replication/base/timing.h"
+
 namespace kindred::repair {
 namespace {
 
 constexpr size_t kLookupsMax = 1024;
-constexpr uint64_t kLookupRetryUs = 200'000;
+constexpr uint64_t kLookupRetryUs = timing::kBackgroundResendUs;
 /// A retry may send a message to every member, so a large cluster retries less often.
 constexpr uint64_t kLookupRetryPerMemberUs = 40'000;
 
