@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
-#include "replication/atomic/progress_ids.h"
 #include "replication/base/timing.h"
 
 namespace kindred::atomic {
@@ -19,7 +18,6 @@ uint64_t status_poll_us(const core::ShardCore& core) {
   return std::min(timing::kPeerTimeoutUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5) +
          core.topology.farthest_us() * 5 / 2;
 }
-constexpr uint64_t kBusyGraceUs = 4'500'000;
 
 }  // namespace
 
@@ -105,8 +103,7 @@ void Forwarder::send(uint16_t group, Queue& queue, Request& request,
     if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
       // Restart the timeout. The leader had rejected this request as out of order, so no progress
       // reports extended its deadline while it waited.
-      request.deadline_us =
-          std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
+      request.deadline_us = std::max(request.deadline_us, core_.peers.deadline_after(now.mono_us));
     }
   } else if (predecessor->second.sent_by != route) {
     return;
@@ -144,28 +141,29 @@ void Forwarder::poll(uint16_t group, Request& request, Now now) {
 /// Extends the request's deadline while a large message is making progress. The next status query
 /// is postponed too, because it would overtake that message.
 void Forwarder::extend_for_transfer(Request& request, Now now) const {
-  // While nodes handle very large records, PeerMonitor takes longer to detect a dead leader. Extend
+  // While nodes handle very large records, it takes longer to detect a dead leader. Extend
   // the deadline so that the request can still be retried afterwards.
   const uint64_t limit_ms =
-      stamp_unix_ms(request.message.id.sequence) + core::LargeWork::kKeyWorkUsMax / 1000;
-  if (const uint64_t busy_until_us = core_.large_work.extended_deadline_us(kVeryLargeProgressId);
+      stamp_unix_ms(request.message.id.sequence) + timing::kExtensionUsMax / 1000;
+  if (const uint64_t busy_until_us = core_.peers.extended_deadline_us(kVeryLargeProgressId);
       busy_until_us != 0 && now.cluster_ms < limit_ms) {
-    request.deadline_us = std::max(request.deadline_us, busy_until_us + kBusyGraceUs);
+    request.deadline_us =
+        std::max(request.deadline_us, busy_until_us + 3 * core::Peers::kLargeWorkTimeoutUs);
   }
-  if (const uint64_t until_us = core_.large_work.extended_deadline_us(transfer_of(request));
+  if (const uint64_t until_us = core_.peers.extended_deadline_us(transfer_of(request));
       until_us > now.mono_us) {
     request.poll_at_us = until_us;
-    request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(until_us));
+    request.deadline_us = std::max(request.deadline_us, core_.peers.deadline_after(until_us));
   }
 }
 
 /// Extends the deadline while a replica is busy, unless the client has chosen how long to wait.
 void Forwarder::extend_while_busy(uint16_t group, Request& request) const {
   const auto& asked = request.message.operation;
-  const uint64_t start_us = core_.busy.timeout_start_us(group, request.progress_us);
+  const uint64_t start_us = core_.peers.timeout_start_us(group, request.progress_us);
   if (start_us > request.progress_us &&
       (asked == nullptr || asked->operation.quorum.timeout_ms == 0)) {
-    request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(start_us));
+    request.deadline_us = std::max(request.deadline_us, core_.peers.deadline_after(start_us));
   }
 }
 
@@ -200,7 +198,7 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
       if (now.mono_us - request.submitted_us > core_.topology.request_timeout_us() / 2) {
         request.progress_us = now.mono_us;
         request.deadline_us =
-            std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
+            std::max(request.deadline_us, core_.peers.deadline_after(now.mono_us));
       }
       return;
     case Status::kOutOfOrder:

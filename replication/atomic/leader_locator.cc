@@ -20,10 +20,10 @@ LeaderLocator::Route LeaderLocator::known_route(uint16_t group) {
   if (known.leader == 0 || known.epoch != core_.topology.epoch(group)) {
     return {};
   }
-  if (monitor_.watch(known.leader)) {
+  if (core_.peers.watch(known.leader)) {
     return {known.term, known.leader, known.leader};
   }
-  return known.relay != 0 && monitor_.watch(known.relay)
+  return known.relay != 0 && core_.peers.watch(known.relay)
              ? Route{known.term, known.leader, known.relay}
              : Route{};
 }
@@ -70,7 +70,7 @@ void LeaderLocator::learn(uint16_t group, Term term, NodeId leader, NodeId relay
   }
   // Use the relay only if the leader cannot be reached directly. Otherwise, if the leader died
   // later, the route through the relay would still look healthy.
-  const bool needs_relay = relay != 0 && relay != core_.self && !monitor_.is_reachable(leader);
+  const bool needs_relay = relay != 0 && relay != core_.self && !core_.peers.is_reachable(leader);
   known = {epoch, term, leader, needs_relay ? relay : 0};
 }
 
@@ -86,13 +86,13 @@ bool LeaderLocator::is_leaderless(uint16_t group, Now now) {
   search.wanted_us = now.mono_us;
   const uint64_t wait_us = core_.topology.request_timeout_us() / 2;
   return search.lacks_majority ||
-         (now.mono_us > core_.busy.timeout_start_us(group, search.began_us) + wait_us &&
+         (now.mono_us > core_.peers.timeout_start_us(group, search.began_us) + wait_us &&
           !known_route(group));
 }
 
 NodeId LeaderLocator::next_to_ask(uint16_t group, const Search& search) const {
   for (const NodeId node : core_.topology.holders(group)) {
-    if (monitor_.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
+    if (core_.peers.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
       return node;
     }
   }
@@ -115,7 +115,7 @@ void LeaderLocator::ask(uint16_t group, Search& search, Now now) {
   }
   search.retry_at_us += core_.topology.distance_us(search.asked);
   const Known& known = known_[group];
-  const bool has_failed = known.leader == 0 || !monitor_.is_reachable(known.leader);
+  const bool has_failed = known.leader == 0 || !core_.peers.is_reachable(known.leader);
   network_.send(search.asked, group,
                 FindLeader{has_failed ? known.term : 0, search.is_last_resort});
 }
@@ -137,8 +137,8 @@ void LeaderLocator::on_reply(NodeId from, uint16_t group, const FindLeaderReply&
   }
   Search& search = found->second;
   if (reply.status == FindLeaderReply::Status::kFound) {
-    const bool can_relay = reply.relay != core_.self && monitor_.is_reachable(reply.relay);
-    if (can_relay || monitor_.is_reachable(reply.leader)) {
+    const bool can_relay = reply.relay != core_.self && core_.peers.is_reachable(reply.relay);
+    if (can_relay || core_.peers.is_reachable(reply.leader)) {
       return learn(group, reply.term, reply.leader, reply.relay);
     }
   }
@@ -165,7 +165,8 @@ void LeaderLocator::tick(Now now) {
     return now.mono_us > one.second.wanted_us + linger_us;
   });
   for (auto& [group, search] : searches_) {
-    if ((search.asked != 0 && !monitor_.watch(search.asked)) || now.mono_us >= search.retry_at_us) {
+    if ((search.asked != 0 && !core_.peers.watch(search.asked)) ||
+        now.mono_us >= search.retry_at_us) {
       ask(group, search, now);
     }
   }

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "replication/atomic/leader_network.h"
-#include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
 
 namespace kindred::atomic {
@@ -27,8 +26,7 @@ class LeaderLocator {
     friend bool operator==(const Route&, const Route&) = default;
   };
 
-  LeaderLocator(core::ShardCore& core, LeaderNetwork& network, PeerMonitor& monitor)
-      : core_(core), network_(network), monitor_(monitor) {}
+  LeaderLocator(core::ShardCore& core, LeaderNetwork& network) : core_(core), network_(network) {}
 
   /// Returns the route to the group's leader. If none is known, it starts a search and returns
   /// an empty route. Call it on every tick while waiting, to keep the search alive.
@@ -81,7 +79,6 @@ class LeaderLocator {
 
   core::ShardCore& core_;
   LeaderNetwork& network_;
-  PeerMonitor& monitor_;
   std::unordered_map<uint16_t, Known> known_;
   std::map<uint16_t, Search> searches_;
   std::vector<uint16_t> changed_;

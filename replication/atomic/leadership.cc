@@ -31,13 +31,12 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
                        replica::CatchUps& catch_ups, ExchangePartition exchange)
     : core_(core),
       network_(core),
-      monitor_(core, network_),
-      locator_(core, network_, monitor_),
+      locator_(core, network_),
       forwarder_(core, network_, locator_),
       key_checks_(core, loads, catch_ups),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      version_waits_(core, catch_ups, monitor_),
+      version_waits_(core, catch_ups),
       version_responder_(core, network_, version_waits_,
                          [this](uint16_t partition) { return term_of(partition); }),
       context_{core,
@@ -45,7 +44,6 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
                replica,
                catch_ups,
                network_,
-               monitor_,
                locator_,
                key_checks_,
                steps_,
@@ -151,14 +149,14 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
   const uint16_t group = message.partition;
   // While a large request or its reply is in transit, answer status queries with kInProgress. The
   // small query or its answer could overtake the large message and make it appear lost.
-  if (request.is_query() && now.mono_us < core_.large_work.extended_deadline_us(message.id)) {
+  if (request.is_query() && core_.peers.is_progressing(message.id, now)) {
     return network_.send(from, group,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
   }
   if (message.epoch == core_.topology.epoch(group)) {
     if (request.leader != core_.self) {
-      if (from == request.requester && monitor_.is_reachable(request.leader)) {
+      if (from == request.requester && core_.peers.is_reachable(request.leader)) {
         return network_.send(request.leader, group, request, message.id);
       }
     } else if (LogReplica* replica = find(group);
@@ -290,7 +288,7 @@ void Leadership::on_new_cluster(Now now) {
 }
 
 void Leadership::on_liveness_changed(NodeId peer, Now now) {
-  monitor_.on_liveness_changed(peer);
+  core_.peers.on_liveness_changed(peer);
   early_elections_.schedule();
   if (core_.topology.is_up(peer)) {
     locator_.restart_searches(now);
@@ -468,7 +466,10 @@ void Leadership::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  monitor_.tick(now);
+  // Replies are routed to shards by partition number. The partition whose number equals this
+  // shard's index always belongs to this shard.
+  core_.peers.tick(
+      now, [this](NodeId peer) { network_.send(peer, core_.config.shard_index, Heartbeat{}); });
   locator_.tick(now);
   early_elections_.tick(now);
   splitter_.tick(now);
@@ -490,7 +491,7 @@ void Leadership::tick(Now now) {
 
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
-         locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick() ||
+         locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
          splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty() ||
          early_elections_.needs_tick();
 }

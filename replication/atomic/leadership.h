@@ -37,7 +37,6 @@ class Leadership final : public core::GroupLogs {
   SiteRequests& site_requests() { return site_requests_; }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
-  PeerMonitor& monitor() { return monitor_; }
   KeyChecks& key_checks() { return key_checks_; }
   StringSplitter& splitter() { return splitter_; }
 
@@ -122,7 +121,6 @@ class Leadership final : public core::GroupLogs {
 
   core::ShardCore& core_;
   LeaderNetwork network_;
-  PeerMonitor monitor_;
   LeaderLocator locator_;
   EarlyElections early_elections_{core_, locator_};
   Forwarder forwarder_;

@@ -51,7 +51,7 @@ void StringSplitter::tick(Now now) {
     Forwarder::Submission submission;
     submission.group = core_.topology.log_group(split.key.partition);
     submission.message.operation = std::make_shared<const OwnedOperation>(split);
-    submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    submission.deadline_us = core_.peers.deadline_after(now.mono_us);
     submission.may_fall_back = true;
     // A failed split changes nothing, and further reads request it again.
     submission.then = [this, hash = key.hash()](Forwarder::Result, const ExecuteReply*, Now) {

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
-#include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 #include "replication/core/local_reads.h"
 
@@ -363,7 +362,6 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
 }
 
 void Coordinator::tick(Now now) {
-  core_.unresponsive.expire(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
   leaderless_writes_.run(now);
 }
@@ -374,13 +372,13 @@ uint64_t Coordinator::busy_deadline_us(const CoordinatedOp& op) const {
     return 0;  // The client has chosen how long to wait.
   }
   const auto start_for = [&](const auto& nodes) {
-    return core_.busy.timeout_start_us({nodes.data(), nodes.size()}, op.started_us);
+    return core_.peers.timeout_start_us({nodes.data(), nodes.size()}, op.started_us);
   };
   const WriteState& write = op.write;
   const bool awaits_acks = op.stage == Stage::kWriting && !write.waiting.empty();
   const uint64_t start_us = awaits_acks
                                 ? std::max(start_for(write.waiting), start_for(write.refused))
-                                : core_.busy.timeout_start_us(op.key.partition(), op.started_us);
+                                : core_.peers.timeout_start_us(op.key.partition(), op.started_us);
   return start_us > op.started_us ? start_us + core_.topology.request_timeout_us() : 0;
 }
 
@@ -399,16 +397,15 @@ void Coordinator::on_due(uint64_t id, Now now) {
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;
   const uint64_t key_until_us =
-      op->started_us +
-      (waits_for_coordinator ? kForwardedWorkFactor : 1) * core::LargeWork::kKeyWorkUsMax;
+      op->started_us + (waits_for_coordinator ? kForwardedWorkFactor : 1) * timing::kExtensionUsMax;
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
   // key are applied.
-  const uint64_t log_id = atomic::log_progress_id(
+  const uint64_t log_id = log_progress_id(
       core_.topology.partitions().first_layer(core_.topology.log_group(op->key.partition())));
-  if (const uint64_t extended_us = core_.large_work.deadline_after(
-          std::max(core_.large_work.progress_us(op->id, op->key.hash(), key_until_us),
-                   core_.large_work.progress_us(op->id, log_id, key_until_us)));
+  if (const uint64_t extended_us = core_.peers.deadline_after(
+          std::max(core_.peers.progress_us(op->id, op->key.hash(), key_until_us),
+                   core_.peers.progress_us(op->id, log_id, key_until_us)));
       extended_us != 0) {
     const uint64_t due_us = extended_us + kLargeTimeoutFactor * core_.topology.request_timeout_us();
     if (now.mono_us < due_us) {

@@ -32,7 +32,7 @@ uint8_t write_replicas(const core::QuorumRule& rule) {
 
 void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now) {
   if (op.spec.timeout_ms == 0) {
-    op.deadline_us = std::max(op.deadline_us, core.large_work.deadline_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core.peers.deadline_after(now.mono_us));
   }
 }
 
@@ -227,7 +227,7 @@ void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   op.epoch = write.epoch;
   op.spec = {};
   op.quorum = {};  // The write has met its own.
-  op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+  op.deadline_us = core_.peers.deadline_after(now.mono_us);
   op.write.dot = dot;
   requests_.pipelines().enter_confirmation(op, write);
   send_confirmation(op, now);
@@ -257,7 +257,7 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
   if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
-    op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core_.peers.deadline_after(now.mono_us));
     result = Result::kReturned;
   }
   if (result == Result::kDone) {

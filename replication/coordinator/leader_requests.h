@@ -44,9 +44,6 @@ class LeaderRequests {
   /// Makes sure that the leader gets a DPUT or DDEL that is about to be answered. The connection's
   /// next requests for the leader wait for that, so they see the write.
   void confirm(CoordinatedOp& write, const Dot& dot, Now now);
-  /// Returns true if `node` still counts as reachable, and keeps checking it (see
-  /// PeerMonitor::watch()).
-  bool watch(NodeId node) { return leadership_.monitor().watch(node); }
 
   /// Whether a pipelined request may go to `node` before the previous one is acknowledged.
   bool may_overlap(const CoordinatedOp& op, NodeId node) const;

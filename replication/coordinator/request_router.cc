@@ -65,7 +65,7 @@ bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
     if (node == core_.self) {
       return true;
     }
-    if (!core_.unresponsive.contains(node) && !core_.topology.is_departing(node) &&
+    if (!core_.peers.is_unresponsive(node) && !core_.topology.is_departing(node) &&
         !has_tried(op, node)) {
       return false;
     }
@@ -87,8 +87,8 @@ NodeId RequestRouter::next_candidate(const CoordinatedOp& op, QuorumScope scope)
       departing = departing != 0 ? departing : node;
       continue;
     }
-    if (!core_.unresponsive.contains(node) &&
-        !(suits_any_replica(op) && has_faster_peer(core_, node, {others.data(), others.size()}))) {
+    if (!core_.peers.is_unresponsive(node) &&
+        !(suits_any_replica(op) && core_.peers.has_faster(node, {others.data(), others.size()}))) {
       return node;
     }
     unresponsive = unresponsive != 0 ? unresponsive : node;
@@ -334,7 +334,7 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
 /// Returns how long the node that runs a forwarded request may take before it counts as
 /// unresponsive. With the global scope, that node may itself need two round trips to other sites.
 uint64_t RequestRouter::peer_timeout_us(const CoordinatedOp& op) const {
-  return core::UnresponsivePeers::kTimeoutUs + core_.topology.distance_us(op.tried.back()) +
+  return core::Peers::kUnresponsiveUs + core_.topology.distance_us(op.tried.back()) +
          (op.is_local() ? 0 : 2 * core_.topology.partition_distance_us(op.key.partition()));
 }
 
@@ -353,9 +353,9 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
       progress_us != 0 && now.mono_us < progress_us + kLargeSilenceUs) {
     return start_peer_timer(op, now);  // The peer is still working on a large record for this key.
   }
-  core_.unresponsive.add(op.tried.back(), now);
+  core_.peers.note_unanswered(op.tried.back(), now);
   if (op.fence != 0) {
-    return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
+    return core_.peers.watch(op.tried.back()) || !leader_.is_available(op, now)
                ? requests_.wake_at(op, now.mono_us + 1)
                : on_lost(op, now);
   }
@@ -375,7 +375,7 @@ void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
     }
     next = next_candidate(op, QuorumScope::kGlobal);
   }
-  if (next != 0 && !core_.unresponsive.contains(next)) {
+  if (next != 0 && !core_.peers.is_unresponsive(next)) {
     forward(op, op.operation, next, /*as_fallback=*/false, now);
   }
 }
@@ -400,7 +400,7 @@ void RequestRouter::on_due(CoordinatedOp& op, Now now) {
 }
 
 void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
-  core_.unresponsive.heard(from);
+  core_.peers.note_answer(from);
   if (reply.outcome != nullptr) {
     // The client's next write must get a higher timestamp than the one just acknowledged.
     core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
@@ -432,8 +432,8 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
       break;
   }
   if (suits_any_replica(*op) && op->tried.front() == from) {
-    core_.unresponsive.note_reply(from, now.mono_us - op->started_us,
-                                  core_.topology.partition_distance_us(op->key.partition()), now);
+    core_.peers.note_latency(from, now.mono_us - op->started_us,
+                             core_.topology.partition_distance_us(op->key.partition()), now);
   }
   Outcome outcome;
   if (reply.status == ForwardStatus::kOverloaded || reply.outcome == nullptr) {

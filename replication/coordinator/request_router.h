@@ -23,14 +23,6 @@ class RequestRunner {
   virtual void write_over_read(CoordinatedOp& op, Now now) = 0;
 };
 
-/// Returns true if `node` has been answering late, and one of `peers` is likely to be much faster.
-inline bool has_faster_peer(const core::ShardCore& core, NodeId node,
-                            std::span<const NodeId> peers) {
-  return core.unresponsive.is_late(node) && std::ranges::any_of(peers, [&](NodeId other) {
-           return core.unresponsive.is_slower(node, other, core.topology.distance_us(other));
-         });
-}
-
 /// Decides where a request runs: on this node, at the partition's leader, on another replica
 /// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
 class RequestRouter {

@@ -15,7 +15,7 @@ struct QueueCounts {
 };
 
 /// Distinguishes a busy queue from one that keeps up and from one that is stuck, by sampling its
-/// counts. See BusyNodes.
+/// counts. See Peers::note_busy().
 class BacklogDetector {
  public:
   /// Returns the time between samples, so that several reports fit into the shortest timeout.

@@ -28,7 +28,6 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       large(large_ports != nullptr ? *large_ports : default_large_ports()),
       topology(self, config),
       budget(budget_limits(config)),
-      large_work(topology, large),
       replicas(config, topology, ports, key_changes),
       round_marks({config, topology, storage, ports, metrics, replicas, now_ms}),
       hint_reader(ports, hints, first_id(config.shard_index, IdKind::kHintRead)),

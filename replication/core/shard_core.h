@@ -5,12 +5,11 @@
 #include <set>
 #include <utility>
 #include "replication/causal/clock.h"
-#include "replication/core/busy_nodes.h"
 #include "replication/core/completed_procedures.h"
 #include "replication/core/hints/hint_store.h"
 #include "replication/core/hints/site_backlog.h"
-#include "replication/core/large_work.h"
 #include "replication/core/op_table.h"
+#include "replication/core/peers.h"
 #include "replication/core/replica_notifications.h"
 #include "replication/core/site_relay.h"
 #include "replication/core/store/key_loads.h"
@@ -19,7 +18,6 @@
 #include "replication/core/store/page_work.h"
 #include "replication/core/store/partition_scanner.h"
 #include "replication/core/topology.h"
-#include "replication/core/unresponsive_peers.h"
 #include "replication/core/waiting/woken_retries.h"
 #include "replication/entropy/budget.h"
 
@@ -67,11 +65,9 @@ struct ShardCore {
   bool yields = false;
 
   Topology topology;
-  BusyNodes busy{topology};
-  SiteRelay relay{config, topology, busy, ports, large};
-  UnresponsivePeers unresponsive;
+  Peers peers{topology, large};
+  SiteRelay relay{config, topology, peers, ports, large};
   entropy::BackgroundBudget budget;
-  LargeWork large_work;
 
   CompletedProcedures completed_procedures;
   AwaitedKeys awaited;

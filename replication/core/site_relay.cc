@@ -189,7 +189,7 @@ bool SiteRelay::has_failed(const PathId& id, const Path& path, Now now) const {
   const KeptMessage& oldest = *path.unconfirmed.front();
   const NodeId nodes[] = {id.relay, id.target};
   const uint64_t moved_us =
-      std::max(busy_.timeout_start_us(nodes, std::max(oldest.sent_us, path.confirmed_us)),
+      std::max(peers_.timeout_start_us(nodes, std::max(oldest.sent_us, path.confirmed_us)),
                id.is_large ? large_.progress_us(oldest.id()) : 0);
   // Repeating a large message is expensive, and its request waits for several timeouts.
   return now.mono_us >

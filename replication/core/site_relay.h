@@ -8,7 +8,7 @@
 #include <span>
 #include <tuple>
 
-#include "replication/core/busy_nodes.h"
+#include "replication/core/peers.h"
 #include "replication/core/topology.h"
 #include "replication/ports/large_ports.h"
 
@@ -20,9 +20,9 @@ namespace kindred::core {
 /// message, it can still be lost or duplicated. See docs/design/datacenters.md.
 class SiteRelay {
  public:
-  SiteRelay(const ShardConfig& config, const Topology& topology, const BusyNodes& busy,
+  SiteRelay(const ShardConfig& config, const Topology& topology, const Peers& peers,
             ShardPorts& ports, const LargeRecordPorts& large)
-      : config_(config), topology_(topology), busy_(busy), ports_(ports), large_(large) {}
+      : config_(config), topology_(topology), peers_(peers), ports_(ports), large_(large) {}
 
   /// Sends a Replicate or a LeaderMessage to other nodes. Each replies directly to this node.
   void send(std::span<const NodeId> targets, const Message& message, Now now) {
@@ -72,7 +72,7 @@ class SiteRelay {
 
   const ShardConfig& config_;
   const Topology& topology_;
-  const BusyNodes& busy_;
+  const Peers& peers_;
   ShardPorts& ports_;
   const LargeRecordPorts& large_;
 

@@ -244,10 +244,9 @@ bool ReplicaBootstrap::has_timed_out(const PartitionBootstrap& bootstrap, Now no
   const uint64_t congested_us =
       core_.topology.sites().is_local(source)
           ? 0
-          : std::min(core_.busy.reported_us(source),
-                     bootstrap.requested_us + core::LargeWork::kKeyWorkUsMax);
+          : std::min(core_.peers.busy_us(source), bootstrap.requested_us + timing::kExtensionUsMax);
   const uint64_t progress_us =
-      core_.large_work.page_progress_us(bootstrap.request, bootstrap.requested_us);
+      core_.peers.page_progress_us(bootstrap.request, bootstrap.requested_us);
   return now.mono_us >
          std::max({bootstrap.requested_us, congested_us, progress_us}) + kBootstrapPageTimeoutUs;
 }

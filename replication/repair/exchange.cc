@@ -600,10 +600,10 @@ void Exchanges::tick(Now now) {
     }
     const bool is_blocked = exchange->is_waiting || exchange->open_keys > 0;
     // Congestion extends the timeout only up to a limit, because a full link drops messages.
-    const uint64_t congested_us =
-        exchange->is_remote ? std::min(core_.busy.reported_us(exchange->result.peer),
-                                       exchange->heard_us + core::LargeWork::kKeyWorkUsMax)
-                            : 0;
+    const uint64_t congested_us = exchange->is_remote
+                                      ? std::min(core_.peers.busy_us(exchange->result.peer),
+                                                 exchange->heard_us + timing::kExtensionUsMax)
+                                      : 0;
     const auto is_late = [&] {
       return is_blocked &&
              now.mono_us > std::max(exchange->heard_us, congested_us) + kExchangeTimeoutUs;
@@ -623,8 +623,8 @@ void Exchanges::tick(Now now) {
 /// the end. The same applies while CatchUps synchronises a large collection, which has its own
 /// timeout.
 void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
-  exchange.heard_us = std::max(exchange.heard_us,
-                               core_.large_work.page_progress_us(exchange.id, exchange.begun_us));
+  exchange.heard_us =
+      std::max(exchange.heard_us, core_.peers.page_progress_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {
     if (const ExchangedKey& key = *keys_.find(id); key.exchange == exchange.id) {
       exchange.heard_us = std::max(exchange.heard_us,

@@ -152,7 +152,7 @@ void FieldExpirer::submit(const Attempt& attempt, Now now) {
   atomic::Forwarder::Submission submission;
   submission.group = core_.topology.log_group(removal.key.partition);
   submission.message.operation = std::make_shared<const OwnedOperation>(removal);
-  submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
+  submission.deadline_us = core_.peers.deadline_after(now.mono_us);
   submission.may_fall_back = true;
   submission.stays_here = attempt.may_remove;  // Another leader would lack what was fetched.
   submission.then = std::bind_front(&FieldExpirer::on_reply, this, attempt.key.hash());

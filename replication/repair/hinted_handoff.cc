@@ -223,24 +223,24 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
 bool HintedHandoff::is_being_read(const Target& target, Now now) const {
   const StoreToken id = target.scanner.read_id();
   const uint64_t progress_us =
-      id != 0 ? core_.large_work.page_progress_us(id, target.page_deadline_us) : 0;
+      id != 0 ? core_.peers.page_progress_us(id, target.page_deadline_us) : 0;
   return progress_us != 0 && now.mono_us < progress_us + page_timeout_us();
 }
 
 /// Returns whether the transfer of a large hint is still making progress. Timing it out would not
 /// help, because a retry would take just as long.
 bool HintedHandoff::is_transferring(NodeId target_id, const Target& target, Now now) {
-  const uint64_t congested_us = std::min(core_.busy.reported_us(target_id),
-                                         target.page_deadline_us + core::LargeWork::kKeyWorkUsMax);
+  const uint64_t congested_us =
+      std::min(core_.peers.busy_us(target_id), target.page_deadline_us + timing::kExtensionUsMax);
   if (!core_.topology.sites().is_local(target_id) &&
       now.mono_us < congested_us + page_timeout_us()) {
     return true;
   }
   for (const uint64_t id : items_.ids()) {
     const KeyRef hint = items_.find(id)->hint.ref();
-    const uint64_t key_until_us = target.page_deadline_us + core::LargeWork::kKeyWorkUsMax;
+    const uint64_t key_until_us = target.page_deadline_us + timing::kExtensionUsMax;
     const uint64_t progress_us =
-        hint.hint_for == target_id ? core_.large_work.progress_us(id, hint.hash, key_until_us) : 0;
+        hint.hint_for == target_id ? core_.peers.progress_us(id, hint.hash, key_until_us) : 0;
     if (progress_us != 0 && now.mono_us < progress_us + page_timeout_us()) {
       return true;
     }

@@ -137,8 +137,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
 /// Returns true if a large value of the current batch is still on its way to a replica.
 bool OwnershipHandoff::is_transferring(uint16_t partition, Now now) {
   return std::ranges::any_of(items_.ids(), [&](uint64_t id) {
-    return items_.find(id)->partition == partition &&
-           now.mono_us < core_.large_work.extended_deadline_us(id);
+    return items_.find(id)->partition == partition && core_.peers.is_progressing(id, now);
   });
 }
 

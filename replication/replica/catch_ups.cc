@@ -446,11 +446,11 @@ void CatchUps::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kPaused) {
     return begin(run, now);
   }
-  const uint64_t progress_us = core_.large_work.progress_us(
-      run.id, run.key.hash(), run.heard_us + core::LargeWork::kKeyWorkUsMax);
+  const uint64_t progress_us =
+      core_.peers.progress_us(run.id, run.key.hash(), run.heard_us + timing::kExtensionUsMax);
   if (now.mono_us >= std::max(run.heard_us, progress_us) + kCatchUpTimeoutUs) {
     end(run, /*ok=*/false, now);
-  } else if (now.mono_us >= core_.large_work.extended_deadline_us(run.id)) {
+  } else if (now.mono_us >= core_.peers.extended_deadline_us(run.id)) {
     ask(run, now);  // Resend the request, since no large reply is in transit.
   }
 }

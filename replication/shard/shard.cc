@@ -580,7 +580,7 @@ membership::MemberProgress Shard::progress() const {
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
   from = pass_on(from, message, now);
-  leadership_.monitor().on_message(from, now);
+  core_.peers.note_message(from, now);
   const MessageHandlers handlers{
       [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
       [&](const Fetch& body) { replica_.on_fetch(from, body, now); },

@@ -90,7 +90,7 @@ class Shard {
   }
   /// Reports that a node, which may be this one, is working through a backlog. This restarts the
   /// timeouts of the requests that wait for it.
-  void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
+  void note_busy(NodeId node, Now now) { core_.peers.note_busy(node, now.mono_us); }
   /// Prefetches the partition data that upcoming requests will read.
   void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "replication/atomic/progress_ids.h"
 #include "replication/base/timing.h"
 #include "replication/core/op_table.h"
+#include "replication/ports/large_ports.h"
 #include "server/peers/large_value_throttle.h"
 #include "server/tls/tls_connection.h"
 
@@ -401,7 +401,7 @@ void OutgoingLink::report_large_progress() {
       context_.events.note_key_progress(frame.id);
     }
     if (frame.size() >= LargeValueThrottle::kValueBytesMin) {
-      context_.events.note_key_progress(atomic::kVeryLargeProgressId);
+      context_.events.note_key_progress(kVeryLargeProgressId);
     }
   }
 }

@@ -373,7 +373,7 @@ TEST_F(BusyReplicas, ExplicitTimeoutIsKept) {
 TEST_F(BusyReplicas, WaitForALostMessageIsBounded) {
   delay_replica_answers();
   const ClientToken token = submit(1, set("a"));
-  stay_busy(2, core::BusyNodes::kExtensionUsMax / 1000 + 1050);
+  stay_busy(2, timing::kExtensionUsMax / 1000 + 1050);
   EXPECT_TRUE(is_answered(token));
 }
 

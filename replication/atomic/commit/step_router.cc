@@ -54,7 +54,7 @@ void StepRouter::forward(StepMail& mail, Now now) {
   }
   submission.group = mail.to;
   submission.message = std::get<ExecuteRequest>(std::move(mail.content));
-  submission.deadline_us = core_.large_work.deadline_after(now.mono_us + 1);
+  submission.deadline_us = core_.peers.deadline_after(now.mono_us + 1);
   submission.may_fall_back = true;
   forwarder_.submit(std::move(submission), now);
 }

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
-#include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/outcome_bytes.h"
@@ -630,7 +629,7 @@ bool Executor::runs_long_operation(Now now) const {
     return true;
   }
   return std::ranges::any_of(concurrent_, has_started) &&
-         now.mono_us < term_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
+         term_.core.peers.is_progressing(LargeRecordPorts::kAnyKey, now);
 }
 
 bool Executor::run_procedure(Request& request, Now now) {

@@ -121,10 +121,9 @@ void KeyChecks::advance(MessageId id, Now now) {
   }
   // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
   // still making progress on loading a large record.
-  const uint64_t start_us = core_.busy.timeout_start_us(partition, check.asked_us);
-  if (now.mono_us > core_.large_work.deadline_after(start_us) &&
-      count(PeerState::kExchanging) == 0 &&
-      now.mono_us > core_.large_work.extended_deadline_us(check.key.hash())) {
+  const uint64_t start_us = core_.peers.timeout_start_us(partition, check.asked_us);
+  if (now.mono_us > core_.peers.deadline_after(start_us) && count(PeerState::kExchanging) == 0 &&
+      now.mono_us > core_.peers.extended_deadline_us(check.key.hash())) {
     return finish(id, /*ok=*/false, now);
   }
   ask(id, check, now);

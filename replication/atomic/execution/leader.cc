@@ -332,7 +332,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     executor_->answer(id);
     return true;
   }
-  const uint64_t start_us = core.busy.timeout_start_us(log_.group(), batch.sealed_us);
+  const uint64_t start_us = core.peers.timeout_start_us(log_.group(), batch.sealed_us);
   if (!is_uncountable && (now.mono_us < start_us + context_.request_timeout_us() * 9 / 10 ||
                           followers_.is_transferring(now))) {
     return false;
@@ -411,8 +411,7 @@ bool Leader::is_progressing(Now now) const {
     // fail one after another with a full timeout each.
     return false;
   }
-  const bool has_large_work =
-      now.mono_us < context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
+  const bool has_large_work = context_.core.peers.is_progressing(LargeRecordPorts::kAnyKey, now);
   if (awaits_majority() || is_log_full() || !is_established()) {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
            (log_.is_applying() && has_large_work);

@@ -26,7 +26,7 @@ VoteReply answer_pre_vote(const LogContext& context, const GroupLog& log, NodeId
     reply.status = VoteReply::Status::kUnable;
   } else if (reply.promise.epoch == context.core.topology.epoch(log.group()) &&
              reply.promise.leader != candidate &&
-             context.monitor.was_heard_recently(reply.promise.leader, now)) {
+             context.core.peers.was_heard_recently(reply.promise.leader, now)) {
     reply.status = VoteReply::Status::kHasLeader;
   }
   return reply;
@@ -59,7 +59,7 @@ void Election::send_requests(Now now) {
 }
 
 bool Election::is_receiving_vote(NodeId node, Now now) const {
-  return now.mono_us < context_.core.large_work.extended_deadline_us(transfers_.at(node));
+  return context_.core.peers.is_progressing(transfers_.at(node), now);
 }
 
 void Election::on_reply(NodeId from, const VoteReply& reply, Now now) {
@@ -86,7 +86,7 @@ Election::Result Election::advance(Now now) {
     return result;
   }
   const auto is_arriving = [&](const auto& one) { return is_receiving_vote(one.first, now); };
-  if (now.mono_us > context_.core.busy.timeout_start_us(log_.group(), began_us_) +
+  if (now.mono_us > context_.core.peers.timeout_start_us(log_.group(), began_us_) +
                         2 * context_.request_timeout_us() &&
       std::ranges::none_of(transfers_, is_arriving)) {
     return Result::kLost;
@@ -114,7 +114,7 @@ bool Election::has_majority() const {
 }
 
 bool Election::awaits(NodeId node) {
-  return !replies_.contains(node) && context_.monitor.watch(node);
+  return !replies_.contains(node) && context_.core.peers.watch(node);
 }
 
 /// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
@@ -152,7 +152,7 @@ Election::Result Election::count_pre_votes(Now now) {
       resend_at_us_ =
           std::min(resend_at_us_, now.mono_us + (kVoteResendUs + log_.distance_us()) / 4);
       return !awaits_leader &&
-                     now.mono_us > began_us_ + PeerMonitor::kTimeoutUs + 4 * log_.distance_us()
+                     now.mono_us > began_us_ + timing::kPeerTimeoutUs + 4 * log_.distance_us()
                  ? report_leader(node, reply.promise)
                  : Result::kOpen;
     }

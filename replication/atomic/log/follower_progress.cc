@@ -84,7 +84,7 @@ bool FollowerProgress::awaits_large_message(const Follower& follower, Now now) c
   }
   const LargeMessage& next = follower.large_messages.front();
   return next.previous <= follower.known.received &&
-         now.mono_us < context_.core.large_work.extended_deadline_us(next.id);
+         context_.core.peers.is_progressing(next.id, now);
 }
 
 void FollowerProgress::contact(NodeId node) {
@@ -126,8 +126,8 @@ void FollowerProgress::send(Now now) {
   }
   for (Follower& follower : followers_) {
     const bool lags = is_lagging(follower);
-    const bool is_reachable =
-        lags ? context_.monitor.watch(follower.node) : context_.monitor.is_reachable(follower.node);
+    const bool is_reachable = lags ? context_.core.peers.watch(follower.node)
+                                   : context_.core.peers.is_reachable(follower.node);
     if (!is_reachable) {
       follower.suitable_since_us = 0;
       continue;
@@ -169,7 +169,7 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
   boost::container::small_vector<NodeId, 4> targets;
   for (Follower& one : followers_) {
     if (&one == &follower || (site != core::kLocalSite && sites.of(one.node) == site &&
-                              one.sent == sent && context_.monitor.is_reachable(one.node))) {
+                              one.sent == sent && context_.core.peers.is_reachable(one.node))) {
       one.probed = is_probe ? last_probe_ : one.probed;
       one.sent = entries.last().index;
       one.announced = entries.committed().index;
@@ -223,7 +223,7 @@ bool FollowerProgress::is_confirmed(uint64_t probe) const {
 
 bool FollowerProgress::is_reachable() const {
   return majority(true, [this](const Follower& one) {
-    return context_.monitor.is_reachable(one.node) &&
+    return context_.core.peers.is_reachable(one.node) &&
            one.known.status != AppendReply::Status::kUnable;
   });
 }
@@ -242,7 +242,7 @@ bool FollowerProgress::has_promised(NodeId node) const {
 
 bool FollowerProgress::is_transferring(Now now) const {
   const auto is_progressing = [&](MessageId id) {
-    return now.mono_us < context_.core.large_work.extended_deadline_us(id);
+    return context_.core.peers.is_progressing(id, now);
   };
   const auto is_receiving = [&](const Follower& one) {
     return std::ranges::any_of(one.large_messages, is_progressing, &LargeMessage::id);
@@ -281,7 +281,7 @@ NodeId FollowerProgress::take_successor(Now now) {
 bool FollowerProgress::awaits_any() const {
   return std::ranges::any_of(followers_, [this](const Follower& one) {
     return (is_lagging(one) || one.announced < committed_) &&
-           context_.monitor.is_reachable(one.node);
+           context_.core.peers.is_reachable(one.node);
   });
 }
 

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/atomic/leader_locator.h"
-#include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 
 namespace kindred::atomic {
@@ -405,10 +404,10 @@ void GroupLog::watch_disk(Now now) {
   const std::pair oldest(store_.oldest_write(), applier_.first_unapplied().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
       (oldest.first == 0 && oldest.second == 0) ||
-      now.mono_us < core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
+      core.peers.is_progressing(LargeRecordPorts::kAnyKey, now)) {
     disk_progress_us_ = now.mono_us;
   }
-  const uint64_t start_us = core.busy.timeout_start_us({&core.self, 1}, disk_progress_us_);
+  const uint64_t start_us = core.peers.timeout_start_us({&core.self, 1}, disk_progress_us_);
   is_disk_stalled_ = now.mono_us > start_us + context_.request_timeout_us() / 4;
 }
 
@@ -483,7 +482,7 @@ void GroupLog::watch_prepared(Waiter& waiter, Now now) {
   if (resolved > 0) {
     waiter.through = std::max(waiter.through, entries_.committed().index);
   }
-  const uint64_t start_us = context_.core.busy.timeout_start_us(group_, waiter.began_us);
+  const uint64_t start_us = context_.core.peers.timeout_start_us(group_, waiter.began_us);
   // Across a WAN, a healthy transaction can stay prepared for five round trips.
   const uint64_t wait_us =
       context_.request_timeout_us() / 2 + 2 * context_.core.topology.farthest_us();
@@ -491,7 +490,7 @@ void GroupLog::watch_prepared(Waiter& waiter, Now now) {
     waiter.began_us = now.mono_us;
   } else if (now.mono_us >=
              std::max(start_us + wait_us,
-                      context_.core.large_work.extended_deadline_us(log_progress_id(
+                      context_.core.peers.extended_deadline_us(log_progress_id(
                           context_.core.topology.partitions().first_layer(group_))))) {
     waiter.give_up_on_prepared();
   }

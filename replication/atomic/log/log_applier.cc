@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/atomic/progress_ids.h"
-
 namespace kindred::atomic {
 
 namespace {
@@ -77,7 +75,7 @@ void LogApplier::report_progress(Now now) {
   core::ShardCore& core = context_.core;
   for (const KeyEffect& effect : items_[applied_].entry->effects) {
     if (core.updates.is_busy(effect.key.ref()) &&
-        now.mono_us < core.large_work.extended_deadline_us(effect.key.hash())) {
+        core.peers.is_progressing(effect.key.hash(), now)) {
       core.large.note_progress(log_progress_id(core.topology.partitions().first_layer(group_)));
       if (effect.versions > pages::kEventLoopWorkMax) {
         core.large.note_progress(kVeryLargeProgressId);

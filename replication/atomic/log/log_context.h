@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "replication/atomic/leader_network.h"
-#include "replication/atomic/peer_monitor.h"
 #include "replication/atomic/procedure_pause.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
@@ -37,7 +36,6 @@ struct LogContext {
   replica::Replica& replica;
   replica::CatchUps& catch_ups;
   LeaderNetwork& network;
-  PeerMonitor& monitor;
   LeaderLocator& locator;
   KeyChecks& key_checks;
   StepRouter& steps;

@@ -126,11 +126,11 @@ void LogReplica::run_election(Now now) {
 bool LogReplica::probe_leader(NodeId candidate, Now now) {
   const TermPromise& promise = log_.promise();
   if (promise.epoch != context_.core.topology.epoch(log_.group()) || promise.leader == candidate ||
-      promise.leader == context_.core.self || !context_.monitor.is_reachable(promise.leader)) {
+      promise.leader == context_.core.self || !context_.core.peers.is_reachable(promise.leader)) {
     return false;
   }
   context_.network.send(promise.leader, log_.group(), Heartbeat{});
-  if (context_.monitor.was_heard_recently(promise.leader, now)) {
+  if (context_.core.peers.was_heard_recently(promise.leader, now)) {
     probed_us_ = 0;
   } else if (probed_us_ == 0 ||
              now.mono_us > probed_us_ + kLeaderProbeValidUs + 4 * log_.distance_us()) {

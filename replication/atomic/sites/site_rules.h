@@ -35,8 +35,8 @@ inline void sort_versions(SiteView* view) {
 inline bool is_overdue(const core::ShardCore& core, uint16_t partition, uint64_t began_us,
                        Now now) {
   const uint64_t large_us = std::min(core.large.progress_us(LargeRecordPorts::kAnyKey),
-                                     began_us + core::LargeWork::kKeyWorkUsMax);
-  return now.mono_us > std::max(core.busy.timeout_start_us(partition, began_us), large_us) +
+                                     began_us + timing::kExtensionUsMax);
+  return now.mono_us > std::max(core.peers.timeout_start_us(partition, began_us), large_us) +
                            core.topology.request_timeout_us();
 }
 

@@ -89,11 +89,10 @@ void VersionWaits::advance(uint64_t id, Now now) {
     return finish(id, /*ok=*/false, now);
   }
   // A large key that is arriving or being stored would be transferred twice.
-  const bool is_arriving =
-      now.mono_us <
-      std::min(core_.large.progress_us(key.hash) + core_.topology.request_timeout_us() / 4,
-               wait.began_us + core::LargeWork::kKeyWorkUsMax / 2);
-  if (wait.source != 0 ? monitor_.watch(wait.source) : is_arriving) {
+  const bool is_arriving = now.mono_us < std::min(core_.large.progress_us(key.hash) +
+                                                      core_.topology.request_timeout_us() / 4,
+                                                  wait.began_us + timing::kExtensionUsMax / 2);
+  if (wait.source != 0 ? core_.peers.watch(wait.source) : is_arriving) {
     return;
   }
   wait.source = next_source(wait);
@@ -107,7 +106,7 @@ void VersionWaits::advance(uint64_t id, Now now) {
   }
   wait.tried.clear();
   wait.merged = 0;
-  wait.pull_at_us = now.mono_us + PeerMonitor::kTimeoutUs;
+  wait.pull_at_us = now.mono_us + timing::kPeerTimeoutUs;
 }
 
 /// Returns the known holder first, then the other replicas by distance, and finally 0.

@@ -5,7 +5,6 @@
 #include <map>
 #include <vector>
 
-#include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/site_messages.h"
 #include "replication/replica/catch_ups.h"
@@ -22,8 +21,8 @@ class VersionWaits {
     kStored,   // They are also as durable as an acknowledged write.
   };
 
-  VersionWaits(core::ShardCore& core, replica::CatchUps& catch_ups, PeerMonitor& monitor)
-      : core_(core), catch_ups_(catch_ups), monitor_(monitor) {}
+  VersionWaits(core::ShardCore& core, replica::CatchUps& catch_ups)
+      : core_(core), catch_ups_(catch_ups) {}
 
   /// Calls `then` exactly once, possibly before returning.
   void await(const KeyVersion& version, Until until, Callback then, Now now);
@@ -61,7 +60,6 @@ class VersionWaits {
 
   core::ShardCore& core_;
   replica::CatchUps& catch_ups_;
-  PeerMonitor& monitor_;
   uint64_t last_id_ = 0;
   std::map<uint64_t, Wait> waits_;
 };

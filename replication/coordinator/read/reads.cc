@@ -259,7 +259,7 @@ bool Reads::ask_other_site(Op& op) {
 bool Reads::ask_replica(Op& op, std::span<const NodeId> replicas) {
   const auto ask_one = [&](bool is_unresponsive) {
     return std::ranges::any_of(replicas, [&](NodeId node) {
-      return (core_.unresponsive.contains(node) || has_faster_peer(core_, node, replicas)) ==
+      return (core_.peers.is_unresponsive(node) || core_.peers.has_faster(node, replicas)) ==
                  is_unresponsive &&
              ask_once(op, node, /*is_fallback=*/false);
     });
@@ -309,7 +309,7 @@ void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.replicas.at(op.key.partition()).read_p99_us);
   const uint64_t unresponsive_at_us =
       op.read.asked_us + 2 * op.read.distance_us +
-      std::max(core::UnresponsivePeers::kTimeoutUs, kUnresponsiveAtP99s * p99_us);
+      std::max(core::Peers::kUnresponsiveUs, kUnresponsiveAtP99s * p99_us);
   if (now.mono_us < unresponsive_at_us) {
     if (unresponsive_at_us < op.deadline_us) {
       parts_.requests.wake_at(op, unresponsive_at_us);
@@ -322,7 +322,7 @@ void Reads::hedge(Op& op, Now now) {
   }
   for (const Responder& one : op.read.asked) {
     if (one.status == Responder::Status::kWaiting) {
-      core_.unresponsive.add(one.node, now);
+      core_.peers.note_unanswered(one.node, now);
     }
   }
   core_.metrics.hedged_reads += ask_next(op) ? 1 : 0;
@@ -335,7 +335,7 @@ void Reads::hedge(Op& op, Now now) {
 
 void Reads::on_due(Op& op, Now now) {
   if (op.read.phase == Phase::kComputing || op.read.phase == Phase::kAwaitingTurn) {
-    op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    op.deadline_us = core_.peers.deadline_after(now.mono_us);
     return parts_.requests.wake_at(op, op.deadline_us);
   }
   if (op.read.phase == Phase::kAnswered) {
@@ -349,7 +349,7 @@ void Reads::on_due(Op& op, Now now) {
 }
 
 void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
-  core_.unresponsive.heard(from);
+  core_.peers.note_answer(from);
   Op* op = parts_.requests.find(reply.id);
   if (op == nullptr || op->stage != Op::Stage::kReading ||
       (op->read.phase != Phase::kAsking && op->read.phase != Phase::kAnswered)) {
@@ -366,7 +366,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     return;
   }
   if (asked == read.asked.begin() && !asked->is_catching_up && reply.status == FetchStatus::kOk) {
-    core_.unresponsive.note_reply(from, now.mono_us - read.asked_us, read.distance_us, now);
+    core_.peers.note_latency(from, now.mono_us - read.asked_us, read.distance_us, now);
   }
   const bool needs_local_replica = op->kind != OpKind::kReadLocal && op->kind != OpKind::kExplain;
   if (parts_.own.is_lost_by(*op, reply.rounds.committed) && needs_local_replica &&

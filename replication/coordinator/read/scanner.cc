@@ -330,10 +330,10 @@ void Scanner::tick(Now now) {
     if (scan == nullptr) {
       return;
     }
-    const uint64_t busy_us = core_.busy.timeout_start_us(scan->partition, scan->started_us);
-    const uint64_t extended_us = core_.large_work.deadline_after(
-        std::max(busy_us > scan->started_us ? busy_us : 0,
-                 core_.large_work.page_progress_us(id, scan->started_us)));
+    const uint64_t busy_us = core_.peers.timeout_start_us(scan->partition, scan->started_us);
+    const uint64_t extended_us =
+        core_.peers.deadline_after(std::max(busy_us > scan->started_us ? busy_us : 0,
+                                            core_.peers.page_progress_us(id, scan->started_us)));
     if (now.mono_us >= scan->deadline_us && now.mono_us < extended_us) {
       // Extend the deadline, because a replica is busy or the page may contain a large record.
       scan->deadline_us = extended_us;

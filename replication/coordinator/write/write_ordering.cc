@@ -98,7 +98,7 @@ WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op, bool must_order) {
 /// need a majority of real replicas.
 WriteOrdering::Next WriteOrdering::await_primaries(CoordinatedOp& op, Now now) {
   const auto may_answer = [&](NodeId node) {
-    return op.write.hint_assignment(node) == nullptr && leadership_.monitor().watch(node);
+    return op.write.hint_assignment(node) == nullptr && core_.peers.watch(node);
   };
   if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
     return give_up(op, /*must_order=*/false);
@@ -112,10 +112,10 @@ WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, bool must_ord
   if (order.phase == WriteOrder::Phase::kConfirming) {
     return Next::kWait;
   }
-  const auto may_answer = [this](NodeId node) { return leadership_.monitor().is_reachable(node); };
+  const auto may_answer = [this](NodeId node) { return core_.peers.watch(node); };
   if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
-    if (order.ask_at_us == 0 || (now.mono_us >= order.ask_at_us &&
-                                 now.mono_us < core_.large_work.extended_deadline_us(op.id))) {
+    if (order.ask_at_us == 0 ||
+        (now.mono_us >= order.ask_at_us && core_.peers.is_progressing(op.id, now))) {
       order.ask_at_us =
           now.mono_us + kLeaderAckWaitUs + core_.topology.partition_distance_us(op.key.partition());
       requests_.wake_at(op, order.ask_at_us);

@@ -361,7 +361,7 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
 }
 
 void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
-  core_.unresponsive.heard(from);
+  core_.peers.note_answer(from);
   Op* op = parts_.requests.find(ack.id);
   const bool waits = op != nullptr && op->stage == Op::Stage::kWriting &&
                      (op->write.phase == Phase::kSent || op->write.phase == Phase::kSettling);
@@ -394,7 +394,7 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     // A busy replica refuses writes because its queue is full, and quick retries would add to its
     // load.
     constexpr uint64_t kBusyRetryUs = timing::kProgressIntervalUs * 4;
-    const uint64_t busy_us = core_.busy.reported_us(from);
+    const uint64_t busy_us = core_.peers.busy_us(from);
     return parts_.requests.wake_at(*op, std::max(now.mono_us + core::kEpochRetryUs,
                                                  busy_us != 0 ? busy_us + kBusyRetryUs : 0));
   }
@@ -666,7 +666,7 @@ void Writes::on_due(Op& op, Now now) {
   }
   if (op.write.order.is_at_leader()) {
     // Keep waiting. The Forwarder enforces the deadline of requests sent to the leader.
-    op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    op.deadline_us = core_.peers.deadline_after(now.mono_us);
     return parts_.requests.wake_at(op, op.deadline_us);
   }
   const uint64_t id = op.id;

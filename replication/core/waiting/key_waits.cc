@@ -66,7 +66,7 @@ NodeId KeyWaits::queue_node(const Await& wait) const {
     if (!core_.topology.is_up(node)) {
       continue;
     }
-    if (!core_.unresponsive.contains(node)) {
+    if (!core_.peers.is_unresponsive(node)) {
       return node;
     }
     unresponsive = unresponsive != 0 ? unresponsive : node;

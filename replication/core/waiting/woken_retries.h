@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/core/unresponsive_peers.h"
+#include "replication/core/peers.h"
 
 namespace kindred::core {
 
@@ -17,7 +17,7 @@ class WokenRetries {
  public:
   /// How long later clients wait for an earlier client's retry. It is short enough that their nodes
   /// do not consider this node unresponsive.
-  static constexpr uint64_t kTimeoutUs = UnresponsivePeers::kTimeoutUs / 2;
+  static constexpr uint64_t kTimeoutUs = Peers::kUnresponsiveUs / 2;
 
   bool empty() const { return retries_.empty(); }
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <utility>
-#include "replication/atomic/progress_ids.h"
 #include "replication/core/backlog_detector.h"
 #include "replication/core/sites.h"
 #include "replication/membership/addresses/identity.h"
+#include "replication/ports/large_ports.h"
 #include "server/access/password.h"
 #include "server/config/listening.h"
 #include "server/config/resources.h"
@@ -160,7 +160,7 @@ void PeerChannel::report_busy() {
   note_busy(self_);
   for (const membership::Member& member : cluster_config_->members) {
     if (member.id != self_) {
-      send_progress_notice(member.id, atomic::kBusyProgressId);
+      send_progress_notice(member.id, kBusyProgressId);
     }
   }
 }
@@ -170,7 +170,7 @@ void PeerChannel::report_busy_link(NodeId peer) {
   context_.workers.main().mail().post(worker::Job{[this, peer] {
     if (is_running_) {
       note_busy(peer);
-      send_progress_notice(peer, atomic::kBusyProgressId);
+      send_progress_notice(peer, kBusyProgressId);
     }
   }});
 }

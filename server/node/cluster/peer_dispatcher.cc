@@ -1,6 +1,6 @@
 #include "server/node/cluster/peer_dispatcher.h"
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 #include "server/config/listening.h"
 
 #include <variant>
@@ -67,7 +67,7 @@ void PeerDispatcher::receive_control(const peer::LinkHello& from,
   } else if (const auto* memory = std::get_if<peer::MemoryNotice>(&message)) {
     receivers_.memory.receive(from.node, memory->pressure);
   } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
-    if (work->id == atomic::kBusyProgressId) {
+    if (work->id == kBusyProgressId) {
       receivers_.membership.note_busy(from.node);
       channel_.links().note_busy(from.node);
       return channel_.note_busy(from.node);

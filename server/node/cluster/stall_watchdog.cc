@@ -5,7 +5,7 @@
 #include <csignal>
 #include <utility>
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 
 namespace kindred::node {
 namespace {
@@ -104,7 +104,7 @@ void StallWatchdog::report(io::Loop& loop) {
     recipients_ = *std::exchange(changed_, std::nullopt);
   }
   const std::string frame =
-      peer::control_frame(recipients_.origin, peer::ProgressNotice{atomic::kBusyProgressId});
+      peer::control_frame(recipients_.origin, peer::ProgressNotice{kBusyProgressId});
   for (const auto& [member, address] : recipients_.members) {
     if (links_->set_recipient(address, member)) {
       links_->send(address, frame);

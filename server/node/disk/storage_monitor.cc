@@ -3,7 +3,7 @@
 #include <chrono>
 #include <thread>
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 
 namespace kindred::node {
 namespace {
@@ -35,7 +35,7 @@ void StorageMonitor::schedule_reopen_if_unsynced() {
 void StorageMonitor::between_chunks(const plugins::Progress& progress) {
   peers_.note_key_progress(record::hash_in_stored_key(progress.key));
   if (progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {
-    peers_.note_key_progress(atomic::kVeryLargeProgressId);
+    peers_.note_key_progress(kVeryLargeProgressId);
   }
   uint64_t pause_ms = 0;
   if (!progress.is_awaited && progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {

@@ -6,7 +6,7 @@
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 #include "server/io/random_number.h"
 #include "server/storage/paged/page_batches.h"
 #include "server/storage/threaded/large_writes.h"
@@ -354,9 +354,8 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
                                           size_t bytes) {
   if (status == StoreStatus::kPending) {
     worker_.shared.transfers.record(token, io::Loop::mono_us());
-    large_work_.begin(
-        self_, token, bytes, worker_.now.mono_us,
-        key.hint_for == kLogRecords ? atomic::log_progress_id(key.partition) : key.hash);
+    large_work_.begin(self_, token, bytes, worker_.now.mono_us,
+                      key.hint_for == kLogRecords ? log_progress_id(key.partition) : key.hash);
   }
   return status;
 }
@@ -407,7 +406,7 @@ void ShardDriver::send_large(NodeId to, const Message& message) {
       leader != nullptr && frame.size() > peer::kPartBytes) {
     worker_.shared.transfers.record(leader->id, io::Loop::mono_us());
     if (frame.size() >= kReportedFrameBytes) {
-      frame.key_hash = atomic::log_progress_id(partitions().first_layer(leader->partition));
+      frame.key_hash = log_progress_id(partitions().first_layer(leader->partition));
     }
   }
   worker_.node.peers.note_key_progress(frame.key_hash);

@@ -8,7 +8,7 @@
 
 #include "protocol/peer/framing/part_reader.h"
 #include "protocol/record/key.h"
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 #include "server/config/resources.h"
 #include "server/io/random_number.h"
 #include "server/log/crash_report.h"
@@ -284,7 +284,7 @@ void ShardHost::report_large_work() {
   const LargeRequests& work = driver_->large_work();
   if (work.bytes_for(state_.view->self) + work.bytes_for(LargeRequests::kAnyNode) >=
       peers::LargeValueThrottle::kValueBytesMin) {
-    state_.node.peers.note_key_progress(atomic::kVeryLargeProgressId);
+    state_.node.peers.note_key_progress(kVeryLargeProgressId);
   }
   driver_->large_work().for_each([this, now_us](NodeId waiter, MessageId id, uint64_t key_hash) {
     state_.node.peers.note_key_progress(key_hash);

@@ -152,7 +152,7 @@ TEST(Forward, CoordinatorFailureFailsWritesAndRetriesReads) {
 /// This node holds no replica and forwards its requests. The first replica, node 2, hangs.
 class UnresponsivePeerTest : public ::testing::Test {
  protected:
-  static constexpr uint64_t kTimeoutMs = core::UnresponsivePeers::kTimeoutUs / 1000;
+  static constexpr uint64_t kTimeoutMs = core::Peers::kUnresponsiveUs / 1000;
 
   UnresponsivePeerTest() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
 
@@ -235,7 +235,7 @@ TEST_F(UnresponsivePeerTest, LateReplyCompletesARetriedRead) {
 TEST(Forward, SlowRefusalDoesNotPenalizeTheNextReplica) {
   Node node({2, 3, 4});
   node.submit(Node::set("v"));
-  node.pass_ms(core::UnresponsivePeers::kTimeoutUs / 1000 - 2 * shard::Shard::kTickMs);
+  node.pass_ms(core::Peers::kUnresponsiveUs / 1000 - 2 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);
   node.pass_ms(4 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);

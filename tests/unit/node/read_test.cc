@@ -264,7 +264,7 @@ TEST(Read, UnresponsiveReplicaIsAlwaysHedgedAndThenTriedLast) {
   }
   const std::vector<Sent> asked = node.ports.take<Fetch>();
   ASSERT_EQ(asked.size(), tokens.size());
-  node.pass_ms(core::UnresponsivePeers::kTimeoutUs / 1000 + 2 * shard::Shard::kTickMs);
+  node.pass_ms(core::Peers::kUnresponsiveUs / 1000 + 2 * shard::Shard::kTickMs);
   const std::vector<Sent> hedges = node.ports.take<Fetch>();
   ASSERT_EQ(hedges.size(), tokens.size()) << "all of them";
   for (size_t i = 0; i < hedges.size(); ++i) {
