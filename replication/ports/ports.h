@@ -121,10 +121,6 @@ class ShardPorts {
   /// Writes that apply log entries (IdKind::kLogApply) may stay pending for seconds, because the
   /// log can redo them. This asks for all such writes so far to be completed soon.
   virtual void checkpoint() {}
-  /// Announces that up to kPrefetchedKeysMax keys are about to be loaded, so that their CPU cache
-  /// misses can overlap.
-  virtual void prefetch(std::span<const KeyRef> /*keys*/) {}
-  static constexpr size_t kPrefetchedKeysMax = 16;
   /// Returns true if writes pile up, because the disk is slower than they arrive.
   [[nodiscard]] virtual bool is_disk_behind() { return false; }
   /// Returns true if the key's latest write is still pending and could yet fail. That write then no

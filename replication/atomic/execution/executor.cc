@@ -1,7 +1,6 @@
 #include "replication/atomic/execution/executor.h"
 
 #include <algorithm>
-#include <boost/container/static_vector.hpp>
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
@@ -185,25 +184,8 @@ void Executor::run_concurrent(Now now) {
   }
 }
 
-/// Prefetches the keys of the next few queued requests, and returns the request after those.
-std::list<Executor::Request*>::iterator Executor::prefetch_keys(
-    std::list<Request*>::iterator next) {
-  boost::container::static_vector<KeyRef, ShardPorts::kPrefetchedKeysMax> keys;
-  for (; next != queue_.end() && keys.size() < keys.capacity(); ++next) {
-    if ((*next)->loaded_keys == 0 && (*next)->procedure == nullptr) {
-      keys.push_back((*next)->operation().key);
-    }
-  }
-  term_.core.ports.prefetch({keys.data(), keys.size()});
-  return next;
-}
-
 void Executor::run_queue(Now now) {
-  auto prefetched_end = queue_.begin();
   for (auto next = queue_.begin(); next != queue_.end() && !term_.batch.is_full();) {
-    if (next == prefetched_end) {
-      prefetched_end = prefetch_keys(next);
-    }
     const auto position = next++;
     if (try_execute(**position, now)) {
       queue_.erase(position);

@@ -129,7 +129,6 @@ class Executor {
   };
 
   void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);
-  std::list<Request*>::iterator prefetch_keys(std::list<Request*>::iterator next);
   void run_queue(Now now);
   void run_concurrent(Now now);
   bool follows_queued(const Request& request) const;

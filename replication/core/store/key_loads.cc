@@ -11,10 +11,6 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
   held->clear();
   held->reserve(keys.size());
   for (const KeyRef& key : keys) {
-    if (const Keys rest = keys.subspan(held->size());
-        rest.size() > 1 && held->size() % ShardPorts::kPrefetchedKeysMax == 0) {
-      core_.ports.prefetch(rest.first(std::min(rest.size(), ShardPorts::kPrefetchedKeysMax)));
-    }
     const LoadStatus status = core_.store.load(key, &held->emplace_back());
     if (status != LoadStatus::kLoaded) {
       return status;

@@ -5,7 +5,6 @@
 #include <variant>
 
 #include "replication/ports/messages.h"
-#include "replication/ports/ports.h"
 
 namespace kindred::worker {
 
@@ -32,7 +31,7 @@ class PrefetchBatch {
   void clear() { size_ = 0; }
 
  private:
-  static constexpr size_t kMessagesMax = ShardPorts::kPrefetchedKeysMax;
+  static constexpr size_t kMessagesMax = 16;
 
   template <typename Kind>
   void keep(const Kind& message, const KeyRef& key) {

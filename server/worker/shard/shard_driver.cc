@@ -80,15 +80,11 @@ void ShardDriver::receive_frame(NodeId from, const peer::Frame& frame) {
   receive_prefetched(from, now);
 }
 
-void ShardDriver::prefetch(std::span<const KeyRef> keys) {
-  if (keys.size() > 1) {
+void ShardDriver::receive_prefetched(NodeId from, Now now) {
+  if (const std::span<const KeyRef> keys = prefetch_batch_.keys(); keys.size() > 1) {
     shard_.prefetch(keys);
     store_.prefetch(keys);
   }
-}
-
-void ShardDriver::receive_prefetched(NodeId from, Now now) {
-  prefetch(prefetch_batch_.keys());
   for (const Message& message : prefetch_batch_.messages()) {
     shard_.receive(from, message, now);
   }

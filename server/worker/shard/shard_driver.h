@@ -120,7 +120,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override {
     outlet_.run_page_work(std::move(work), std::move(then));
   }
-  void prefetch(std::span<const KeyRef> keys) override;
   void checkpoint() override { store_.checkpoint(); }
   [[nodiscard]] bool is_disk_behind() override { return store_.queue().is_full(); }
   [[nodiscard]] bool is_storing(const KeyRef& key) override { return store_.is_storing(key); }
