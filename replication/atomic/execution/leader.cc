@@ -68,22 +68,48 @@ void Leader::start_executor() {
 }
 
 bool Leader::awaits_majority() const {
-  return log_.entries().has_uncommitted() || !window_.empty();
+  return log_.entries().has_uncommitted() || in_flight_ != 0;
 }
 
-/// Returns true if a majority has stored the log up to `index` and has answered the leadership
-/// check `probe`. The commit of a later entry proves the same as that check, whose message may be
-/// lost.
-bool Leader::is_replicated(LogIndex index, uint64_t probe) const {
+/// Returns true if a majority has stored the log up to the batch and has answered its leadership
+/// check. The commit of a later entry proves the same as that check, whose message may be lost.
+bool Leader::is_replicated(const SealedBatch& batch) const {
   const LogIndex committed = log_.entries().committed().index;
-  return committed > index || (committed == index && followers_.is_confirmed(probe));
+  return committed > batch.index ||
+         (committed == batch.index && followers_.is_confirmed(batch.probe));
 }
 
 void Leader::advance_window(Now now) {
-  while (!window_.empty() && is_replicated(window_.oldest().index, window_.oldest().probe)) {
-    window_.pop();
-    progress_us_ = window_.empty() ? progress_us_ : now.mono_us;
+  while (in_flight_ != 0 && is_replicated(batches_[batches_.size() - in_flight_])) {
+    progress_us_ = --in_flight_ == 0 ? progress_us_ : now.mono_us;
   }
+  drop_answered();
+}
+
+void Leader::drop_answered() {
+  const auto end = batches_.end() - static_cast<ptrdiff_t>(in_flight_);
+  const auto is_answered = [](const SealedBatch& batch) { return batch.requests.empty(); };
+  batches_.erase(std::remove_if(batches_.begin(), end, is_answered), end);
+}
+
+/// Returns true if another batch may be sent. On a LAN only one is in flight, which makes batches
+/// large. With distant replicas there are several, so that no request waits for another's round
+/// trip.
+bool Leader::is_window_open(Now now) const {
+  constexpr size_t kBatchesMax = 32;
+  constexpr size_t kBurstBatches = 4;
+  size_t bytes = 0;
+  for (size_t i = batches_.size() - in_flight_; i < batches_.size(); ++i) {
+    bytes += batches_[i].bytes;
+  }
+  // A small entry would overtake a large one on the network, and would have to be sent again.
+  if (log_.distance_us() == 0 || bytes >= kLargeValueBytes || in_flight_ >= kBatchesMax) {
+    return in_flight_ == 0;
+  }
+  // Spread the batches over the round trip, or a burst would use up the window at once.
+  return in_flight_ < kBurstBatches ||
+         now.mono_us >=
+             batches_.back().sealed_us + log_.distance_us() / (kBatchesMax - 2 * kBurstBatches);
 }
 
 /// Returns true if the leader must pause appending. Entries that a majority has applied are not
@@ -112,8 +138,8 @@ void Leader::run(Now now) {
     executor_->fragments().set_has_room(!is_log_full(/*counts_fragments=*/true));
     const bool is_handing_over = successor_ != 0 || now.mono_us < paused_until_us_;
     executor_->run(relog_limit(), is_handing_over, now);
-    if (!is_handing_over && executor_->has_open_batch() &&
-        window_.is_open(log_.distance_us(), now.mono_us) && !is_log_full() && can_continue(now)) {
+    if (!is_handing_over && executor_->has_open_batch() && is_window_open(now) && !is_log_full() &&
+        can_continue(now)) {
       seal(now);
     }
   }
@@ -156,7 +182,9 @@ void Leader::hand_over(Now now) {
   if (successor_ == 0) {
     return;
   }
-  if (is_handover_planned() && (!batches_.empty() || followers_.is_transferring(now)) &&
+  const auto is_unanswered = [](const SealedBatch& batch) { return !batch.requests.empty(); };
+  if (is_handover_planned() &&
+      (std::ranges::any_of(batches_, is_unanswered) || followers_.is_transferring(now)) &&
       now.mono_us < paused_until_us_) {
     return;
   }
@@ -272,9 +300,8 @@ void Leader::seal(Now now) {
     probe = followers_.request_confirmation();
   }
   batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe, now.mono_us,
-                      executor_->working_set().read_durability().seal(now)});
-  progress_us_ = window_.empty() ? now.mono_us : progress_us_;
-  window_.push({log_.entries().last().index, probe, now.mono_us, bytes});
+                      executor_->working_set().read_durability().seal(now), bytes});
+  progress_us_ = in_flight_++ == 0 ? now.mono_us : progress_us_;
   // Run again, because queued requests can now fill a new batch, and a leader without followers can
   // commit immediately.
   context_.wake(log_.group());
@@ -282,7 +309,7 @@ void Leader::seal(Now now) {
 
 void Leader::answer(Now now) {
   for (SealedBatch& batch : batches_) {
-    if (!is_replicated(batch.index, batch.probe)) {
+    if (!is_replicated(batch)) {
       break;
     }
     if (batch.probe == 0 && !log_.is_applied(batch.index)) {
@@ -292,7 +319,7 @@ void Leader::answer(Now now) {
                    "A request is answered only after its commit.");
     std::erase_if(batch.requests, [&](const RequestId& id) { return try_answer(batch, id, now); });
   }
-  std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });
+  drop_answered();
 }
 
 /// Returns true if acknowledgements of the request's batch cannot prove that more than a majority

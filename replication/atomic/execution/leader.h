@@ -4,7 +4,6 @@
 #include <deque>
 #include <optional>
 
-#include "replication/atomic/execution/batch_window.h"
 #include "replication/atomic/execution/executor.h"
 #include "replication/atomic/log/follower_progress.h"
 #include "replication/atomic/log/group_log.h"
@@ -51,6 +50,7 @@ class Leader {
     uint64_t probe = 0;
     uint64_t sealed_us = 0;
     uint64_t reads = 0;  // The batch's number in ReadDurability.
+    size_t bytes = 0;    // The size of its log entry.
   };
 
   void start_executor();
@@ -59,8 +59,10 @@ class Leader {
   void release_departed(Now now);
   LogIndex first_needed_record() const;
   LogIndex relog_limit() const;
-  bool is_replicated(LogIndex index, uint64_t probe) const;
+  bool is_replicated(const SealedBatch& batch) const;
   void advance_window(Now now);
+  bool is_window_open(Now now) const;
+  void drop_answered();
   bool awaits_majority() const;
   bool is_log_full(bool counts_fragments = false) const;
   void seal(Now now);
@@ -77,7 +79,10 @@ class Leader {
   GroupLog& log_;
   FollowerProgress followers_;
   std::optional<Executor> executor_;
+  /// The batches that are in flight or have unanswered requests, oldest first.
   std::deque<SealedBatch> batches_;
+  /// How many batches at the end of `batches_` a majority has not acknowledged yet.
+  size_t in_flight_ = 0;
   const size_t partitions_;  // The number of partitions in the group.
   const Stamp flush_stamp_;
   const bool is_source_;  // True if partitions have left the group in this epoch or shortly before.
@@ -92,8 +97,7 @@ class Leader {
   /// Requests with sequence numbers up to this one may be in entries that were truncated before all
   /// followers had stored them.
   Stamp skippable_ = 0;
-  BatchWindow window_;
-  /// The monotonic time at which the wait for the oldest batch in `window_` began, or a large
+  /// The monotonic time at which the wait for the oldest batch in flight began, or a large
   /// entry's transfer last made progress.
   uint64_t progress_us_;
   NodeId successor_ = 0;          // The follower that is about to be asked to take over, or 0.
