@@ -61,8 +61,6 @@ Leadership::~Leadership() = default;
 
 LogReplica& Leadership::open(uint16_t group) {
   replicas_.resize(core_.replicas.size());
-  idle_.resize(replicas_.size());
-  idle_[group].reset();
   if (replicas_[group] == nullptr) {
     replicas_[group] = std::make_unique<LogReplica>(context_, group);
   }
@@ -92,12 +90,6 @@ void Leadership::for_each_log(uint16_t partition, Visit visit) const {
       visit(*former);
     }
   }
-}
-
-/// Returns the cached state of the partition's log, or null unless that is idle and has no sources.
-const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
-  const uint16_t group = core_.topology.log_group(partition);
-  return group < idle_.size() && idle_[group] ? &*idle_[group] : nullptr;
 }
 
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
@@ -268,7 +260,6 @@ void Leadership::note_followed_transfers(const membership::LogGroups& before) {
 void Leadership::on_new_cluster(Now now) {
   const membership::LogGroups before = std::exchange(groups_, core_.topology.log_groups());
   note_followed_transfers(before);
-  idle_.assign(idle_.size(), std::nullopt);
   early_elections_.schedule();
   locator_.restart_searches(now);
   for (uint32_t number = 0; number < core_.replicas.size(); ++number) {
@@ -390,17 +381,12 @@ void Leadership::run_replica(uint16_t group, Now now) {
   if (replica == nullptr) {
     return;
   }
-  idle_[group].reset();
   if (holds(group)) {
     replica->run(now);
-    if (!replica->is_idle()) {
+    if (replica->is_idle()) {
+      active_.erase(group);
+    } else {
       active_[group] = replica->is_busy();
-      return;
-    }
-    active_.erase(group);
-    if (const GroupLog& log = replica->log();
-        log.config().sources.empty() && !log.awaits_gap_end()) {
-      idle_[group] = IdleReplica{log.promise().term, replica->acks_as_leader()};
     }
     return;
   }
@@ -601,9 +587,6 @@ uint64_t Leadership::count_entries() const {
 }
 
 core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
-  if (find_idle(partition) != nullptr) {
-    return {};
-  }
   // During a transfer, several logs may write the partition. wait() then asks each of them again.
   Pending found;
   for_each_log(partition, [&](const LogReplica& replica) {
@@ -653,11 +636,6 @@ bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
 }
 
 void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
-  if (const IdleReplica* idle = find_idle(key.partition); idle != nullptr) {
-    ack->term = idle->term;
-    ack->is_leader = idle->is_leader;
-    return;
-  }
   for_each_log(key.partition,
                [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
   if (ack->term == 0 && !groups_.log(groups_.group_of(key.partition)).sources.empty()) {
@@ -670,8 +648,7 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 void Leadership::on_key_changed(const KeyRef& key) {
   version_responder_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
-  if (LogReplica* replica = find(group);
-      replica != nullptr && !idle_[group] && replica->executor() != nullptr) {
+  if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
     replica->executor()->working_set().on_key_changed(key);
   }
 }

@@ -92,13 +92,6 @@ class Leadership final : public core::GroupLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
-  /// A compact copy of the leadership state that GET and SET need while a group's log is idle.
-  /// Reading it from the LogReplica would cost each request several cache misses.
-  struct IdleReplica {
-    Term term = 0;
-    bool is_leader = false;
-  };
-
   LogReplica* find(uint16_t group) const {
     return group < replicas_.size() ? replicas_[group].get() : nullptr;
   }
@@ -107,7 +100,6 @@ class Leadership final : public core::GroupLogs {
   bool holds(uint16_t group) const;
   template <typename Visit>
   void for_each_log(uint16_t partition, Visit visit) const;
-  const IdleReplica* find_idle(uint16_t partition) const;
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
   uint16_t bootstrapped_log(uint16_t partition) const;
   void note_followed_transfers(const membership::LogGroups& before);
@@ -134,9 +126,6 @@ class Leadership final : public core::GroupLogs {
   LogContext context_;
   /// The log replicas, indexed by group. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;
-  /// The cached state of idle replicas, indexed by group. An element is cleared before its
-  /// replica's log or role can change.
-  std::vector<std::optional<IdleReplica>> idle_;
   /// The groups whose logs are not idle. The value is true if the group needs every tick,
   /// and false if it only needs occasional cleanup.
   boost::container::flat_map<uint16_t, bool> active_;

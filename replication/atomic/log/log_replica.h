@@ -46,9 +46,6 @@ class LogReplica {
   /// Adds this replica's term, its role and the key's highest pending version to the
   /// acknowledgement of a write that bypassed the log.
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
-  /// Returns true if this replica may acknowledge writes that bypass the log, such as SET, as the
-  /// group's leader.
-  bool acks_as_leader() const;
   /// Returns true if the latest term began in the group's current configuration and has
   /// committed an entry, or if there has never been an election.
   bool is_settled() const;
@@ -76,6 +73,9 @@ class LogReplica {
 
   void follow_term(Term term, NodeId leader);
   void resign();
+  /// Returns true if this replica may acknowledge writes that bypass the log, such as SET, as the
+  /// group's leader.
+  bool acks_as_leader() const;
   void run_election(Now now);
   void answer_leader_requesters(FindLeaderReply reply);
   FindLeaderReply own_leadership() const;
