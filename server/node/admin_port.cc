@@ -108,7 +108,7 @@ void AdminPort::render_in_background(std::function<admin::HttpResponse()> render
                                      admin::Respond respond) {
   // The node's own background thread writes files, so a stalled disk would block the console.
   const auto response = std::make_shared<admin::HttpResponse>();
-  context_.workers.main().shard_host().run_in_background(
+  context_.workers.main().background().run_in_order(
       [response, job = std::move(render)] { *response = job(); },
       [response, done = std::move(respond)] { done(std::move(*response)); });
 }

@@ -392,7 +392,8 @@ void Node::save_trees() {
   const plugins::Status status =
       storage::save_replicas(storage_.engine_of(0), mark, [this](uint16_t partition) {
         const uint8_t owner = workers_.main().state().worker_of(partition);
-        return workers_[owner].shard_host().saved_replica(partition);
+        worker::ShardDriver* driver = workers_[owner].driver();
+        return driver != nullptr ? driver->saved_replica(partition) : std::nullopt;
       });
   if (!status.ok()) {
     log_.warning("Could not save the Merkle trees, so the next startup will scan all records: " +

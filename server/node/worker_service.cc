@@ -76,8 +76,8 @@ void WorkerService::replicate_libraries(ClientToken token,
 
 void WorkerService::run_in_background(ClientToken token, std::function<void()> job) {
   // The page threads do not make one client's short job wait for another's long one.
-  worker_.shard_host().run_page_work(std::move(job),
-                                     [this, token](Now) { worker_.hub().number_done(token, 0); });
+  worker_.background().run_soon(std::move(job),
+                                [this, token](Now) { worker_.hub().number_done(token, 0); });
 }
 
 std::function<void(std::string_view, uint64_t)> WorkerService::number_reply(ClientToken token) {

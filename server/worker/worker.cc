@@ -36,15 +36,15 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop
     : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
       mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
       engine_(setup.engine),
+      resolvers_(setup.resolvers),
       store_(make_store(
           engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
-          std::bind_front(&ShardHost::run_in_background, &shard_host_))),
+          std::bind_front(&BackgroundJobs::run_in_order, &background_))),
       settings_(session_settings(*setup.config, engine_.capabilities(), worker_count)),
       hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(
           loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
-          std::bind_front(&Worker::client_closed, this)),
-      shard_host_(state_, mail_, engine_, *store_, setup.resolvers, hub_, requests_, reporter_) {
+          std::bind_front(&Worker::client_closed, this)) {
   store_->queue().share(setup.shared.sessions.storage_queue_bytes,
                         settings_.storage_queue_bytes_max, worker_count);
   store_->replica_queue().share(setup.shared.replica_queue_bytes, settings_.storage_queue_bytes_max,
@@ -58,12 +58,17 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
                          core::ReplicaState initial_replica_state) {
   state_.view = std::move(view);
   state_.refresh_now();
-  shard_host_.apply_cluster(initial_replica_state);
+  if (!driver_) {
+    const plugins::Capabilities capabilities = engine_.capabilities();
+    const bool is_pinned = capabilities.thread_bound && capabilities.persistent;
+    state_.lanes = is_pinned ? state_.worker_count : state_.view->cluster_config->log_groups.lanes;
+    driver_.emplace(ShardDriver::Parts{state_, mail_, engine_, *store_, resolvers_, hub_, requests_,
+                                       background_});
+  }
+  driver_->apply_cluster(initial_replica_state);
   hub_.refresh();
   hub_.renew_waits();
   key_changes_.refresh();
-  reporter_.update_bootstrap_count();
-  reporter_.report_transfer_progress();
 }
 
 void Worker::set_view(std::shared_ptr<const ClusterView> view) {
@@ -77,7 +82,12 @@ void Worker::set_config(std::shared_ptr<const config::Config> config) {
   settings_ = session_settings(*state_.config, engine_.capabilities(), state_.worker_count);
   update_throttle();
   watch_idle_clients();
-  shard_host_.apply_config();
+  if (!syncs_all(*state_.config, engine_.capabilities())) {
+    store_->expect_unsynced();
+  }
+  if (driver_) {
+    driver_->apply_config();
+  }
 }
 
 void Worker::set_alive(NodeId peer, bool alive) {
@@ -90,13 +100,19 @@ void Worker::set_alive(NodeId peer, bool alive) {
 storage::Inventory Worker::take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                           const std::function<void(uint64_t)>& progress) {
   KINDRED_ASSERT(!state_.is_startup_scan_done, "Stored records must be counted only once.");
-  storage::Inventory inventory = shard_host_.take_inventory(marker, progress);
-  reporter_.update_bootstrap_count();
+  storage::Inventory inventory = driver_->take_inventory(marker, progress);
   state_.is_startup_scan_done = true;
   requests_.deliver_early_steps();
   key_changes_.refresh();
-  reporter_.report_transfer_progress();
   return inventory;
+}
+
+void Worker::close_storage() {
+  if (driver_) {
+    driver_->shard().seal();
+  }
+  background_.stop();  // Its jobs may read from the engine, which is about to be closed.
+  store_->stop();
 }
 
 session::Session* Worker::serve(const NewClient& client) {
@@ -148,7 +164,9 @@ void Worker::take_mail() {
 void Worker::end_iteration() {
   state_.iterations.store(state_.iterations.load(std::memory_order_relaxed) + 1,
                           std::memory_order_relaxed);
-  shard_host_.busy_reporter().note_stalls();
+  if (driver_) {
+    driver_->busy_reporter().note_stalls();
+  }
   clients_.process_gathered();
   state_.busy_clients = clients_.batch_delay().busy_clients(state_.now.mono_us);
   const bool waits =
@@ -156,7 +174,9 @@ void Worker::end_iteration() {
   if (waits) {
     iteration_hook_.nap();
   }
-  shard_host_.eviction().poll();
+  if (driver_) {
+    driver_->poll_evictor();
+  }
   bool again = true;
   while (again) {
     again = state_.driver != nullptr && state_.driver->deliver_storage();
@@ -171,9 +191,11 @@ void Worker::end_iteration() {
     }
     again = clients_.pump() || again;
   }
-  reporter_.flush();
   mail_.flush();
-  shard_host_.schedule_timers();
+  background_.flush();
+  if (driver_) {
+    driver_->end_iteration();
+  }
 }
 
 /// Applies large-value-rate. Disk writes are throttled only if clients wait for them to be synced.

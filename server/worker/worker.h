@@ -5,6 +5,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -13,9 +14,7 @@
 #include "server/worker/key_change_relay.h"
 #include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
-#include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
-#include "server/worker/shard/shard_host.h"
 #include "server/worker/worker_mail.h"
 #include "server/worker/worker_message.h"
 #include "server/worker/worker_shutdown.h"
@@ -58,6 +57,7 @@ class Worker {
   /// Merkle trees were saved at that shutdown are not scanned.
   storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                     const std::function<void(uint64_t)>& progress);
+  void close_storage();
   /// See ClientConnections::serve().
   session::Session* serve(const NewClient& client);
   /// Schedules the end of CLIENT PAUSE.
@@ -78,25 +78,23 @@ class Worker {
   session::SessionHub& hub() { return hub_; }
   ClientConnections& clients() { return clients_; }
   ShardRequests& requests() { return requests_; }
-  const ReplicaReporter& reporter() const { return reporter_; }
-  ShardHost& shard_host() { return shard_host_; }
+  BackgroundJobs& background() { return background_; }
   KeyChangeRelay& key_changes() { return key_changes_; }
   WorkerShutdown& shutdown() { return shutdown_; }
 
  private:
   void take_mail();
   void handle(Job& job) { job.run(); }
-  void handle(OutboundFrame& frame) {
-    clients_.batch_delay().note_frame(frame.worker, frame.busy_clients, state_.now.mono_us);
-    shard_host_.handle(frame);
-  }
   /// Passes any other message to the part that has a handler for it.
   template <typename Content>
   void handle(Content& content) {
+    if constexpr (std::is_same_v<Content, OutboundFrame>) {
+      clients_.batch_delay().note_frame(content.worker, content.busy_clients, state_.now.mono_us);
+    }
     if constexpr (requires(ShardRequests & router) { router.handle(content); }) {
       requests_.handle(content);
-    } else {
-      shard_host_.handle(content);
+    } else if (driver_) {
+      driver_->handle(content);
     }
   }
   void end_iteration();
@@ -109,13 +107,14 @@ class Worker {
   WorkerMail mail_;
   std::vector<WorkerMessage> arrived_;
   plugins::Engine& engine_;
+  const plugins::ResolverRegistry& resolvers_;
   std::unique_ptr<storage::StateStore> store_;
   session::SessionSettings settings_;
   session::SessionHub hub_;
   ClientConnections clients_;
   ShardRequests requests_{state_, mail_, hub_};
-  ReplicaReporter reporter_{state_, mail_};
-  ShardHost shard_host_;
+  std::optional<ShardDriver> driver_;
+  BackgroundJobs background_{state_, mail_};
   KeyChangeRelay key_changes_{state_, mail_, hub_};
   WorkerShutdown shutdown_{state_, hub_, clients_};
   io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};

@@ -26,17 +26,17 @@ void WorkerPool::start_threads() {
 void WorkerPool::close() {
   for (size_t i = 1; i < size(); ++i) {
     workers_[i]->post_job([this, i] {
-      workers_[i]->shard_host().close_storage();
+      workers_[i]->close_storage();
       loops_[i].stop();
     });
     threads_[i - 1].join();
   }
-  main().shard_host().close_storage();
+  main().close_storage();
 }
 
 bool WorkerPool::all_replicas_bootstrapped() const {
   return std::ranges::none_of(
-      workers_, [](const auto& worker) { return worker->reporter().is_bootstrapping(); });
+      workers_, [](const auto& worker) { return worker->state().is_bootstrapping.load(); });
 }
 
 void WorkerPool::post_to_all(const std::function<void(Worker&)>& job) {

@@ -50,6 +50,8 @@ struct WorkerState {
   ShardDriver* driver = nullptr;        // Null until the node has joined a cluster.
   bool is_startup_scan_done = false;    // True once the worker has read its stored records.
   std::atomic<uint64_t> iterations{0};  // Any thread may read this count of loop iterations.
+  /// True if some replica is still copying its data from other nodes. Any thread may read it.
+  std::atomic<bool> is_bootstrapping{false};
 };
 
 }  // namespace kindred::worker

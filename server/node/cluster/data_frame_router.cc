@@ -41,7 +41,7 @@ void DataFrameRouter::receive(const peer::LinkHello& from, const peer::Frame& fr
     return;
   }
   if (workers_.size() == 1) {
-    workers_.main().shard_host().receive_frame(from.node, frame);
+    workers_.main().driver()->receive_frame(from.node, frame);
   } else {
     route_data(from.node, frame);
   }
@@ -63,7 +63,7 @@ bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Fra
     receiver = receiver_of(to, workers_.main().state());
   }
   if (receiver == 0) {
-    workers_.main().shard_host().receive_large(from.node, frame, assembled);
+    workers_.main().driver()->receive_large(from.node, frame, assembled);
   } else if (receiver < workers_.size()) {
     workers_.main().mail().send_to(receiver, worker::InboundLargeFrame{from.node, assembled});
   }
@@ -77,7 +77,7 @@ void DataFrameRouter::route_data(NodeId from, const peer::Frame& frame) {
     if (routed_[worker].message_count() > 0) {
       worker::InboundFrame part{from, std::string(routed_[worker].finish(frame.header.origin))};
       routed_[worker].clear();
-      worker == 0 ? main.shard_host().handle(part)
+      worker == 0 ? main.driver()->handle(part)
                   : main.mail().send_to(static_cast<uint8_t>(worker), std::move(part));
     }
   };

@@ -27,7 +27,7 @@ void BusyReporter::schedule() {
 
 void BusyReporter::note_stalls() {
   const uint64_t stalled_us = state_.shared.stalled_us;
-  if (std::exchange(stalled_us_, stalled_us) == stalled_us || state_.driver == nullptr) [[likely]] {
+  if (std::exchange(stalled_us_, stalled_us) == stalled_us) [[likely]] {
     return;
   }
   const auto note = [this](NodeId node, uint64_t at_us) {

@@ -18,7 +18,7 @@ class BusyReporter {
   BusyReporter(WorkerState& state, WorkerMail& mail, storage::StateStore& store)
       : state_(state), mail_(mail), store_(store), disk_(state.config->dir) {}
 
-  /// Call this at the end of each event loop iteration, once the shard exists.
+  /// Call this at the end of each event loop iteration.
   void schedule();
   /// Takes a sample if one is due. Call this before the shard checks its timeouts, because the
   /// replies that it waits for may have arrived during a long iteration.

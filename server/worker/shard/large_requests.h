@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <vector>
 
-#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 #include "replication/ports/messages.h"
 
@@ -17,8 +16,6 @@ namespace kindred::worker {
 /// it. This class is not thread-safe.
 class LargeRequests {
  public:
-  /// The interval between progress reports.
-  static constexpr uint64_t kReportIntervalUs = timing::kProgressIntervalUs;
   /// Pass this as the node ID `waiter` if no particular node is waiting for the work. Progress is
   /// then reported only under the key's hash, to all nodes.
   static constexpr NodeId kAnyNode = 0;

@@ -5,28 +5,25 @@
 #include "server/worker/shard/shard_driver.h"
 
 namespace kindred::worker {
-namespace {
-
-/// Returns the bits of a request token that identify the client connection: its worker and its
-/// session. The token must have been tagged by with_origin().
-coordinator::ConnectionId connection_of(ClientToken token) {
-  return token >> (session::TokenParts::kSlotBits + session::TokenParts::kPartBits);
-}
-
-}  // namespace
 
 void ShardRequests::submit(ClientToken token, const Operation& operation) {
   const uint8_t owner = state_.worker_of(operation.key.partition);
   if (owner != state_.index) {
     mail_.send_to(owner, ForwardedOperation(with_origin(token, state_.index), operation));
-  } else if (state_.driver) {
-    const ClientToken own = with_origin(token, state_.index);
-    state_.driver->shard().submit(own, operation, state_.now, connection_of(own));
   } else {
-    Outcome outcome;
-    outcome.code = OutcomeCode::kNoReplicas;
-    hub_.operation_done(token, std::move(outcome));
+    submit_here(with_origin(token, state_.index), operation);
   }
+}
+
+/// The token must have been tagged by with_origin().
+void ShardRequests::submit_here(ClientToken token, const Operation& operation) {
+  if (state_.driver == nullptr) {
+    return deliver_outcome(token, failure(OutcomeCode::kNoReplicas));
+  }
+  // The upper bits of a token identify the client connection: its worker and its session.
+  state_.driver->shard().submit(
+      token, operation, state_.now,
+      token >> (session::TokenParts::kSlotBits + session::TokenParts::kPartBits));
 }
 
 void ShardRequests::submit_scan(ClientToken token, const ScanRequest& request) {
@@ -98,17 +95,6 @@ void ShardRequests::deliver_wake(MessageId wait) {
 void ShardRequests::deliver_step(StepMail mail) {
   const uint8_t owner = state_.worker_of(mail.to);
   mail_.send_to(owner, std::move(mail));
-}
-
-void ShardRequests::handle(ForwardedOperation& request) {
-  if (state_.driver) {
-    state_.driver->shard().submit(request.token, request.restore_key(), state_.now,
-                                  connection_of(request.token));
-    return;
-  }
-  Outcome outcome;
-  outcome.code = OutcomeCode::kNoReplicas;
-  deliver_outcome(request.token, std::move(outcome));
 }
 
 void ShardRequests::handle(ForwardedScan& request) {

@@ -30,7 +30,7 @@ class ShardRequests {
   void deliver_step(StepMail mail);
 
   // Messages from other workers.
-  void handle(ForwardedOperation& request);
+  void handle(ForwardedOperation& request) { submit_here(request.token, request.restore_key()); }
   void handle(ForwardedScan& request);
   void handle(ForwardedWait& request);
   void handle(ForwardedUse& forwarded) { note_use(forwarded.partition, forwarded.use); }
@@ -45,6 +45,8 @@ class ShardRequests {
   void deliver_early_steps();
 
  private:
+  void submit_here(ClientToken token, const Operation& operation);
+
   const WorkerState& state_;
   WorkerMail& mail_;
   session::SessionHub& hub_;
