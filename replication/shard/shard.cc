@@ -538,6 +538,45 @@ const core::SizeRanking& Shard::largest_keys(size_t count, Now now) {
   return ranking;
 }
 
+void Shard::list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                           Now now) {
+  listings_.push_front({slot, limit, std::move(answer)});
+  list_page(listings_.begin(), partition, {slot, 0, {}}, now);
+}
+
+/// A slot can have several partitions, because each keyspace with its own replica count has a
+/// separate set of them, called a layer. The listing visits all that this node stores.
+void Shard::list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                      Now now) {
+  if (partition >= core_.replicas.size() || listing->keys.size() >= listing->limit) {
+    listing->answer(std::move(listing->keys));
+    listings_.erase(listing);
+    return;
+  }
+  const auto list_next_layer = [this, listing, partition](Now later) {
+    list_page(listing, partition + cluster().ring.slot_partitions(), {listing->slot, 0, {}}, later);
+  };
+  if (core_.replicas.at(static_cast<uint16_t>(partition)).state == core::ReplicaState::kNone) {
+    return list_next_layer(now);
+  }
+  const auto on_page = [=, this](const core::ScannedPage& page, Now later) {
+    bool wants_more = page.ok && !page.entries.empty();
+    const bool is_last = listing->scanner.visit(page, [&](core::VisitedKey& visited) {
+      const KeyRef& key = visited.entry.key;
+      wants_more = key.slot == listing->slot && listing->keys.size() < listing->limit;
+      if (wants_more && database_of(key.key) == cluster().database_numbered(0) &&
+          visited.state.has_live_sibling(later.cluster_ms)) {
+        listing->keys.emplace_back(key_name(key.key));
+      }
+      return wants_more;
+    });
+    wants_more && !is_last ? list_page(listing, partition, listing->scanner.cursor(), later)
+                           : list_next_layer(later);
+  };
+  listing->scanner.start(core_, static_cast<uint16_t>(partition), std::move(from));
+  listing->scanner.read({.skips_corrupt = true}, now, on_page);
+}
+
 std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "replication/atomic/leadership.h"
@@ -172,6 +174,11 @@ class Shard {
   /// Requests one SCAN page from a partition of this shard. The result goes to
   /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
+  using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
+  /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores. It must
+  /// not call into the shard. `partition` is the slot's partition in the first layer.
+  void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                      Now now);
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
@@ -342,6 +349,16 @@ class Shard {
                   Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
+  struct SlotListing {
+    uint16_t slot = 0;
+    uint32_t limit = 0;
+    KeysAnswer answer;
+    std::vector<std::string> keys = {};
+    core::PartitionScanner scanner = {};
+  };
+  void list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                 Now now);
+
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
@@ -372,6 +389,7 @@ class Shard {
   repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
+  std::list<SlotListing> listings_;
 };
 
 }  // namespace kindred::shard

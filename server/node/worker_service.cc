@@ -17,7 +17,7 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
     if (owner.driver() == nullptr) {
       return answer({});
     }
-    owner.driver()->scans().list_slot_keys(partition, slot, limit, answer);
+    owner.driver()->shard().list_slot_keys(partition, slot, limit, answer, owner.state().now);
   });
 }
 

@@ -67,7 +67,7 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
   await_all(
       [](Worker& worker, const auto& written) {
         if (worker.driver() != nullptr) {
-          worker.driver()->scans().after_writes(written);
+          worker.driver()->after_writes(written);
         } else {
           written();
         }

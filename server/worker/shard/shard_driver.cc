@@ -144,7 +144,7 @@ storage::Inventory ShardDriver::take_inventory(const std::optional<record::Shutd
       kindred::storage::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
   shard_.finish_inventory();
   if (!inventory.status.ok()) {
-    // The scan failed partway, so do not report the damaged records to the shard_. The shard would
+    // The scan failed partway, so do not report the damaged records to the shard. The shard would
     // respond by rewriting the partition's stored tombstone cleanup state, which it may not have
     // read yet.
     damaged.clear();
@@ -455,6 +455,18 @@ void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
   store_.read_range(range, token);
 }
 
+// A range read waits for all earlier writes, so it serves as a write barrier.
+void ShardDriver::after_writes(std::function<void()> done) {
+  barriers_.emplace(++last_barrier_, std::move(done));
+  FetchRange range;
+  range.last_slot = 0;  // Keep the range minimal, because the result is not used.
+  range.last_hash = 0;
+  range.entries_max = 1;
+  range.bytes_max = 1;
+  range.values_wanted = false;
+  store_.read_range(range, last_barrier_);
+}
+
 void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
@@ -519,8 +531,8 @@ void ShardDriver::stored(StoreToken token, bool ok) {
 void ShardDriver::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                              bool done) {
   std::erase(waiting_scans_, token);
-  if (LocalScans::owns(token)) {
-    scans_.range_read(token, ok, entries, done);
+  if (const auto barrier = barriers_.extract(token); !barrier.empty()) {
+    barrier.mapped()();
   } else {
     shard_.range_read(token, ok, entries, done, state_.now);
   }

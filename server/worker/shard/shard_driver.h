@@ -20,7 +20,6 @@
 #include "server/worker/shard/background_jobs.h"
 #include "server/worker/shard/busy_reporter.h"
 #include "server/worker/shard/large_requests.h"
-#include "server/worker/shard/local_scans.h"
 #include "server/worker/shard/prefetch_batch.h"
 #include "server/worker/shard/shard_requests.h"
 
@@ -48,7 +47,6 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   ~ShardDriver() override { state_.driver = nullptr; }
 
   shard::Shard& shard() { return shard_; }
-  LocalScans& scans() { return scans_; }
   BusyReporter& busy_reporter() { return busy_reporter_; }
 
   /// These two pass the worker's current cluster configuration and directives to the shard.
@@ -80,6 +78,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   bool deliver_storage() { return store_.deliver(*this); }
   /// Sends the peer frames and the storage batch collected during this event loop iteration.
   void flush();
+  /// Calls `done` once all earlier writes have reached the engine, except for those that a log can
+  /// redo. `done` must not call the shard.
+  void after_writes(std::function<void()> done);
 
   /// Sends the node the state of the replicas if that has changed, and starts the timers that
   /// pending work needs. Call this at the end of each event loop iteration.
@@ -214,10 +215,12 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   std::vector<StoreToken> waiting_scans_;
   std::map<RepairToken, RepairAnswer> repairs_;
   RepairToken last_repair_ = 0;
+  std::map<StoreToken, std::function<void()>> barriers_;  // The callbacks of after_writes().
+  /// These tokens cannot clash with the shard's, whose top bit is 0.
+  StoreToken last_barrier_ = StoreToken{0xff} << 56;
   bool is_progress_due_ = false;  // True if the node has not been told of a replica's change.
   uint64_t rebuilt_trees_reported_ = 0;
   shard::Shard shard_;
-  LocalScans scans_{store_, shard_, state_.now};
   BusyReporter busy_reporter_{state_, mail_, store_};
 
   io::Timer tick_{state_.loop, [this] { tick(); }};
