@@ -1,12 +1,12 @@
 #include "replication/atomic/execution/working_set.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/sites/site_rules.h"
 #include "replication/base/assert.h"
-#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
@@ -24,7 +24,6 @@ constexpr uint64_t kEvictionIntervalUs = 100'000;
 /// most of its time waiting for scans that cannot evict them.
 constexpr uint64_t kEvictionDelayPerLockUs = 5;
 constexpr size_t kKeysPerQueuedRequest = 16;
-constexpr uint64_t kMergeRetryUs = timing::kBackgroundResendUs;
 /// The least interval between two passes over all partitions that are not merged yet.
 constexpr uint64_t kMergePassUs = 2'000;
 constexpr uint32_t kEarlyMergeAttemptsMax = 8;
@@ -60,12 +59,10 @@ types::StagedKey merge_staged(const core::LocalKeyState& stored, const types::St
 
 WorkingSet::WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised)
     : context_(context), log_(log), has_promised_(std::move(has_promised)) {
-  const size_t merges_missing = majority_size(context.core, log.group()) - 1;
-  for (const uint16_t partition : context.core.topology.partitions_of(log.group())) {
-    syncs_[partition].merges_missing = merges_missing;
-    if (merges_missing != 0) {
-      unmerged_.push_back(partition);
-    }
+  merges_needed_ = majority_size(context.core, log.group()) - 1;
+  if (merges_needed_ != 0) {
+    const auto partitions = context.core.topology.partitions_of(log.group());
+    unmerged_.assign(partitions.begin(), partitions.end());
   }
   log_.use_results(std::bind_front(&WorkingSet::result_of, this));
 }
@@ -83,12 +80,6 @@ core::SharedCollection WorkingSet::result_of(const KeyRef& name, LogIndex index)
     return nullptr;
   }
   return (key->is_in_batch ? key->base : key->current).shared_collection();
-}
-
-WorkingSet::PartitionSync& WorkingSet::sync_of(uint16_t partition) {
-  const auto found = syncs_.find(partition);
-  KINDRED_ASSERT(found != syncs_.end(), "A leader loads only the keys of its group.");
-  return found->second;
 }
 
 const WorkingKey* WorkingSet::find(const KeyRef& key) const {
@@ -118,7 +109,7 @@ WorkingKey& WorkingSet::get(const KeyRef& name) {
 /// exchanges with such replicas, so that later keys need not ask them.
 KeyChecks::Sources WorkingSet::sloppy_sources(uint16_t partition, Now now) {
   core::ShardCore& core = context_.core;
-  PartitionSync& sync = sync_of(partition);
+  SloppySources& sync = sloppy_[partition];
   if (sync.returns != core.topology.returns()) {
     sync.returns = core.topology.returns();
     sync.sloppy_sources.clear();
@@ -194,7 +185,9 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
     return false;
   }
   if (key.phase == WorkingKey::Phase::kUnloaded) {
-    sync_of(key.name.partition()).merges_missing == 0 ? load(key, now) : check_and_load(key, now);
+    KINDRED_ASSERT(context_.core.topology.log_group(key.name.partition()) == log_.group(),
+                   "A leader loads only the keys of its group.");
+    merges_missing(key.name.partition()) == 0 ? load(key, now) : check_and_load(key, now);
   } else if (key.phase == WorkingKey::Phase::kReleased) {
     load(key, now);
   }
@@ -451,42 +444,13 @@ void WorkingSet::seal(LogEntry* entry) {
 
 bool WorkingSet::merges_early() const {
   return log_.distance_us() != 0 && std::ranges::any_of(unmerged_, [this](uint16_t partition) {
-           const auto& merges = syncs_.at(partition).merges;
-           return syncs_.at(partition).merges_missing != 0 &&
-                  std::ranges::any_of(
-                      context_.core.topology.others_up(partition), [&](NodeId peer) {
-                        const auto found = merges.find(peer);
-                        return found == merges.end()
-                                   ? has_promised_(peer)
-                                   : !found->second.is_done &&
-                                         found->second.attempts < kEarlyMergeAttemptsMax;
-                      });
+           const auto is_left = [&](NodeId peer) {
+             return has_promised_(peer) &&
+                    !merges_.has_ended(partition, peer, kEarlyMergeAttemptsMax);
+           };
+           return merges_missing(partition) != 0 &&
+                  std::ranges::any_of(context_.core.topology.others_up(partition), is_left);
          });
-}
-
-/// Returns the peers with which to start an exchange. If replicas are distant, it returns only as
-/// many as a majority needs, so that the same differences do not cross the WAN several times.
-std::vector<NodeId> WorkingSet::next_merge_peers(PartitionSync& sync, Now now) {
-  const core::Topology& topology = context_.core.topology;
-  std::vector<NodeId> peers;
-  size_t wanted = sync.merges_missing;
-  for (const NodeId peer : topology.others_up(log_.group())) {
-    if (!has_promised_(peer)) {
-      continue;
-    }
-    const PeerMerge& merge = sync.merges[peer];
-    wanted -= merge.is_running && wanted > 0 ? 1 : 0;
-    if (!merge.is_running && !merge.is_done && now.mono_us >= merge.retry_at_us) {
-      peers.push_back(peer);
-    }
-  }
-  if (log_.distance_us() != 0 && peers.size() > wanted) {
-    std::ranges::sort(peers, {}, [&](NodeId peer) {
-      return std::tuple(sync.merges[peer].attempts, topology.distance_us(peer), peer);
-    });
-    peers.resize(wanted);
-  }
-  return peers;
 }
 
 void WorkingSet::merge_partitions(Now now) {
@@ -494,22 +458,16 @@ void WorkingSet::merge_partitions(Now now) {
     return;
   }
   merge_at_us_ = now.mono_us + kMergePassUs;
+  std::erase_if(unmerged_, [this](uint16_t one) { return merges_missing(one) == 0; });
+  std::vector<NodeId> peers;
+  std::ranges::copy_if(context_.core.topology.others_up(log_.group()), std::back_inserter(peers),
+                       has_promised_);
   for (const uint16_t partition : unmerged_) {
-    PartitionSync& sync = syncs_.at(partition);
-    for (const NodeId peer :
-         sync.merges_missing != 0 ? next_merge_peers(sync, now) : std::vector<NodeId>()) {
-      PeerMerge& merge = sync.merges[peer];
-      merge.is_running = true;
-      merge.retry_at_us = now.mono_us + kMergeRetryUs + log_.distance_us();
-      ++merge.attempts;
-      context_.exchange(partition, peer, now, guard_([&sync, &merge](bool ok) {
-                          merge.is_running = false;
-                          merge.is_done = ok;
-                          sync.merges_missing -= ok && sync.merges_missing > 0 ? 1 : 0;
-                        }));
-    }
+    // Distant replicas are asked only as far as a majority needs them, so that the same differences
+    // do not cross the WAN several times.
+    merges_.start(partition, peers,
+                  log_.distance_us() == 0 ? peers.size() : merges_missing(partition), now);
   }
-  std::erase_if(unmerged_, [this](uint16_t one) { return syncs_.at(one).merges_missing == 0; });
 }
 
 bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matches) const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -12,6 +13,7 @@
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/sites/read_durability.h"
+#include "replication/base/timing.h"
 #include "replication/types/execution/staged_key.h"
 
 namespace kindred::atomic {
@@ -137,12 +139,6 @@ class WorkingSet {
   bool empty() const { return keys_.empty(); }
 
  private:
-  struct PeerMerge {
-    bool is_running = false;
-    bool is_done = false;
-    uint32_t attempts = 0;
-    uint64_t retry_at_us = 0;
-  };
   /// What another node may hold that this replica has missed during an outage.
   struct SloppySource {
     bool has_hints = true;
@@ -150,21 +146,21 @@ class WorkingSet {
     bool is_exchanging = false;
   };
 
-  /// What this replica may lack of one partition.
-  struct PartitionSync {
-    std::map<NodeId, PeerMerge> merges;
-    /// How many more peers it must be merged from before local storage has the data of a majority.
-    size_t merges_missing = 0;
-    /// It starts afresh whenever a node comes up, that is, when `returns` is out of date.
+  /// The sources of one partition. They start afresh whenever a node comes up, that is, when
+  /// `returns` is out of date.
+  struct SloppySources {
     std::map<NodeId, SloppySource> sloppy_sources;
     uint64_t returns = 0;
   };
 
-  PartitionSync& sync_of(uint16_t partition);
+  /// Returns from how many more peers the partition must be merged before local storage has the
+  /// data of a majority.
+  size_t merges_missing(uint16_t partition) const {
+    return merges_needed_ - std::min(merges_needed_, merges_.count(partition));
+  }
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
   core::SharedCollection result_of(const KeyRef& name, LogIndex index) const;
   bool has_unapplied_effects(const WorkingKey& key) const;
-  std::vector<NodeId> next_merge_peers(PartitionSync& sync, Now now);
   bool gather(WorkingKey& key, Now now);
   KeyChecks::Sources sloppy_sources(uint16_t partition, Now now);
   void check_and_load(WorkingKey& key, Now now);
@@ -185,8 +181,10 @@ class WorkingSet {
   std::optional<EffectEncoder> encoder_;
   /// The SETs that bypassed the log and whose values the current batch has read.
   std::vector<Dot> observed_sets_;
-  std::unordered_map<uint16_t, PartitionSync> syncs_;
-  std::vector<uint16_t> unmerged_;  // The partitions in `syncs_` that have merges missing.
+  std::unordered_map<uint16_t, SloppySources> sloppy_;
+  PartitionMerges merges_{context_, log_.group(), timing::kBackgroundResendUs};
+  size_t merges_needed_ = 0;
+  std::vector<uint16_t> unmerged_;  // The partitions that had merges missing at the last pass.
   uint64_t merge_at_us_ = 0;
   uint64_t evict_at_us_ = 0;
   uint64_t failing_until_us_ = 0;

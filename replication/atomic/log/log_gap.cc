@@ -1,6 +1,7 @@
 #include "replication/atomic/log/log_gap.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "replication/atomic/execution/key_checks.h"
@@ -8,6 +9,53 @@
 #include "replication/base/timing.h"
 
 namespace kindred::atomic {
+
+size_t PartitionMerges::count(uint16_t partition) const {
+  const auto found = merges_.find(partition);
+  const auto is_done = [this](const auto& one) { return one.second.done_in == round_; };
+  return found == merges_.end()
+             ? 0
+             : static_cast<size_t>(std::ranges::count_if(found->second, is_done));
+}
+
+bool PartitionMerges::has_ended(uint16_t partition, NodeId peer, uint32_t failures_max) const {
+  const auto found = merges_.find(partition);
+  if (found == merges_.end() || !found->second.contains(peer)) {
+    return false;
+  }
+  const Merge& merge = found->second.at(peer);
+  return merge.done_in == round_ || merge.failures >= failures_max;
+}
+
+void PartitionMerges::start(uint16_t partition, std::vector<NodeId> peers, size_t wanted, Now now) {
+  std::map<NodeId, Merge>& merges = merges_[partition];
+  auto running = static_cast<size_t>(
+      std::ranges::count_if(peers, [&](NodeId peer) { return merges[peer].is_running; }));
+  std::ranges::stable_sort(peers, {}, [&](NodeId peer) { return merges[peer].failures; });
+  for (const NodeId peer : peers) {
+    Merge& merge = merges[peer];
+    if (running >= wanted || merge.is_running || merge.done_in == round_ ||
+        now.mono_us < merge.retry_at_us) {
+      continue;
+    }
+    ++running;
+    ++running_;
+    merge.is_running = true;
+    merge.retry_at_us =
+        now.mono_us + retry_us_ + context_.core.topology.partition_distance_us(group_);
+    const auto then = [this, &merge, began_in = round_](bool ok) {
+      merge.is_running = false;
+      merge.failures += ok ? 0 : 1;
+      if (ok) {
+        merge = {.done_in = began_in};
+      }
+      if (--running_ == 0) {
+        context_.wake(group_);
+      }
+    };
+    context_.exchange(partition, peer, now, guard_(then));
+  }
+}
 
 void LogGap::restore(const GapMark& mark) {
   mark_ = mark;
@@ -17,8 +65,9 @@ void LogGap::restore(const GapMark& mark) {
 void LogGap::open(const GapMark& mark) {
   mark_ = {std::max(mark_.end, mark.end),
            mark_.has_dropped_writes || mark.has_dropped_writes || suspects_.any()};
-  merged_.clear();
-  ++openings_;
+  if (merges_) {
+    merges_->restart();
+  }
 }
 
 void LogGap::suspect(std::span<const KeyEffect> effects) {
@@ -42,12 +91,9 @@ bool LogGap::verify(const KeyRef& key, const std::shared_ptr<Check>& check, Now 
 }
 
 void LogGap::synchronise(NodeId leader, Now now) {
-  if (running_ != 0 || now.mono_us < exchange_at_us_) {
-    return;
-  }
-  if (std::exchange(has_round_failed_, false)) {
-    ++failed_rounds_;
-    exchange_at_us_ = now.mono_us + timing::kSyncRetryUs;
+  PartitionMerges& merges =
+      merges_ ? *merges_ : merges_.emplace(context_, group_, timing::kSyncRetryUs);
+  if (merges.is_running() || now.mono_us < exchange_at_us_) {
     return;
   }
   const core::ShardCore& core = context_.core;
@@ -59,43 +105,22 @@ void LogGap::synchronise(NodeId leader, Now now) {
         !core.replicas.serves(partition)) {
       continue;
     }
-    const auto peers = std::distance(merged_.lower_bound({partition, 0}),
-                                     merged_.upper_bound({partition, ~NodeId{0}}));
-    if (1 + static_cast<size_t>(peers) < majority_size(core, partition)) {
+    if (1 + merges.count(partition) < majority_size(core, partition)) {
       is_complete = false;
-      exchange(partition, leader, now);
+      const auto others = core.topology.others_up(partition);
+      std::vector<NodeId> peers(others.begin(), others.end());
+      std::stable_partition(peers.begin(), peers.end(),
+                            [leader](NodeId peer) { return peer == leader; });
+      merges.start(partition, std::move(peers), core.replicas.at(partition).tree.is_exact() ? 1 : 0,
+                   now);
     }
   }
   if (is_complete) {
     restore({});
-    merged_.clear();
-    failed_rounds_ = 0;
-  } else if (running_ == 0) {
+    merges_.reset();
+  } else if (!merges.is_running()) {
     exchange_at_us_ = now.mono_us + timing::kUrgentResendUs;
   }
-}
-
-void LogGap::exchange(uint16_t partition, NodeId leader, Now now) {
-  const auto others = context_.core.topology.others_up(partition);
-  std::vector<NodeId> peers(others.begin(), others.end());
-  std::erase_if(peers, [&](NodeId peer) { return merged_.contains({partition, peer}); });
-  if (peers.empty() || !context_.core.replicas.at(partition).tree.is_exact()) {
-    return;
-  }
-  std::stable_partition(peers.begin(), peers.end(),
-                        [leader](NodeId peer) { return peer == leader; });
-  const NodeId peer = peers[failed_rounds_ % peers.size()];
-  const auto then = [this, partition, peer, opening = openings_](bool ok) {
-    has_round_failed_ = has_round_failed_ || !ok;
-    if (ok && opening == openings_) {
-      merged_.emplace(partition, peer);
-    }
-    if (--running_ == 0) {
-      context_.wake(group_);
-    }
-  };
-  ++running_;
-  context_.exchange(partition, peer, now, guard_(then));
 }
 
 }  // namespace kindred::atomic

@@ -2,15 +2,57 @@
 
 #include <bitset>
 #include <cstdint>
+#include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <span>
-#include <utility>
+#include <unordered_map>
+#include <vector>
 
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/log_record.h"
 
 namespace kindred::atomic {
+
+/// Merges a group's partitions from the other replicas by anti-entropy, and remembers which
+/// exchanges have succeeded. A replica that has skipped entries and a new leader both do this until
+/// they hold the data of a majority.
+class PartitionMerges {
+ public:
+  /// A peer is asked for the same partition at most once in `retry_us`, plus a round trip.
+  PartitionMerges(LogContext& context, uint16_t group, uint64_t retry_us)
+      : context_(context), group_(group), retry_us_(retry_us) {}
+
+  /// Returns from how many peers the partition has been merged.
+  size_t count(uint16_t partition) const;
+  /// Returns true if the partition is merged from the peer, or that has failed `failures_max`
+  /// times.
+  bool has_ended(uint16_t partition, NodeId peer, uint32_t failures_max) const;
+  bool is_running() const { return running_ != 0; }
+
+  /// Starts exchanges until `wanted` are running with `peers`. It prefers the peers that have
+  /// failed least, and then the earlier ones. The group is scheduled to run when the last exchange
+  /// ends.
+  void start(uint16_t partition, std::vector<NodeId> peers, size_t wanted, Now now);
+  /// Makes the exchanges that have begun so far count for nothing.
+  void restart() { ++round_; }
+
+ private:
+  struct Merge {
+    bool is_running = false;
+    uint64_t done_in = 0;  // The `round_` in which the last successful exchange began.
+    uint32_t failures = 0;
+    uint64_t retry_at_us = 0;
+  };
+
+  LogContext& context_;
+  const uint16_t group_;
+  const uint64_t retry_us_;
+  std::unordered_map<uint16_t, std::map<NodeId, Merge>> merges_;
+  uint64_t round_ = 1;
+  size_t running_ = 0;
+  CallbackGuard guard_;
+};
 
 /// Marks a replica that has skipped log entries, until it has merged the keys of a majority. The
 /// leader drops an entry only after a majority has applied it, so that merge finds every skipped
@@ -46,17 +88,11 @@ class LogGap {
   void synchronise(NodeId leader, Now now);
 
  private:
-  void exchange(uint16_t partition, NodeId leader, Now now);
-
   LogContext& context_;
   const uint16_t group_;
   GapMark mark_;
   std::bitset<4096> suspects_;  // Indexed by key hash. A collision costs one needless check.
-  std::set<std::pair<uint16_t, NodeId>> merged_;  // The partition and peer of each exchange.
-  uint64_t openings_ = 0;
-  uint32_t failed_rounds_ = 0;
-  size_t running_ = 0;  // The exchanges of the current round that have not ended.
-  bool has_round_failed_ = false;
+  std::optional<PartitionMerges> merges_;  // It is set by synchronise().
   uint64_t exchange_at_us_ = 0;
   CallbackGuard guard_;
 };
