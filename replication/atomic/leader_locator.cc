@@ -13,6 +13,13 @@ constexpr uint64_t kSearchRetryUs = timing::kPeerTimeoutUs * 3 / 10;
 /// A search is abandoned when nobody has asked for its result for this long.
 constexpr uint64_t kSearchLingerUs = timing::kPeerTimeoutUs * 5;
 
+/// The nodes of a site usually come up together, so the first pass of early elections waits for the
+/// rest of them.
+constexpr uint64_t kFirstPassDelayUs = 200'000;
+constexpr uint64_t kPassIntervalUs = 1'000'000;
+/// The passes are limited, because a preferred replica may be unable to lead for a long time.
+constexpr uint32_t kElectionPassesMax = 15;
+
 }  // namespace
 
 LeaderLocator::Route LeaderLocator::known_route(uint16_t group) {
@@ -170,6 +177,57 @@ void LeaderLocator::tick(Now now) {
       ask(group, search, now);
     }
   }
+  elect_early(now);
+}
+
+void LeaderLocator::schedule_early_elections() {
+  // Within one site, a slow peer may just be overloaded, and elections would add to its load.
+  const bool is_distant = core_.topology.sites().has_remote() && core_.topology.farthest_us() != 0;
+  if (is_distant && passes_left_ != kElectionPassesMax) {
+    passes_left_ = kElectionPassesMax;
+    pass_at_us_ = 0;
+  }
+}
+
+void LeaderLocator::elect_early(Now now) {
+  if (passes_left_ == 0 || !core_.knows_time || now.mono_us < pass_at_us_) {
+    return;
+  }
+  if (pass_at_us_ == 0) {
+    pass_at_us_ = now.mono_us + kFirstPassDelayUs;
+    return;
+  }
+  bool has_searched = false;
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    const auto group = static_cast<uint16_t>(p);
+    // A new leader contacts only the replicas. Other nodes have to ask whether the term has
+    // changed.
+    const bool may_be_outdated =
+        passes_left_ == kElectionPassesMax && !core_.topology.is_served_here(group);
+    if (is_electable(group) && (may_be_outdated || !has_preferred_leader(group))) {
+      verify(group, now);
+      has_searched = true;
+    }
+  }
+  passes_left_ = has_searched ? passes_left_ - 1 : 0;
+  pass_at_us_ = now.mono_us + kPassIntervalUs;
+}
+
+/// A moving group is left alone, because each phase of the move ends the leader's term.
+bool LeaderLocator::is_electable(uint16_t group) const {
+  const core::Topology& topology = core_.topology;
+  return topology.is_mine(group) && topology.log_group(group) == group &&
+         topology.partition_distance_us(group) != 0 && !topology.is_moving(group) &&
+         !core_.draining && is_majority_up(core_, group);
+}
+
+bool LeaderLocator::has_preferred_leader(uint16_t group) const {
+  for (const NodeId node : core_.topology.owners(group)) {
+    if (core_.topology.is_up(node) && !core_.topology.is_departing(node)) {
+      return node == known_leader(group);
+    }
+  }
+  return true;
 }
 
 }  // namespace kindred::atomic

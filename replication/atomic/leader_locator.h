@@ -52,8 +52,12 @@ class LeaderLocator {
   /// Restarts all searches for leaders. Call it when a node comes up or the cluster configuration
   /// changes, because failed searches may then succeed.
   void restart_searches(Now now);
+  /// Finds or elects the leaders of groups with distant replicas before any request needs them,
+  /// because an election takes several round trips (docs/design/datacenters.md). This only saves
+  /// time. Call it after an event that may have changed leaders.
+  void schedule_early_elections();
   void tick(Now now);
-  bool needs_tick() const { return !searches_.empty(); }
+  bool needs_tick() const { return !searches_.empty() || passes_left_ > 0; }
 
  private:
   struct Known {
@@ -76,12 +80,17 @@ class LeaderLocator {
   NodeId next_to_ask(uint16_t group, const Search& search) const;
   void ask(uint16_t group, Search& search, Now now);
   void back_off(uint16_t group, Search& search, Now now);
+  void elect_early(Now now);
+  bool is_electable(uint16_t group) const;
+  bool has_preferred_leader(uint16_t group) const;
 
   core::ShardCore& core_;
   LeaderNetwork& network_;
   std::unordered_map<uint16_t, Known> known_;
   std::map<uint16_t, Search> searches_;
   std::vector<uint16_t> changed_;
+  uint32_t passes_left_ = 0;  // The remaining passes of early elections over all groups.
+  uint64_t pass_at_us_ = 0;   // The time of the next pass, or 0 if the next tick must choose it.
 };
 
 }  // namespace kindred::atomic

@@ -68,6 +68,10 @@ LogReplica& Leadership::open(uint16_t group) {
   return *replicas_[group];
 }
 
+Executor* Leadership::executor_of(uint16_t group) const {
+  return find(group) != nullptr ? find(group)->executor() : nullptr;
+}
+
 Term Leadership::term_of(uint16_t partition) const {
   const LogReplica* replica = find(core_.topology.log_group(partition));
   return replica != nullptr ? replica->log().promise().term : 0;
@@ -97,8 +101,8 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   if (!core_.topology.has_cluster() || message.body == nullptr) {
     return;
   }
-  if (is_paused()) {
-    context_.pause->note_message(from);
+  if (is_paused() && std::ranges::count(context_.pause->nodes, from) == 0) {
+    context_.pause->is_intact = false;
   }
   if (partition >= core_.replicas.size() || message.epoch > core_.topology.epoch(partition)) {
     core_.ports.request_cluster_config(from);
@@ -260,7 +264,7 @@ void Leadership::note_followed_transfers(const membership::LogGroups& before) {
 void Leadership::on_new_cluster(Now now) {
   const membership::LogGroups before = std::exchange(groups_, core_.topology.log_groups());
   note_followed_transfers(before);
-  early_elections_.schedule();
+  locator_.schedule_early_elections();
   locator_.restart_searches(now);
   for (uint32_t number = 0; number < core_.replicas.size(); ++number) {
     const auto group = static_cast<uint16_t>(number);
@@ -280,7 +284,7 @@ void Leadership::on_new_cluster(Now now) {
 
 void Leadership::on_liveness_changed(NodeId peer, Now now) {
   core_.peers.on_liveness_changed(peer);
-  early_elections_.schedule();
+  locator_.schedule_early_elections();
   if (core_.topology.is_up(peer)) {
     locator_.restart_searches(now);
   }
@@ -320,8 +324,7 @@ std::vector<membership::ReleasedLog> Leadership::released_logs() const {
 }
 
 bool Leadership::leads(uint16_t partition) const {
-  LogReplica* replica = find(groups_.group_of(partition));
-  return replica != nullptr && replica->executor() != nullptr;
+  return executor_of(groups_.group_of(partition)) != nullptr;
 }
 
 bool Leadership::restore(const KeyRef& key, const State& state) {
@@ -359,8 +362,8 @@ void Leadership::deliver(StepMail mail) {
 
 void Leadership::wake_procedure(uint16_t partition) {
   const uint16_t group = groups_.group_of(partition);
-  if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
-    replica->executor()->wake_procedure();
+  if (Executor* executor = executor_of(group); executor != nullptr) {
+    executor->wake_procedure();
     context_.wake(group);
   }
 }
@@ -411,8 +414,8 @@ bool Leadership::run(Now now) {
   if (!core_.woken_retries.empty()) {
     for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
       const uint16_t group = LogContext::group_of(ticket);
-      if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
-        replica->executor()->release(ticket);
+      if (Executor* executor = executor_of(group); executor != nullptr) {
+        executor->release(ticket);
         context_.wake(group);
       }
     }
@@ -457,7 +460,6 @@ void Leadership::tick(Now now) {
   core_.peers.tick(
       now, [this](NodeId peer) { network_.send(peer, core_.config.shard_index, Heartbeat{}); });
   locator_.tick(now);
-  early_elections_.tick(now);
   splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
@@ -478,8 +480,7 @@ void Leadership::tick(Now now) {
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
          locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
-         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty() ||
-         early_elections_.needs_tick();
+         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -514,7 +515,7 @@ std::optional<Stamp> Leadership::highest_stamp(std::span<const NodeId> absent, N
 
 bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
   if (!is_paused()) {
-    context_.pause.emplace(*this, nodes);
+    context_.pause = ProcedurePause{nodes};
   }
   return std::ranges::none_of(replicas_, [](const std::unique_ptr<LogReplica>& replica) {
     return replica != nullptr && replica->executor() != nullptr &&
@@ -522,10 +523,34 @@ bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
   });
 }
 
+/// Returns true once the log entries and prepared transactions that existed at the first call have
+/// been applied or discarded. It skips the partitions of which the paused nodes are not a majority.
+/// Their logs cannot advance, and a restore replays them.
+bool Leadership::settle_partitions(ProcedurePause& pause) {
+  using Wait = ProcedurePause::Wait;
+  const Ring& ring = core_.topology.cluster().ring;
+  const auto takes_part = [&](NodeId node) { return std::ranges::count(pause.nodes, node) > 0; };
+  pause.waits.resize(ring.partition_count(), Wait::kNotStarted);
+  for (uint32_t partition = 0; partition < pause.waits.size(); ++partition) {
+    if (pause.waits[partition] != Wait::kNotStarted) {
+      continue;
+    }
+    const Pending entries = pending(static_cast<uint16_t>(partition));
+    const auto owners = ring.owners(partition);
+    const bool can_advance = std::ranges::count_if(owners, takes_part) > std::ssize(owners) / 2;
+    pause.waits[partition] = entries && can_advance ? Wait::kRunning : Wait::kDone;
+    if (pause.waits[partition] == Wait::kRunning) {
+      wait(entries, pause.guard([&pause, partition](bool is_decided, Now) {
+        pause.waits[partition] = is_decided ? Wait::kDone : Wait::kNotStarted;
+      }));
+    }
+  }
+  return std::ranges::all_of(pause.waits, [](Wait one) { return one == Wait::kDone; });
+}
+
 bool Leadership::settle_logs() {
   // While the disk rejects writes, a wait for log entries ends although they are not applied.
-  if (!is_paused() || !core_.storage.accepts_writes() ||
-      !context_.pause->settle(core_.topology.cluster().ring)) {
+  if (!is_paused() || !core_.storage.accepts_writes() || !settle_partitions(*context_.pause)) {
     return false;
   }
   // The backup copies the engine, so the engine must have what has been applied by now.
@@ -533,7 +558,8 @@ bool Leadership::settle_logs() {
   for (const std::unique_ptr<LogReplica>& replica : replicas_) {
     if (replica != nullptr) {
       GroupLog& log = replica->log();
-      const LogIndex settled = context_.pause->settled_index(log.group(), log.applied());
+      const LogIndex settled =
+          context_.pause->settled.try_emplace(log.group(), log.applied()).first->second;
       log.checkpoint_through(settled);
       are_stored &= log.durably_applied() >= std::min(settled, log.applied());
     }
@@ -543,7 +569,7 @@ bool Leadership::settle_logs() {
 
 // The delayed procedures start at the next tick.
 bool Leadership::resume_procedures() {
-  const bool was_intact = is_paused() && context_.pause->is_intact();
+  const bool was_intact = is_paused() && context_.pause->is_intact;
   context_.pause.reset();
   return was_intact && core_.storage.accepts_writes();
 }
@@ -648,8 +674,8 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 void Leadership::on_key_changed(const KeyRef& key) {
   version_responder_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
-  if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
-    replica->executor()->working_set().on_key_changed(key);
+  if (Executor* executor = executor_of(group); executor != nullptr) {
+    executor->working_set().on_key_changed(key);
   }
 }
 
@@ -658,10 +684,8 @@ bool Leadership::may_apply(const KeyRef& key) const {
   const auto has_key = [&](uint16_t group) {
     return find(group) != nullptr && find(group)->log().may_apply(key);
   };
-  LogReplica* own = find(core_.topology.log_group(key.partition));
-  const WorkingKey* used = own != nullptr && own->executor() != nullptr
-                               ? own->executor()->working_set().find(key)
-                               : nullptr;
+  const Executor* executor = executor_of(core_.topology.log_group(key.partition));
+  const WorkingKey* used = executor != nullptr ? executor->working_set().find(key) : nullptr;
   return (used != nullptr && used->may_be_written()) ||
          std::ranges::any_of(active_, [&](const auto& one) { return has_key(one.first); }) ||
          std::ranges::any_of(context_.runnable, has_key);

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "replication/atomic/commit/step_router.h"
-#include "replication/atomic/early_elections.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"
@@ -20,6 +19,7 @@
 
 namespace kindred::atomic {
 
+class Executor;
 class LogReplica;
 
 /// The entry point of this module. It manages leader election and log replication for one shard's
@@ -44,7 +44,7 @@ class Leadership final : public core::GroupLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
-  void on_distance_changed() { early_elections_.schedule(); }
+  void on_distance_changed() { locator_.schedule_early_elections(); }
   /// Wakes the idle leaders of a drained node, so that they hand their groups over.
   void on_yield();
   /// Implements Shard::transferable_leaderships().
@@ -95,6 +95,8 @@ class Leadership final : public core::GroupLogs {
   LogReplica* find(uint16_t group) const {
     return group < replicas_.size() ? replicas_[group].get() : nullptr;
   }
+  /// Returns the executor of a group that this node leads, and otherwise null.
+  Executor* executor_of(uint16_t group) const;
   LogReplica& open(uint16_t group);
   Term term_of(uint16_t partition) const;
   bool holds(uint16_t group) const;
@@ -103,6 +105,7 @@ class Leadership final : public core::GroupLogs {
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
   uint16_t bootstrapped_log(uint16_t partition) const;
   void note_followed_transfers(const membership::LogGroups& before);
+  bool settle_partitions(ProcedurePause& pause);
   void discard(uint16_t group, Now now);
   bool are_clean(NodeId from, std::span<const SharedEntry> entries,
                  std::span<const PartitionRounds> rounds);
@@ -114,7 +117,6 @@ class Leadership final : public core::GroupLogs {
   core::ShardCore& core_;
   LeaderNetwork network_;
   LeaderLocator locator_;
-  EarlyElections early_elections_{core_, locator_};
   Forwarder forwarder_;
   KeyChecks key_checks_;
   StepRouter steps_;

@@ -1,6 +1,7 @@
 #include "replication/atomic/execution/executor.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
@@ -54,9 +55,7 @@ bool expires_fields_of_closed_key(const Operation& operation,
 
 Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
                    uint64_t time_ms)
-    : term_(context, log, std::move(has_promised), time_ms),
-      decisions_(term_),
-      participants_(term_) {}
+    : term_(context, log, std::move(has_promised), time_ms), decisions_(term_) {}
 
 void Executor::reply(const Request& request, ExecuteReply::Status status) {
   const ExecuteRequest& message = request.message;
@@ -104,9 +103,11 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
     return reply(arrived, ExecuteReply::Status::kMissing);
   }
   if (message.step != nullptr) {
-    if (message.grouping == core.topology.log_groups().epoch &&
+    // Only a transaction's first message creates its participant.
+    if (message.step->kind == TransactionStep::Kind::kLock && message.step->number == 1 &&
+        message.grouping == core.topology.log_groups().epoch &&
         core.topology.cluster().barrier == 0) {
-      participants_.admit(*message.step, now);
+      participants_.try_emplace(message.step->transaction, term_, *message.step, now);
     }
     return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
   }
@@ -156,14 +157,23 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     return;
   }
   if (!std::exchange(is_restored_, true)) {
-    participants_.restore();
+    // Lock the keys of the transactions that earlier leaders prepared, before any other lock is
+    // taken.
+    for (const auto& [id, logged] : term_.log.transactions().prepared()) {
+      // Replace any Participant that a duplicate of the transaction's first message has created.
+      participants_.erase(id);
+      participants_.try_emplace(id, term_, logged);
+    }
     decisions_.restore();
   }
   if (!queue_.empty() || !concurrent_.empty() || term_.working_set.merges_early()) {
     term_.working_set.merge_partitions(now);
   }
   term_.working_set.release_applied();
-  participants_.run(relog_through, now);
+  for (auto next = participants_.begin(); next != participants_.end();) {
+    next->second.run(relog_through, now);
+    next = next->second.has_ended() ? participants_.erase(next) : std::next(next);
+  }
   if (!is_handing_over) {
     run_concurrent(now);
     run_queue(now);
@@ -637,7 +647,7 @@ bool Executor::run_step(Request& request, Now now) {
   const TransactionStep& step = *request.message.step;
   std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
                                          ? answer_inquiry(step)
-                                         : participants_.try_step(request.message, now);
+                                         : try_participant_step(request.message, now);
   if (!result) {
     return false;
   }
@@ -651,6 +661,24 @@ bool Executor::run_step(Request& request, Now now) {
   return true;
 }
 
+std::optional<StepResult> Executor::try_participant_step(const ExecuteRequest& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const Kind kind = request.step->kind;
+  const auto found = participants_.find(request.step->transaction);
+  if (found == participants_.end()) {
+    // A commit for an unknown transaction is normally a duplicate. Acknowledge it only after a
+    // majority confirms that this node still leads, because a newer leader might hold the prepared
+    // transaction.
+    return kind == Kind::kCommit ? StepResult::confirmed(StepReply::Status::kOk)
+                                 : StepResult::immediate(StepReply::Status::kAborted);
+  }
+  std::optional<StepResult> result = found->second.try_step(request, now);
+  if (found->second.has_ended()) {
+    participants_.erase(found);
+  }
+  return result;
+}
+
 /// Tells a participant the status of a transaction that this group coordinates. A transaction
 /// that is neither running nor recorded as committed is reported as aborted (presumed abort).
 StepResult Executor::answer_inquiry(const TransactionStep& step) {
@@ -659,7 +687,7 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
     return StepResult::confirmed(Status::kCommitted);
   }
   for (Request* request : concurrent_) {
-    ProcedureAttempt* attempt = request->run != nullptr ? request->run->attempt() : nullptr;
+    ProcedureAttempt* attempt = request->attempt();
     if (attempt != nullptr && attempt->remote() != nullptr &&
         attempt->remote()->id() == step.transaction) {
       if (step.kind == TransactionStep::Kind::kWound) {
@@ -768,8 +796,7 @@ bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const
   return term_.working_set.is_writing_any(matches) ||
          std::ranges::any_of(requests_, [&](const auto& one) {
            const Request& request = one.second;
-           const ProcedureAttempt* attempt =
-               request.run != nullptr ? request.run->attempt() : nullptr;
+           const ProcedureAttempt* attempt = request.attempt();
            return (request.message.operation != nullptr && matches(request.operation().key)) ||
                   (attempt != nullptr && attempt->remote() != nullptr &&
                    attempt->remote()->uses_any(matches));
@@ -779,7 +806,7 @@ bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const
 bool Executor::has_procedure(const std::function<bool(const ProcedureAge&)>& matches) const {
   const auto accepts = [&](const std::optional<ProcedureAge>& age) { return age && matches(*age); };
   return std::ranges::any_of(requests_, [&](const auto& one) { return accepts(one.second.age); }) ||
-         std::ranges::any_of(participants_.all(),
+         std::ranges::any_of(participants_,
                              [&](const auto& one) { return accepts(one.second.age()); });
 }
 
@@ -794,7 +821,7 @@ bool Executor::has_started_procedures() const {
 
 void Executor::resign() {
   for (const auto& [id, request] : requests_) {
-    const ProcedureAttempt* attempt = request.run != nullptr ? request.run->attempt() : nullptr;
+    const ProcedureAttempt* attempt = request.attempt();
     const bool has_begun = request.phase == Phase::kExecuted || request.background ||
                            request.large_write != nullptr ||
                            (attempt != nullptr && attempt->has_begun());

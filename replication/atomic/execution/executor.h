@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "replication/atomic/commit/decisions.h"
-#include "replication/atomic/commit/participants.h"
+#include "replication/atomic/commit/participant.h"
 #include "replication/atomic/execution/background_operation.h"
 #include "replication/atomic/execution/procedure_run.h"
 #include "replication/atomic/execution/term_state.h"
@@ -126,6 +126,7 @@ class Executor {
     std::shared_ptr<const Outcome> outcome;
 
     const Operation& operation() const { return message.operation->operation; }
+    ProcedureAttempt* attempt() const { return run != nullptr ? run->attempt() : nullptr; }
   };
 
   void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);
@@ -153,6 +154,8 @@ class Executor {
   bool would_overtake_waiters(const Operation& operation);
   static Value logged_outcome(const Request& request, bool is_logged);
   [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
+                                                               Now now);
   StepResult answer_inquiry(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
@@ -162,7 +165,8 @@ class Executor {
 
   TermState term_;
   Decisions decisions_;
-  Participants participants_;
+  /// The transactions of other coordinators that hold or await locks in this group.
+  std::map<TransactionId, Participant> participants_;
   bool is_restored_ = false;
   std::map<RequestId, Request> requests_;  // All unanswered requests.
   std::list<Request*> queue_;

@@ -113,10 +113,6 @@ bool Election::has_majority() const {
   });
 }
 
-bool Election::awaits(NodeId node) {
-  return !replies_.contains(node) && context_.core.peers.watch(node);
-}
-
 /// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
 /// can still succeed.
 bool Election::awaits_any() {
@@ -138,9 +134,9 @@ Election::Result Election::count_pre_votes(Now now) {
       return report_leader(self, reply.promise);
     }
   }
-  const bool awaits_leader = latest_.term != 0 &&
-                             latest_.epoch == context_.core.topology.epoch(log_.group()) &&
-                             awaits(latest_.leader);
+  const bool awaits_leader =
+      latest_.term != 0 && latest_.epoch == context_.core.topology.epoch(log_.group()) &&
+      !replies_.contains(latest_.leader) && context_.core.peers.watch(latest_.leader);
   if (has_majority() && (!awaits_leader || failed_term_ >= latest_.term)) {
     begin_vote(now);
     return Result::kOpen;

@@ -43,7 +43,6 @@ class Election {
   bool is_granted_by(NodeId node) const;
   bool is_receiving_vote(NodeId node, Now now) const;
   bool has_majority() const;
-  bool awaits(NodeId node);
   bool awaits_any();
   void begin_vote(Now now);
   void send_requests(Now now);

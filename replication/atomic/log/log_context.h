@@ -2,13 +2,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "replication/atomic/leader_network.h"
-#include "replication/atomic/procedure_pause.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
 #include "replication/replica/catch_ups.h"
@@ -28,6 +28,40 @@ class VersionWaits;
 /// be empty, and may run within the call.
 using ExchangePartition =
     std::function<void(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)>)>;
+
+/// Wraps callbacks so that they do nothing once the guard's owner has been destroyed.
+class CallbackGuard {
+ public:
+  template <typename Callback>
+  auto operator()(Callback callback) const {
+    return [alive = std::weak_ptr(alive_), callback](auto&&... arguments) {
+      if (!alive.expired()) {
+        callback(std::forward<decltype(arguments)>(arguments)...);
+      }
+    };
+  }
+
+  /// Returns a pointer that expires with the guard.
+  std::weak_ptr<bool> lifetime() const { return alive_; }
+
+ private:
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+};
+
+/// The state of a shard whose leaders start no procedures (scripts, transactions and multi-key
+/// commands), so that a backup contains no part of one. See docs/design/tools.md.
+struct ProcedurePause {
+  enum class Wait : uint8_t { kNotStarted, kRunning, kDone };
+
+  std::vector<NodeId> nodes;  // The nodes that pause together.
+  /// False if a node outside the pause has taken part in the leader protocol. That node may have
+  /// run procedures.
+  bool is_intact = true;
+  std::vector<Wait> waits = {};  // The wait for each partition's log entries.
+  /// For each group, the index that had been applied when those waits had ended.
+  std::map<uint16_t, LogIndex> settled = {};
+  CallbackGuard guard = {};
+};
 
 /// The parts of a shard that the logs of all its groups share. They outlive the logs.
 struct LogContext {
@@ -69,25 +103,6 @@ struct LogContext {
     return entry.must_sync && core.config.engine_can_sync ? Durability::kSynced
                                                           : core.config.durability;
   }
-};
-
-/// Wraps callbacks so that they do nothing once the guard's owner has been destroyed.
-class CallbackGuard {
- public:
-  template <typename Callback>
-  auto operator()(Callback callback) const {
-    return [alive = std::weak_ptr(alive_), callback](auto&&... arguments) {
-      if (!alive.expired()) {
-        callback(std::forward<decltype(arguments)>(arguments)...);
-      }
-    };
-  }
-
-  /// Returns a pointer that expires with the guard.
-  std::weak_ptr<bool> lifetime() const { return alive_; }
-
- private:
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
 
 }  // namespace kindred::atomic
