@@ -21,10 +21,23 @@ class LeaderNetwork {
   explicit LeaderNetwork(core::ShardCore& core) : core_(core) {}
 
   /// Sends a message. `transfer` is the id under which the progress of a large message is tracked.
-  void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0);
+  void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0) {
+    const Epoch epoch = core_.topology.epoch(partition);
+    if (to == core_.self) {
+      local_.push_back({partition, epoch, std::move(body)});
+    } else {
+      core_.ports.send(to, LeaderMessage{transfer, epoch, core_.round_marks.rounds(partition),
+                                         partition, &body});
+    }
+  }
   /// Sends a message to several other nodes, so that it crosses the WAN once for each site.
   void send(std::span<const NodeId> targets, uint16_t partition, const LeaderMessageBody& body,
-            MessageId transfer, Now now);
+            MessageId transfer, Now now) {
+    core_.relay.send(targets,
+                     LeaderMessage{transfer, core_.topology.epoch(partition),
+                                   core_.round_marks.rounds(partition), partition, &body},
+                     now);
+  }
   /// Like send(), for a partition that another shard of this node may handle.
   template <typename Body>
   void send_to_shard(NodeId to, uint16_t partition, Body body) {

@@ -7,7 +7,6 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/commit/step_router.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"

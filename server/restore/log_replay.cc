@@ -3,10 +3,8 @@
 #include <algorithm>
 #include <map>
 
-#include "replication/atomic/log/fragment_assembler.h"
 #include "replication/atomic/log/log_record.h"
 #include "replication/atomic/log/replicated_log.h"
-#include "replication/atomic/log/transaction_records.h"
 #include "replication/core/topology.h"
 
 namespace kindred::restore {

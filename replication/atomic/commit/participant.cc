@@ -4,7 +4,7 @@
 #include <unordered_set>
 #include <utility>
 
-#include "replication/atomic/commit/step_router.h"
+#include "replication/atomic/forwarder.h"
 #include "replication/base/assert.h"
 #include "replication/base/timing.h"
 #include "replication/keyspace/key_groups.h"

@@ -6,7 +6,6 @@
 #include <unordered_map>
 #include <vector>
 
-#include "replication/atomic/execution/background_operation.h"
 #include "replication/atomic/execution/term_state.h"
 
 namespace kindred::atomic {

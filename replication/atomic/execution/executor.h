@@ -7,10 +7,9 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/commit/decisions.h"
+#include "replication/atomic/commit/coordinator.h"
 #include "replication/atomic/commit/participant.h"
-#include "replication/atomic/execution/background_operation.h"
-#include "replication/atomic/execution/procedure_run.h"
+#include "replication/atomic/execution/procedure_attempt.h"
 #include "replication/atomic/execution/term_state.h"
 
 namespace kindred::atomic {

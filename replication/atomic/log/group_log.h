@@ -10,8 +10,6 @@
 #include "replication/atomic/log/log_gap.h"
 #include "replication/atomic/log/log_store.h"
 #include "replication/atomic/log/replicated_log.h"
-#include "replication/atomic/log/request_history.h"
-#include "replication/atomic/log/transaction_records.h"
 #include "replication/core/group_logs.h"
 
 namespace kindred::atomic {

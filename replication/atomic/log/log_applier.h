@@ -6,8 +6,8 @@
 #include <span>
 #include <unordered_map>
 
-#include "replication/atomic/log/fragment_assembler.h"
 #include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/replicated_log.h"
 
 namespace kindred::atomic {
 

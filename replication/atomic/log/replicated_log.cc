@@ -1,11 +1,21 @@
 #include "replication/atomic/log/replicated_log.h"
 
 #include <algorithm>
+#include <memory>
+#include <string_view>
 #include <utility>
 
 #include "replication/base/assert.h"
 
 namespace kindred::atomic {
+
+namespace {
+
+constexpr uint64_t kHistoryRetentionMs = 10'000;
+constexpr size_t kObservedSetsMax = 65'536;
+constexpr size_t kRepliesPerSourceMax = 131'072;
+
+}  // namespace
 
 const SharedEntry& ReplicatedLog::at(LogIndex index) const {
   KINDRED_ASSERT(index > base_.position.index && index <= last().index,
@@ -136,6 +146,144 @@ HistoryHorizon horizon_of(const LogEntry& entry) {
     horizon.raise({.sets = dot.stamp});
   }
   return horizon;
+}
+
+void TransactionRecords::add(const SharedEntry& committed) {
+  for (const PrepareRecord& record : committed->prepared) {
+    prepared_[record.transaction] = {committed, &record};
+  }
+  for (const TransactionId& id : committed->resolved) {
+    prepared_.erase(id);
+  }
+  for (const DecisionRecord& record : committed->decisions) {
+    decisions_[record.transaction] = {committed, &record};
+  }
+}
+
+void TransactionRecords::drop_through(LogIndex index) {
+  if (std::exchange(dropped_through_, index) == index) {
+    return;
+  }
+  const auto is_dropped = [index](const auto& one) { return one.second.index() <= index; };
+  std::erase_if(decisions_, is_dropped);
+  std::erase_if(prepared_, is_dropped);
+}
+
+void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets,
+                         Now now) {
+  for (const LoggedReply& reply : replies) {
+    Source& source = sources_[reply.request.source];
+    source.used_us = now.mono_us;
+    source.finished_below = std::max(source.finished_below, reply.finished_below);
+    auto& outcomes = source.outcomes;
+    outcomes.insert_or_assign(outcomes.end(), reply.request.sequence, reply.outcome);
+    while (!outcomes.empty() && outcomes.begin()->first < source.finished_below) {
+      outcomes.erase(outcomes.begin());
+    }
+    if (outcomes.size() > kRepliesPerSourceMax) {
+      forget({.requests = outcomes.extract(outcomes.begin()).key()});
+    }
+  }
+  observed_sets_.insert(observed_sets.begin(), observed_sets.end());
+  expire_sets(now);
+}
+
+void RequestHistory::expire_sets(Now now) {
+  while (!observed_sets_.empty() &&
+         (observed_sets_.size() > kObservedSetsMax ||
+          stamp_unix_ms(observed_sets_.begin()->stamp) + kHistoryRetentionMs < now.cluster_ms)) {
+    forget({.sets = observed_sets_.extract(observed_sets_.begin()).value().stamp});
+  }
+}
+
+void RequestHistory::expire(Now now) {
+  expire_sets(now);
+  std::erase_if(sources_, [&](const auto& one) {
+    const Source& source = one.second;
+    const bool is_idle = now.mono_us > source.used_us + kHistoryRetentionMs * 1000;
+    if (is_idle) {
+      forget({.requests = source.outcomes.empty() ? source.finished_below
+                                                  : source.outcomes.rbegin()->first});
+    }
+    return is_idle;
+  });
+}
+
+const Value* RequestHistory::find(const RequestId& request) const {
+  const auto source = sources_.find(request.source);
+  if (source == sources_.end()) {
+    return nullptr;
+  }
+  const auto outcome = source->second.outcomes.find(request.sequence);
+  return outcome == source->second.outcomes.end() ? nullptr : &outcome->second;
+}
+
+bool RequestHistory::is_finished(const RequestId& request) const {
+  const auto source = sources_.find(request.source);
+  return source != sources_.end() && request.sequence < source->second.finished_below;
+}
+
+std::vector<LoggedReply> RequestHistory::replies() const {
+  std::vector<LoggedReply> all;
+  for (const auto& [id, source] : sources_) {
+    for (const auto& [sequence, outcome] : source.outcomes) {
+      all.push_back({{id, sequence}, source.finished_below, outcome});
+    }
+  }
+  return all;
+}
+
+SharedEntry FragmentAssembler::assemble(SharedEntry entry) {
+  const Fragment& fragment = entry->fragment;
+  if (!fragment.continues) {
+    assembled_.clear();
+    partial_.reset();
+  }
+  if (fragment.has_more) {
+    take_fragment(fragment);
+  } else if (fragment.continues) {
+    return with_assembled_records(*entry);
+  }
+  return entry;
+}
+
+/// Ignores a piece that does not fit. Its record is then missing, which counts as corruption.
+void FragmentAssembler::take_fragment(const Fragment& fragment) {
+  const std::string_view piece = fragment.bytes.bytes();
+  if (piece.empty() || fragment.record_bytes > kFragmentedRecordBytesMax) {
+    return;
+  }
+  if (fragment.record.size() != 0) {
+    if (fragment.offset == 0) {
+      assembled_.push_back(fragment.record);
+    }
+    return;
+  }
+  if (fragment.offset == 0) {
+    partial_ = ByteBlock::make(static_cast<uint32_t>(fragment.record_bytes));
+    partial_bytes_ = 0;
+  }
+  if (partial_ == nullptr || fragment.offset != partial_bytes_ ||
+      piece.size() > partial_->size() - partial_bytes_) {
+    return;
+  }
+  std::ranges::copy(piece, partial_->data() + partial_bytes_);
+  partial_bytes_ += piece.size();
+  if (const std::string_view all(partial_->data(), partial_->size());
+      all.size() == partial_bytes_) {
+    assembled_.push_back(Value::shared(std::exchange(partial_, nullptr), all));
+  }
+}
+
+SharedEntry FragmentAssembler::with_assembled_records(const LogEntry& entry) {
+  auto whole = std::make_shared<LogEntry>(entry);
+  for (KeyEffect& effect : whole->effects) {
+    if (effect.record.size() == 0 && !assembled_.empty()) {
+      effect.record = std::move(assembled_.front());
+      assembled_.pop_front();
+    }
+  }
+  return whole;
 }
 
 }  // namespace kindred::atomic

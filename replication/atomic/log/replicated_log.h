@@ -1,11 +1,15 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
+#include <set>
 #include <span>
 #include <vector>
 
+#include "replication/causal/clock.h"
 #include "replication/ports/log_entry.h"
 
 namespace kindred::atomic {
@@ -80,5 +84,86 @@ void for_each_key(const LogEntry& entry, Visit visit) {
 /// Returns the highest request sequence number and SET timestamp that the entry records. A replica
 /// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);
+
+/// An index of the two-phase commit records in a log's committed entries: the commit decisions, and
+/// the prepare records of transactions that have not ended yet.
+class TransactionRecords {
+ public:
+  /// The most recent occurrence of a record in the log, which may contain it more than once.
+  template <typename Record>
+  struct Logged {
+    SharedEntry entry;
+    const Record* record = nullptr;  // Points into `entry`, which keeps it alive.
+
+    LogIndex index() const { return entry->position.index; }
+  };
+
+  void add(const SharedEntry& committed);
+  /// Forgets the records in the entries up to `index`, which have been truncated.
+  void drop_through(LogIndex index);
+
+  const std::map<TransactionId, Logged<PrepareRecord>>& prepared() const { return prepared_; }
+  const std::map<TransactionId, Logged<DecisionRecord>>& decisions() const { return decisions_; }
+  bool empty() const { return prepared_.empty() && decisions_.empty(); }
+
+ private:
+  std::map<TransactionId, Logged<PrepareRecord>> prepared_;
+  std::map<TransactionId, Logged<DecisionRecord>> decisions_;
+  LogIndex dropped_through_ = 0;
+};
+
+/// Prevents retried requests from taking effect twice. It remembers the replies to committed
+/// requests, and the SETs whose values those requests read, even after the log is truncated.
+/// horizon() tells up to which point this history may be incomplete.
+class RequestHistory {
+ public:
+  void add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets, Now now);
+  void forget(const HistoryHorizon& horizon) { horizon_.raise(horizon); }
+  /// Forgets the requests and SETs that are too old to be retried.
+  void expire(Now now);
+
+  /// Returns the request's encoded result, or null if it is not recorded. The pointer is valid
+  /// until the history changes.
+  const Value* find(const RequestId& request) const;
+  /// Returns true if the node that sent the request has reported that it will not retry it.
+  bool is_finished(const RequestId& request) const;
+  bool has_observed(const Dot& set) const { return observed_sets_.contains(set); }
+  const HistoryHorizon& horizon() const { return horizon_; }
+
+  std::vector<LoggedReply> replies() const;
+  std::vector<Dot> observed_sets() const { return {observed_sets_.begin(), observed_sets_.end()}; }
+
+ private:
+  struct Source {
+    Stamp finished_below = 0;
+    uint64_t used_us = 0;
+    std::map<Stamp, Value> outcomes;  // The encoded results, indexed by request sequence number.
+  };
+
+  void expire_sets(Now now);
+
+  std::map<uint64_t, Source> sources_;
+  std::set<Dot> observed_sets_;
+  HistoryHorizon horizon_;
+};
+
+inline constexpr size_t kFragmentedRecordBytesMax = UINT32_MAX / 2;
+
+/// Joins the records of large writes, which a log holds in pieces (see Fragment).
+class FragmentAssembler {
+ public:
+  /// Takes the log's next entry, and returns it with complete records. A record stays empty if any
+  /// of its pieces is missing.
+  [[nodiscard]] SharedEntry assemble(SharedEntry entry);
+
+ private:
+  void take_fragment(const Fragment& fragment);
+  SharedEntry with_assembled_records(const LogEntry& entry);
+
+  /// The complete records of the current run of fragments, and the incomplete one.
+  std::deque<Value> assembled_;
+  boost::intrusive_ptr<ByteBlock> partial_;
+  size_t partial_bytes_ = 0;
+};
 
 }  // namespace kindred::atomic
