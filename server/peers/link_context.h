@@ -7,7 +7,8 @@
 #include <utility>
 
 #include "protocol/peer/control/peer_messages.h"
-#include "protocol/peer/framing/part_reader.h"
+#include "protocol/peer/framing/frame_reader.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "server/io/tcp.h"
 #include "server/metrics/peer_link_metrics.h"
 #include "server/tls/tls_context.h"
@@ -120,7 +121,6 @@ struct LinkContext {
   metrics::PeerLinkMetrics metrics{};
   /// The time at which each pair of host and rejection reason was last logged.
   std::map<std::pair<std::string, std::string>, uint64_t> logged_us{};
-  uint64_t jitter = 0x9e3779b97f4a7c15;  // The state of the random generator for reconnect delays.
 };
 
 }  // namespace kindred::peers

@@ -5,16 +5,20 @@
 #include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 #include "replication/ports/large_ports.h"
+#include "server/io/random_number.h"
 #include "server/peers/large_value_throttle.h"
 #include "server/tls/tls_connection.h"
 
 namespace kindred::peers {
 namespace {
 
-peer::FrameKind kind_of_frame(std::string_view frame) {
-  peer::FrameHeader header;
-  static_cast<void>(peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header));
-  return header.kind;
+/// Returns true for small membership and control frames. They are rare and essential, so they are
+/// sent even if the queue is full.
+bool is_essential(std::string_view frame) {
+  constexpr size_t kEssentialBytesMax = 64 * 1024;
+  const peer::FrameKind kind = peer::header_of(frame).kind;
+  return frame.size() <= kEssentialBytesMax && kind != peer::FrameKind::kData &&
+         kind != peer::FrameKind::kPublication;
 }
 
 }  // namespace
@@ -30,7 +34,7 @@ void OutgoingLink::send(std::string_view frame, bool is_urgent) {
     return send_batched(frame, is_urgent);
   }
   if (up_ && (queued >= peer::kPartBytes || !backlog_.empty()) && !is_urgent &&
-      !is_membership(frame)) {
+      peer::header_of(frame).kind != peer::FrameKind::kMembership) {
     backlog_bytes_ += backlog_.emplace_back(frame).size();
     return;
   }
@@ -50,7 +54,7 @@ void OutgoingLink::send_batched(std::string_view frame, bool is_urgent) {
     return fail();
   }
   // Control frames overtake too, so that the cluster can still be monitored over a saturated WAN.
-  const peer::FrameKind kind = kind_of_frame(frame);
+  const peer::FrameKind kind = peer::header_of(frame).kind;
   is_urgent = is_urgent || kind == peer::FrameKind::kMembership ||
               (kind == peer::FrameKind::kControl && is_essential(frame));
   if (!is_urgent && (!queue_.empty() || !backlog_.empty() || is_window_closed())) {
@@ -293,17 +297,6 @@ void OutgoingLink::closed(std::string_view reason) {
   }
 }
 
-bool OutgoingLink::is_essential(std::string_view frame) {
-  constexpr size_t kEssentialBytesMax = 64 * 1024;
-  const peer::FrameKind kind = kind_of_frame(frame);
-  return frame.size() <= kEssentialBytesMax && kind != peer::FrameKind::kData &&
-         kind != peer::FrameKind::kPublication;
-}
-
-bool OutgoingLink::is_membership(std::string_view frame) {
-  return kind_of_frame(frame) == peer::FrameKind::kMembership;
-}
-
 bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit) {
   used_us_ = io::Loop::mono_us();
   if (connection_ == nullptr) {
@@ -377,8 +370,7 @@ void OutgoingLink::begin() {
   append(hello_frame());
   adapt_to_site();
   for (std::string_view rest = gathered; !rest.empty();) {
-    peer::FrameHeader header;
-    static_cast<void>(peer::read_frame_header(rest, peer::kFramePayloadBytesMax, &header));
+    const peer::FrameHeader header = peer::header_of(rest);
     const size_t size = peer::kFrameHeaderBytes + header.payload_bytes;
     if (wan_ && header.kind != peer::FrameKind::kMembership) {
       backlog_bytes_ += backlog_.emplace_back(rest.substr(0, size)).size();
@@ -510,8 +502,7 @@ void OutgoingLink::renew() {
 }
 
 void OutgoingLink::redial_later() {
-  context_.jitter = context_.jitter * 6364136223846793005ULL + 1442695040888963407ULL;
-  redial_.start(pause_ms_ / 2 + (context_.jitter >> 33) % (pause_ms_ / 2 + 1));
+  redial_.start(pause_ms_ / 2 + io::random_number() % (pause_ms_ / 2 + 1));
   pause_ms_ = std::min(pause_ms_ * 2, kPauseMsMax);
 }
 

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <utility>
 
+#include "protocol/peer/framing/large_frame.h"
 #include "server/peers/link_context.h"
-#include "server/peers/part_queue.h"
 #include "server/peers/send_window.h"
 
 namespace kindred::peers {
@@ -70,10 +70,6 @@ class OutgoingLink final : public io::TcpHandler {
     SendWindow window{};
   };
 
-  /// Returns true for small membership and control frames. They are rare and essential, so they are
-  /// sent even if the queue is full.
-  static bool is_essential(std::string_view frame);
-  static bool is_membership(std::string_view frame);
   void note_sent(size_t bytes);
   void report_busy();
   void report_large_progress();
@@ -139,7 +135,7 @@ class OutgoingLink final : public io::TcpHandler {
   bool was_backlog_last_ = false;  // True if `backlog_` had its turn more recently than `large_`.
   /// The last time at which the queues were empty or were reported as busy.
   uint64_t busy_since_us_ = 0;
-  PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
+  peer::PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
   /// True if the throttle required a pause after the most recently sent part of a large frame.
   bool is_throttled_ = false;
   uint64_t progress_us_ = 0;  // The last time at which bytes were sent or the queues were empty.

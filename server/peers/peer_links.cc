@@ -1,13 +1,346 @@
 #include "server/peers/peer_links.h"
 
 #include <algorithm>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "server/tls/tls_connection.h"
 
 namespace kindred::peers {
+
+/// A link opened by another node. It sends only the cluster-secret handshake and credits for
+/// batches.
+class IncomingLink final : public io::TcpHandler {
+ public:
+  IncomingLink(LinkContext& context, PeerLinks& links)
+      : context_(context),
+        links_(links),
+        resume_timer_(context_.loop, [this] { connection_->start_reading(); }) {
+    set_cluster(context_.cluster_id);
+    reader_.set_payload_max(kHelloBytesMax);
+  }
+  bool adopt(int socket);
+  bool is_unidentified() const { return !is_identified_; }
+  /// Returns whether the peer has authenticated only with secrets that are no longer valid.
+  bool is_revoked() const;
+  uint64_t accepted_us() const { return accepted_us_; }
+  void set_cluster(membership::ClusterId cluster_id);
+  std::span<char> read_buffer() override;
+  void received(size_t bytes) override;
+  /// Returns true if a partially received frame has stalled. It is called every
+  /// `LinkContext::kStallCheckMs` and counts calls instead of elapsed time, so that a pause of this
+  /// node is not blamed on the peer.
+  bool has_stalled();
+  void note_busy(NodeId peer) { stalled_checks_ = peer == from_.node ? 0 : stalled_checks_; }
+  bool has_partial_frame() const { return reader_.buffered_bytes() > 0; }
+  void close_stalled() { reject("timed out waiting for the rest of a frame"); }
+
+  // The TLS handshake is complete, so continue as on a plain connection.
+  void connected() override;
+  void drained() override { return_credits(); }
+  void closed(std::string_view reason) override;
+
+ private:
+  static constexpr size_t kReadBytes = 64 * 1024;
+  static constexpr size_t kHelloBytesMax = 1024;
+
+  /// Processes all complete frames. Returns false if the link was closed, which destroys this
+  /// object.
+  bool handle_frames();
+  bool handle_part(std::string_view part);
+  void return_credits();
+  void offer_kept_parts();
+  bool handle_resume_offset(const peer::Frame& frame);
+  void reject_for(peer::FrameError error, std::string_view why);
+  bool send_challenge();
+  bool send_handshake(peer::FrameKind kind, std::string_view payload);
+  /// Verifies the peer's proof of the cluster secret and replies with this node's proof.
+  bool authenticate(const peer::Frame& frame);
+  bool handle_frame(const peer::Frame& frame);
+  void reject(std::string_view why);
+  void close();
+
+  LinkContext& context_;
+  PeerLinks& links_;
+  io::Timer
+      resume_timer_;  // Resumes reading a large frame after other connections have been served.
+  std::unique_ptr<io::Connection> connection_;
+  peer::FrameReader reader_;
+  peer::PartReader large_;
+  peer::LinkHello from_;
+  const uint64_t accepted_us_ = io::Loop::mono_us();
+  std::optional<peer::LinkHandshake> handshake_;  // Present if there is a cluster secret.
+  bool is_authenticated_ = false;
+  bool is_identified_ = false;
+  uint64_t credits_returned_ = 0;
+  /// The number of has_stalled() checks since the link last made progress. Progress means
+  /// completing a frame, or receiving more bytes of a frame whose length is already known.
+  uint64_t stalled_checks_ = 0;
+};
+
+bool IncomingLink::adopt(int socket) {
+  if (context_.tls != nullptr) {
+    connection_ = tls::TlsConnection::adopt(context_.loop, socket, *this, *context_.tls);
+  } else {
+    connection_ = io::TcpConnection::adopt(context_.loop, socket, *this);
+  }
+  if (connection_ == nullptr) {
+    return false;
+  }
+  is_authenticated_ = context_.secret.empty();
+  return context_.tls != nullptr || send_challenge();
+}
+
+void IncomingLink::set_cluster(membership::ClusterId cluster_id) {
+  reader_.set_cluster(cluster_id);
+  large_.set_cluster(cluster_id);
+}
+
+std::span<char> IncomingLink::read_buffer() {
+  return reader_.writable(is_identified_ ? kReadBytes : LinkContext::kHandshakeReadBytes);
+}
+
+void IncomingLink::received(size_t bytes) {
+  context_.metrics.bytes_received += bytes;
+  reader_.commit(bytes);
+  if (reader_.knows_length() || reader_.reads_batches()) {
+    stalled_checks_ = 0;
+  }
+  if (!handle_frames()) {
+    return;
+  }
+  if (reader_.reads_batches()) {
+    if (RemotePeer* remote = context_.find_remote(from_.peer_address)) {
+      remote->traffic.bytes_received += bytes;
+    }
+    return_credits();
+  }
+  if (reader_.buffered_bytes() > 0) {
+    links_.watch_for_stalls();
+  }
+  if (large_.has_begun() && bytes >= kReadBytes) {
+    connection_->stop_reading();
+    resume_timer_.start(0);
+  }
+  reader_.shrink_idle(LinkContext::kRetainedBytes);
+}
+
+void IncomingLink::return_credits() {
+  if (const uint64_t owed = reader_.batch_bytes() / peer::kCreditBytes - credits_returned_;
+      owed != 0) {
+    credits_returned_ += connection_->send(std::string(owed, peer::kCredit));
+  }
+}
+
+bool IncomingLink::has_stalled() {
+  if (reader_.buffered_bytes() == 0) {
+    return false;
+  }
+  // Wait longer during a large frame, because retransmitting it is expensive, and on a WAN, where
+  // TCP needs longer to recover from packet loss.
+  const uint64_t max_wait_ms = large_.has_begun() || reader_.reads_batches()
+                                   ? LinkContext::kStuckUsMax / 1000
+                                   : LinkContext::kStallMsMax;
+  return ++stalled_checks_ > max_wait_ms / LinkContext::kStallCheckMs;
+}
+
+void IncomingLink::connected() {
+  if (!send_challenge()) {
+    close();
+  }
+}
+
+void IncomingLink::closed(std::string_view reason) {
+  if (reason.starts_with("TLS")) {
+    ++context_.metrics.unproven_links;
+    context_.log_rejection(connection_->remote_address(), reason);
+  }
+  close();
+}
+
+bool IncomingLink::handle_frames() {
+  peer::Frame frame;
+  peer::FrameStatus status = peer::FrameStatus::kFrame;
+  while ((status = reader_.next(&frame)) == peer::FrameStatus::kFrame) {
+    stalled_checks_ = 0;
+    if (frame.header.kind == peer::FrameKind::kPart) {
+      if (!handle_part(frame.payload)) {
+        return false;
+      }
+      continue;
+    }
+    ++context_.metrics.frames_received;
+    if (!is_authenticated_) {
+      if (!authenticate(frame)) {
+        ++context_.metrics.unproven_links;
+        reject("the peer has a different cluster-secret, or none");
+        return false;
+      }
+      continue;
+    }
+    if (!handle_frame(frame)) {
+      reject("malformed content");
+      return false;
+    }
+    if (from_.newest_protocol < membership::kSupportedProtocols.oldest) {
+      reject(peer::version_mismatch_text(from_.newest_protocol));
+      return false;
+    }
+  }
+  if (status == peer::FrameStatus::kError) {
+    reject_for(reader_.error(), reader_.error_text());
+    return false;
+  }
+  return true;
+}
+
+bool IncomingLink::handle_part(std::string_view part) {
+  if (!is_identified_) {
+    reject("malformed content");
+    return false;
+  }
+  const peer::FrameStatus status = large_.add(part);
+  if (status == peer::FrameStatus::kError) {
+    reject_for(large_.error(), peer::name_of(large_.error()));
+    return false;
+  }
+  context_.events.note_frame_progress(large_.id());
+  if (status == peer::FrameStatus::kNeedMore) {
+    offer_kept_parts();
+    return true;
+  }
+  ++context_.metrics.frames_received;
+  const boost::intrusive_ptr<ByteBlock> assembled = large_.take();
+  const peer::Frame frame = peer::frame_in(*assembled);
+  const bool is_good = frame.header.kind != peer::FrameKind::kHello &&
+                       frame.header.kind != peer::FrameKind::kPart &&
+                       context_.events.large_frame_arrived(from_, frame, assembled);
+  if (!is_good) {
+    reject("malformed content");
+  }
+  return is_good;
+}
+
+// If the peer is resending a frame that was interrupted, reports how many of its bytes this node
+// still has, so that the peer can skip them.
+void IncomingLink::offer_kept_parts() {
+  const auto interrupted = context_.interrupted.find(from_.peer_address);
+  const auto offset = interrupted != context_.interrupted.end()
+                          ? large_.recognise(&interrupted->second.parts)
+                          : std::nullopt;
+  if (offset) {
+    context_.interrupted.erase(interrupted);
+    std::string frame;
+    peer::encode_resume_offset(peer::FrameKind::kPartsKept, {context_.cluster_id, 0}, *offset,
+                               &frame);
+    links_.send(from_.peer_address, frame);
+  }
+}
+
+bool IncomingLink::handle_resume_offset(const peer::Frame& frame) {
+  peer::ResumeOffset offset;
+  if (!peer::decode_resume_offset(frame.payload, &offset)) {
+    return false;
+  }
+  if (frame.header.kind == peer::FrameKind::kPartsSkipped) {
+    return large_.skip_to(offset);
+  }
+  if (OutgoingLink* outgoing = links_.find_link_to(from_.peer_address)) {
+    outgoing->skip_to(offset);
+  }
+  return true;
+}
+
+void IncomingLink::reject_for(peer::FrameError error, std::string_view why) {
+  if (error == peer::FrameError::kBadTag) {
+    ++context_.metrics.unproven_links;
+  }
+  if (error == peer::FrameError::kBadChecksum || error == peer::FrameError::kBadHeader) {
+    ++context_.metrics.checksum_failures;
+  }
+  reject(why);
+}
+
+bool IncomingLink::send_challenge() {
+  if (is_authenticated_) {
+    return true;
+  }
+  handshake_.emplace(context_.secret, context_.alternate_secret);
+  return send_handshake(peer::FrameKind::kChallenge, handshake_->challenge());
+}
+
+bool IncomingLink::send_handshake(peer::FrameKind kind, std::string_view payload) {
+  std::string frame;
+  peer::encode_frame(kind, {}, payload, &frame);
+  return connection_->send(frame) == frame.size();
+}
+
+bool IncomingLink::authenticate(const peer::Frame& frame) {
+  const auto welcome = frame.header.kind == peer::FrameKind::kAnswer
+                           ? handshake_->welcome(frame.payload)
+                           : std::nullopt;
+  if (!welcome || !send_handshake(peer::FrameKind::kWelcome, *welcome)) {
+    return false;
+  }
+  reader_.expect_tags(handshake_->frame_mac());
+  is_authenticated_ = true;
+  return !is_revoked();  // The secrets may have changed since the challenge.
+}
+
+bool IncomingLink::is_revoked() const {
+  if (!handshake_) {
+    return is_authenticated_ && !context_.secret.empty();
+  }
+  return is_authenticated_ && !handshake_->peer_knows(context_.secret) &&
+         !handshake_->peer_knows(context_.alternate_secret);
+}
+
+bool IncomingLink::handle_frame(const peer::Frame& frame) {
+  if (frame.header.kind == peer::FrameKind::kPartsKept ||
+      frame.header.kind == peer::FrameKind::kPartsSkipped) {
+    return is_identified_ && handle_resume_offset(frame);
+  }
+  if (frame.header.kind == peer::FrameKind::kBatchesFollow && is_identified_) {
+    reader_.expect_batches();
+    return true;
+  }
+  if (frame.header.kind != peer::FrameKind::kHello) {
+    return is_identified_ && context_.events.frame_arrived(from_, frame);
+  }
+  if (frame.payload.size() > kHelloBytesMax || !peer::decode_hello(frame.payload, &from_)) {
+    return false;
+  }
+  is_identified_ = true;
+  reader_.set_payload_max(peer::kPartBytes);
+  if (OutgoingLink* outgoing = links_.find_link_to(from_.peer_address)) {
+    outgoing->reconnect_now();
+  }
+  return true;
+}
+
+void IncomingLink::reject(std::string_view why) {
+  ++context_.metrics.rejected_frames;
+  context_.log_rejection(connection_->remote_address(), why);
+  close();
+}
+
+void IncomingLink::close() {
+  if (peer::PartialFrame parts = large_.interrupt(); parts.frame != nullptr) {
+    context_.interrupted[from_.peer_address] = {std::move(parts), io::Loop::mono_us()};
+  }
+  links_.destroy(*this);
+}
 
 PeerLinks::PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
                      uint64_t stuck_us_max)
     : context_{loop, std::move(local_host), stuck_us_max, events},
       stall_check_(loop, [this] { drop_stalled(); }) {}
+
+PeerLinks::~PeerLinks() = default;
 
 void PeerLinks::set_secret(const std::string& secret, const std::string& alternate) {
   if (secret == context_.secret && alternate == context_.alternate_secret) {
@@ -85,7 +418,7 @@ void PeerLinks::drop_large(const membership::Address& to) {
 
 void PeerLinks::serve(int socket) {
   drop_unidentified(io::Loop::mono_us());
-  auto link = std::make_unique<IncomingLink>(context_, static_cast<IncomingLinkPorts&>(*this));
+  auto link = std::make_unique<IncomingLink>(context_, *this);
   if (link->adopt(socket)) {
     incoming_.push_back(std::move(link));
     watch_for_stalls();

@@ -7,11 +7,12 @@
 #include <string_view>
 #include <utility>
 
-#include "server/peers/incoming_link.h"
 #include "server/peers/link_context.h"
 #include "server/peers/outgoing_link.h"
 
 namespace kindred::peers {
+
+class IncomingLink;
 
 /// Everything by which a node identifies and authenticates itself on a link.
 struct LinkIdentity {
@@ -26,11 +27,12 @@ struct LinkIdentity {
 /// The node's connections to other nodes. Links are one-way: a node sends over the link that it
 /// opens to each peer, and receives over the links that peers open. Broken links reconnect with
 /// exponential backoff. Use it only on the thread of its event loop.
-class PeerLinks final : private IncomingLinkPorts {
+class PeerLinks {
  public:
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
   PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
             uint64_t stuck_us_max = LinkContext::kStuckUsMax);
+  ~PeerLinks();
 
   /// Requires both ends of each link to prove that they know `secret` or `alternate`, and
   /// authenticates every frame. An empty `secret` disables authentication. If the secrets change,
@@ -60,7 +62,7 @@ class PeerLinks final : private IncomingLinkPorts {
   /// Sends a complete frame, including its header and checksum, connecting first if there is no
   /// link yet. Delivery is not guaranteed. In particular, frames are dropped while a link is
   /// waiting to reconnect.
-  void send(const membership::Address& to, std::string_view frame) override;
+  void send(const membership::Address& to, std::string_view frame);
   /// Like send(), for a small frame that may overtake queued ones.
   void send_urgent(const membership::Address& to, std::string_view frame) {
     link_to(to).send(frame, /*is_urgent=*/true);
@@ -86,6 +88,8 @@ class PeerLinks final : private IncomingLinkPorts {
   }
 
  private:
+  friend class IncomingLink;
+
   static constexpr uint64_t kGreetingUsMax = 5'000'000;
   /// The maximum number of incoming links that have not identified themselves yet.
   static constexpr size_t kUnidentifiedMax = 256;
@@ -94,9 +98,11 @@ class PeerLinks final : private IncomingLinkPorts {
   void drop_unidentified(uint64_t now_us);
   void drop_stalled();
 
-  OutgoingLink* find_link_to(const membership::Address& to) override;
-  void watch_for_stalls() override;
-  void destroy(const IncomingLink& link) override;
+  /// Returns the link to the address, or null if there is none.
+  OutgoingLink* find_link_to(const membership::Address& to);
+  /// Requests periodic calls of IncomingLink::has_stalled().
+  void watch_for_stalls();
+  void destroy(const IncomingLink& link);
 
   LinkContext context_;
   std::map<membership::Address, OutgoingLink> outgoing_;

@@ -126,6 +126,12 @@ FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
   return FrameError::kNone;
 }
 
+FrameHeader header_of(std::string_view frame) {
+  FrameHeader header;
+  static_cast<void>(read_frame_header(frame, kFramePayloadBytesMax, &header));
+  return header;
+}
+
 bool is_frame_checksum_valid(std::string_view frame) {
   return frame_checksum(frame) == record::hash64(frame.substr(kFrameSummedFrom));
 }

@@ -88,6 +88,12 @@ enum class FrameError : uint8_t {
   kForeignCluster,  // The sender belongs to another cluster, or to none.
 };
 
+enum class FrameStatus : uint8_t {
+  kFrame,
+  kNeedMore,
+  kError,  // The input is invalid and the link must be closed; see the reader's error().
+};
+
 /// Describes the error for log messages.
 [[nodiscard]] std::string_view name_of(FrameError error);
 /// Explains why this node cannot talk to a peer. `version` is the peer's nearest protocol version.
@@ -98,6 +104,13 @@ enum class FrameError : uint8_t {
 /// hold at least kFrameHeaderBytes.
 [[nodiscard]] FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
                                            FrameHeader* header);
+
+/// Returns the header of a frame that this node has built or has already validated.
+[[nodiscard]] FrameHeader header_of(std::string_view frame);
+/// Like header_of(), for the entire frame.
+[[nodiscard]] inline Frame open_frame(std::string_view frame) {
+  return {header_of(frame), frame.substr(kFrameHeaderBytes)};
+}
 
 /// Verifies the checksum of a complete frame, including its header.
 [[nodiscard]] bool is_frame_checksum_valid(std::string_view frame);

@@ -14,19 +14,6 @@ constexpr size_t kFirstCapacity = size_t{16} * 1024;
 
 }  // namespace
 
-FrameBuilder::FrameBuilder(FrameBuilder&& other) noexcept {
-  *this = std::move(other);
-}
-
-FrameBuilder& FrameBuilder::operator=(FrameBuilder&& other) noexcept {
-  buffer_ = std::move(other.buffer_);
-  capacity_ = std::exchange(other.capacity_, 0);
-  size_ = std::exchange(other.size_, 0);
-  message_count_ = std::exchange(other.message_count_, 0);
-  is_finished_ = std::exchange(other.is_finished_, false);
-  return *this;
-}
-
 /// Returns where to write that many bytes, or null if the frame cannot take them.
 char* FrameBuilder::make_room(size_t bytes) {
   if (is_finished_) {

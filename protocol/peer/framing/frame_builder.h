@@ -11,14 +11,9 @@
 namespace kindred::peer {
 
 /// Batches the messages for one peer in an event loop iteration into a data frame. Messages are
-/// encoded directly into a reusable send buffer. If the frame cannot be sent immediately, move the
-/// builder to keep its bytes. Not thread-safe.
+/// encoded directly into a reusable send buffer. Not thread-safe.
 class FrameBuilder {
  public:
-  FrameBuilder() = default;
-  FrameBuilder(FrameBuilder&& other) noexcept;
-  FrameBuilder& operator=(FrameBuilder&& other) noexcept;
-
   /// Encodes a message, starting a new frame if the previous one was finished. Returns false if a
   /// non-empty frame would exceed kPartBytes; send that frame and retry, so that small messages
   /// never wait for a large one. If an empty frame rejects the message, it exceeds the protocol's
@@ -29,11 +24,9 @@ class FrameBuilder {
   [[nodiscard]] bool append_encoded(std::string_view messages, uint32_t count);
   /// Returns the number of messages in the frame being built.
   uint32_t message_count() const { return is_finished_ ? 0 : message_count_; }
-  /// Returns the size of the frame that finish() would produce, or 0 if it has no messages.
-  size_t size_bytes() const { return message_count() == 0 ? 0 : size_; }
 
   /// Writes the header and checksum and returns the complete frame, which must contain a message.
-  /// The view is valid until the next append(), clear() or move.
+  /// The view is valid until the next append() or clear().
   [[nodiscard]] std::string_view finish(const FrameOrigin& origin);
 
   /// Discards all messages, and frees the buffer if it is larger than kRetainedBytes.

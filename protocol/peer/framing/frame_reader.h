@@ -14,12 +14,6 @@
 
 namespace kindred::peer {
 
-enum class FrameStatus : uint8_t {
-  kFrame,
-  kNeedMore,
-  kError,  // The input is invalid and the link must be closed; see error().
-};
-
 /// Splits the byte stream from a peer into verified frames. It owns the receive buffer and returns
 /// payloads as views. Results do not depend on how the stream is divided into reads.
 ///

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "protocol/peer/framing/part_reader.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
@@ -32,14 +32,6 @@ constexpr uint64_t kStartupDataBytesMax = uint64_t{16} << 20;
 uint64_t cycle_interval_ms(const config::Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
-}
-
-/// Opens a frame that another worker has built.
-peer::Frame frame_of(std::string_view bytes) {
-  peer::Frame frame{.header = {}, .payload = bytes.substr(peer::kFrameHeaderBytes)};
-  const auto error = peer::read_frame_header(bytes, peer::kFramePayloadBytesMax, &frame.header);
-  KINDRED_ASSERT(error == peer::FrameError::kNone, "Workers exchange only valid frames.");
-  return frame;
 }
 
 /// Returns whether a message may need a large frame. The most common kinds take a fast path.
@@ -269,7 +261,7 @@ void ShardDriver::request_cluster_config(NodeId holder) {
 // Frames.
 
 void ShardDriver::handle(InboundFrame& inbound) {
-  receive_frame(inbound.from, frame_of(inbound.bytes));
+  receive_frame(inbound.from, peer::open_frame(inbound.bytes));
 }
 
 void ShardDriver::handle(InboundLargeFrame& inbound) {
@@ -278,7 +270,7 @@ void ShardDriver::handle(InboundLargeFrame& inbound) {
 
 /// Adds the messages of another worker's frame to the next frame for the same peer.
 void ShardDriver::handle(OutboundFrame& outbound) {
-  const peer::Frame frame = frame_of(outbound.bytes);
+  const peer::Frame frame = peer::open_frame(outbound.bytes);
   PeerOutput& output = output_for(outbound.to);
   if (!output.builder.append_encoded(frame.payload, frame.header.message_count)) {
     finish_frame(output);
@@ -666,9 +658,7 @@ void ShardDriver::send_large(NodeId to, const Message& message) {
   state_.node.peers.note_key_progress(frame.key_hash);
   if (frame.size() <= peer::kPartBytes) {
     // The frame turned out to be small, so send it in order with the other small frames.
-    peer::FrameHeader header;
-    static_cast<void>(peer::read_frame_header(frame.begin, peer::kFramePayloadBytesMax, &header));
-    peer::seal_frame(header, frame.begin.data());
+    peer::seal_frame(peer::header_of(frame.begin), frame.begin.data());
     return deliver_frame(to, frame.begin);
   }
   deliver_large(to, std::move(frame));

@@ -11,7 +11,7 @@
 
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/framing/frame_reader.h"
-#include "protocol/peer/framing/part_reader.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 
 namespace kindred {

@@ -208,9 +208,9 @@ TEST(FrameTest, AnAnnouncedLengthTakesNoMemory) {
   }
 }
 
-TEST(FrameBuilderTest, CanBeReusedAndMoved) {
+TEST(FrameBuilderTest, CanBeReused) {
   FrameBuilder builder;
-  EXPECT_EQ(builder.size_bytes(), 0U);
+  EXPECT_EQ(builder.message_count(), 0U);
   FrameReader reader;
   reader.set_cluster(kOrigin.cluster_id);
   for (uint32_t round = 1; round <= 3; ++round) {
@@ -218,17 +218,13 @@ TEST(FrameBuilderTest, CanBeReusedAndMoved) {
       ASSERT_TRUE(builder.append(ReplicateAck{i, AckStatus::kStored, Durability::kLogged, {}}));
     }
     EXPECT_EQ(builder.message_count(), round * 1000);
-    const size_t size = builder.size_bytes();
     const std::string_view bytes = builder.finish(kOrigin);
-    EXPECT_EQ(bytes.size(), size);
     EXPECT_EQ(builder.message_count(), 0U);
-    const FrameBuilder kept = std::move(builder);
     feed(reader, bytes);
     Frame frame;
     ASSERT_EQ(reader.next(&frame), FrameStatus::kFrame);
     EXPECT_EQ(frame.header.message_count, round * 1000);
     EXPECT_EQ(frame.header.kind, FrameKind::kData);
-    builder = FrameBuilder();
   }
   const std::string value(FrameBuilder::kRetainedBytes, 'v');
   FetchReply reply;
@@ -236,7 +232,7 @@ TEST(FrameBuilderTest, CanBeReusedAndMoved) {
   reply.record = value;
   ASSERT_TRUE(builder.append(reply));
   builder.clear();
-  EXPECT_EQ(builder.size_bytes(), 0U);
+  EXPECT_EQ(builder.message_count(), 0U);
 }
 
 TEST(FrameBuilderTest, AFrameIsSplitAndJoinedWithoutEncodingItsMessages) {
@@ -263,12 +259,13 @@ TEST(FrameBuilderTest, AFrameIsSplitAndJoinedWithoutEncodingItsMessages) {
 TEST(FrameBuilderTest, AMessageThatFitsNoFrameIsLeftOut) {
   FrameBuilder builder;
   ASSERT_TRUE(builder.append(Fetch{1, 1, {}, true}));
-  const size_t size = builder.size_bytes();
+  const size_t size = builder.finish(kOrigin).size();
+  ASSERT_TRUE(builder.append(Fetch{1, 1, {}, true}));
   FetchReply huge;
   huge.has_record = true;
   huge.record = std::string_view("x", size_t{kFramePayloadBytesMax});  // its bytes are never read
   EXPECT_FALSE(builder.append(huge));
-  EXPECT_EQ(builder.size_bytes(), size);
+  EXPECT_EQ(builder.finish(kOrigin).size(), size);
 }
 
 }  // namespace

@@ -1,10 +1,10 @@
-#include "protocol/peer/framing/part_reader.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
 #include "protocol/peer/framing/frame_builder.h"
+#include "protocol/peer/framing/frame_reader.h"
 #include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/block_tracing.h"

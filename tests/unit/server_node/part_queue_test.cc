@@ -1,4 +1,4 @@
-#include "server/peers/part_queue.h"
+#include "protocol/peer/framing/large_frame.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "protocol/peer/framing/frame_reader.h"
-#include "protocol/peer/framing/part_reader.h"
 #include "protocol/record/hash.h"
 #include "server/peers/transfer_progress.h"
 #include "server/worker/shard/large_requests.h"
@@ -30,7 +29,7 @@ std::string bytes_of(const LargeFrame& frame) {
   return frame.begin + std::string(frame.rest.front().bytes());
 }
 
-std::string next_part(peers::PartQueue& queue) {
+std::string next_part(PartQueue& queue) {
   while (!queue.is_ready()) {
   }
   std::string part;
@@ -39,7 +38,7 @@ std::string next_part(peers::PartQueue& queue) {
 }
 
 /// Takes up to `parts` parts from the queue and returns the reassembled bytes.
-std::string joined(peers::PartQueue& queue, size_t parts) {
+std::string joined(PartQueue& queue, size_t parts) {
   FrameReader reader;
   std::string joined;
   for (; parts > 0 && !queue.empty(); --parts) {
@@ -57,7 +56,7 @@ std::string joined(peers::PartQueue& queue, size_t parts) {
 }
 
 TEST(PartQueueTest, PartsReassembleIntoFramesInOrder) {
-  peers::PartQueue queue;
+  PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
   queue.push(first);
@@ -74,7 +73,7 @@ TEST(PartQueueTest, PartsReassembleIntoFramesInOrder) {
 }
 
 TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
-  peers::PartQueue queue;
+  PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
   queue.push(first);
@@ -122,7 +121,7 @@ class ResumedFrameTest : public ::testing::Test {
     return large_frame_of(write, {1, 1});
   }
   /// Delivers up to `parts` parts to the reader, and relays its resume offers to the queue.
-  FrameStatus pass(peers::PartQueue& queue, PartReader& reader, size_t parts) {
+  FrameStatus pass(PartQueue& queue, PartReader& reader, size_t parts) {
     FrameStatus status = FrameStatus::kNeedMore;
     for (; parts > 0 && status == FrameStatus::kNeedMore; --parts) {
       const std::string part = next_part(queue);
@@ -139,7 +138,7 @@ class ResumedFrameTest : public ::testing::Test {
     return status;
   }
   void interrupt_after(size_t parts, const LargeFrame& frame) {
-    peers::PartQueue queue;
+    PartQueue queue;
     PartReader reader;
     reader.set_cluster(1);
     queue.push(frame);
@@ -147,7 +146,7 @@ class ResumedFrameTest : public ::testing::Test {
     kept_ = reader.interrupt();
   }
   FrameStatus finish(const LargeFrame& frame) {
-    peers::PartQueue queue;
+    PartQueue queue;
     queue.push(frame);
     passed_bytes_ = 0;
     reader_.set_cluster(1);
