@@ -138,8 +138,10 @@ uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
   const uint32_t most = max_replicas_of(partition);
   const uint32_t reducing_to = layer_at(layer).reducing_to;
   if (reducing_to != wanted) {
+    // No move has copied the earlier writes to the replicas that a lower factor would keep.
     return most;
   }
+  // Such a move has finished copying once it serves reads from its new replicas.
   const Move* move = find_move(partition);
   return move != nullptr && move->phase == MovePhase::kReadOld ? most : wanted;
 }

@@ -290,6 +290,8 @@ void Decisions::run(LogIndex relog_through, Now now) {
 }
 
 void Decisions::send_commit(const Decision& decision, uint16_t participant) {
+  KINDRED_ASSERT(decision.logged_in <= term_.log.entries().committed().index,
+                 "Participants learn of a commit only after a majority has stored the decision.");
   TransactionStep step;
   step.kind = TransactionStep::Kind::kCommit;
   step.transaction = decision.record.transaction;

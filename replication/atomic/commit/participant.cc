@@ -95,6 +95,8 @@ std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, N
     return step.kind == Kind::kPrepare ? StepResult::confirmed(StepReply::Status::kOk)
                                        : StepResult::immediate(StepReply::Status::kAborted);
   }
+  // A skipped step or an unknown incarnation means that the locks which the coordinator relies on
+  // were lost with an earlier leader.
   const bool is_new = step.number == step_ + 1 && (step_ == 0 || result_);
   if ((step.number != 1 && step.incarnation != incarnation_) || (!is_new && step.number != step_)) {
     return StepResult::immediate(StepReply::Status::kAborted);
@@ -252,6 +254,7 @@ void Participant::hold_prepared_keys() {
 }
 
 void Participant::log_record() {
+  KINDRED_ASSERT(phase_ == Phase::kPrepared, "An ended transaction is not prepared again.");
   OpenBatch& batch = term_.batch;
   batch.prepared.push_back(record_);
   batch.bytes += effect_bytes(record_.effects);
@@ -267,6 +270,10 @@ void Participant::resolve(bool commits) {
   }
   if (phase_ != Phase::kPrepared) {
     return;
+  }
+  for (const WorkingKey* key : prepared_keys_) {
+    KINDRED_ASSERT(key->lock.holder == &locks_,
+                   "A prepared transaction keeps its locks until it ends.");
   }
   OpenBatch& batch = term_.batch;
   batch.resolved.push_back(record_.transaction);

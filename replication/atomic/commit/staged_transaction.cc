@@ -249,6 +249,8 @@ std::vector<KeyVersion> StagedTransaction::seen_versions(bool with_writes) const
 void StagedTransaction::commit_reads() {
   for (auto& [name, key] : keys_) {
     if (key.shared != nullptr) {
+      KINDRED_ASSERT(key.shared->lock.holder == &locks_,
+                     "A transaction holds all its locks until it commits.");
       term_.working_set.note_read(*key.shared);
     }
   }

@@ -153,6 +153,10 @@ bool Executor::follows_queued(const Request& request) const {
 }
 
 void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
+  // Until then, the log may hold writes and prepared transactions that this leader has not seen.
+  KINDRED_ASSERT(
+      term_.log.entries().committed().term == term_.log.promise().term,
+      "A leader executes requests only after it has committed an entry of its own term.");
   if (term_.working_set.is_sealing()) {
     return;
   }
@@ -502,6 +506,8 @@ bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
 bool Executor::run_write(Request& request, const Operation& operation, WorkingKey& key, Stamp above,
                          Now now) {
   KINDRED_ASSERT(!key.is_open, "Only the holder of its lock writes an open key.");
+  KINDRED_ASSERT(key.lock.holder == nullptr || key.lock.holder == request.lock.get(),
+                 "A write waits while another request has locked its key.");
   if (operation.modification == Modification::kEvict &&
       !is_evictable(term_.core.topology.cluster().keyspaces, operation.key.key)) {
     return complete(request, Outcome{});  // The requester did not know of the opt-out yet.
@@ -683,6 +689,8 @@ std::optional<StepResult> Executor::try_participant_step(const ExecuteRequest& r
 /// that is neither running nor recorded as committed is reported as aborted (presumed abort).
 StepResult Executor::answer_inquiry(const TransactionStep& step) {
   using Status = StepReply::Status;
+  // A final answer waits for the log. The decision may not be committed yet, and without one, a
+  // newer leader could hold it.
   if (decisions_.contains(step.transaction)) {
     return StepResult::confirmed(Status::kCommitted);
   }

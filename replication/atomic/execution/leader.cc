@@ -236,7 +236,10 @@ void Leader::truncate() {
   while (settled_ < applied && followers_.is_durably_applied(settled_ + 1)) {
     ++settled_;
   }
-  if (settled_ <= log_.entries().base().position.index) {
+  KINDRED_ASSERT(log_.entries().base().position.index <= settled_ &&
+                     settled_ <= log_.entries().committed().index,
+                 "A leader drops only entries that a majority has applied, which are committed.");
+  if (settled_ == log_.entries().base().position.index) {
     return;
   }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
@@ -295,6 +298,8 @@ void Leader::seal(Now now) {
         resolved_.pop_front();
       }
     }
+    KINDRED_ASSERT(log_.promise().leader == context_.core.self,
+                   "Only a term's leader creates entries.");
     log_.append(std::move(batch.entry));
   } else {
     probe = followers_.request_confirmation();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
 #include "replication/base/timing.h"
 
 namespace kindred::atomic {
@@ -134,6 +135,8 @@ Election::Result Election::count_pre_votes(Now now) {
       return report_leader(self, reply.promise);
     }
   }
+  // An idle leader sends nothing, so the other voters cannot vouch for it. It gets time to reply,
+  // unless the requester has already found it unusable.
   const bool awaits_leader =
       latest_.term != 0 && latest_.epoch == context_.core.topology.epoch(log_.group()) &&
       !replies_.contains(latest_.leader) && context_.core.peers.watch(latest_.leader);
@@ -163,6 +166,7 @@ void Election::begin_vote(Now now) {
   // The last entry's term exceeds the accepted term only if the stored log was damaged.
   const Term above = std::max({latest_.term, log_.promise().term, log_.entries().last().term});
   term_ = (above / kTermRanks + 2) * kTermRanks - 1 - std::min(rank, kTermRanks - 1);
+  KINDRED_ASSERT(term_ > log_.promise().term, "A candidate has not voted in its term before.");
   log_.make_promise(term_, context_.core.self);
   log_.save();
   replies_.clear();
@@ -184,7 +188,11 @@ Election::Result Election::count_votes(Now now) {
   return is_superseded || !awaits_any() ? Result::kLost : Result::kOpen;
 }
 
+/// The voters include a replica of every majority, so the most recent of their logs holds every
+/// committed entry, and together they remember every executed request.
 void Election::adopt_votes(Now now) {
+  KINDRED_ASSERT(log_.promise().term == term_ && log_.promise().leader == context_.core.self,
+                 "A candidate withdraws when it accepts another leader.");
   const VoteReply* latest = nullptr;
   LogPosition latest_last = log_.entries().last();
   for (const auto& [node, vote] : replies_) {

@@ -198,23 +198,37 @@ void GroupLog::commit_through(LogIndex index, Now now) {
   }
 }
 
+void GroupLog::truncate_through(LogIndex index) {
+  KINDRED_ASSERT(index <= durably_applied(),
+                 "A leader keeps each entry until it has durably applied it.");
+  const auto is_kept = [index](const auto& one) { return one.second.index() > index; };
+  KINDRED_ASSERT(std::ranges::all_of(transactions_.prepared(), is_kept),
+                 "A prepare record stays in the log until its transaction has ended.");
+  entries_.truncate_through(index);
+  transactions_.drop_through(index);
+}
+
 void GroupLog::learn_commit(const LogPosition& committed, Now now) {
   committed_term_ = std::max(committed_term_, committed.term);
   if (entries_.contains(committed)) {
     commit_through(committed.index, now);
   } else if (committed.term == entries_.last().term && committed > entries_.last()) {
+    // One leader wrote both logs, so this one is a prefix of the other.
     commit_through(entries_.last().index, now);
   }
+}
+
+/// Whether this replica has committed a different entry at that position's index.
+bool GroupLog::conflicts(const LogPosition& position) const {
+  return position.index >= entries_.base().position.index &&
+         position.index <= entries_.committed().index && !entries_.contains(position);
 }
 
 /// Whether the other log lacks an entry that is committed here. That happens only after a majority
 /// has lost data, for example by a forced removal or a restore.
 bool GroupLog::contradicts(const AppendRequest& other) const {
   const LogPosition committed = entries_.committed();
-  const auto conflicts = [&](const LogPosition& position) {
-    return position.index >= entries_.base().position.index && position.index <= committed.index &&
-           !entries_.contains(position);
-  };
+  // A leader inherits every entry that was committed before its term.
   return (committed.term != other.term &&
           (committed.index > other.inherited.index || committed.term > other.inherited.term)) ||
          conflicts(other.base.position) || conflicts(other.previous) ||
@@ -250,8 +264,8 @@ void GroupLog::close_gap(Now now) {
 
 void GroupLog::advance_base(const AppendRequest& other, Now now) {
   const LogPosition& base = other.base.position;
-  if (base.index <= entries_.base().position.index) {
-    return;
+  if (base.index <= entries_.base().position.index || conflicts(base)) {
+    return;  // After a conflict, follow() discards the entire log.
   }
   learn_commit(base, now);
   if (entries_.contains(base)) {
@@ -288,8 +302,12 @@ void GroupLog::advance_base(const AppendRequest& other, Now now) {
 }
 
 std::optional<LogIndex> GroupLog::follow(const AppendRequest& other, Now now) {
+  KINDRED_ASSERT(other.term == promise_.term,
+                 "A replica takes entries only in the term that it has accepted.");
+  const LogIndex committed_before = entries_.committed().index;
   advance_base(other, now);
-  if (contradicts(other)) {
+  const bool is_contradicted = contradicts(other);
+  if (is_contradicted) {
     start_from(other.base);
     open_gap({end_of(other)});
   }
@@ -302,6 +320,8 @@ std::optional<LogIndex> GroupLog::follow(const AppendRequest& other, Now now) {
     }
   }
   transactions_.drop_through(base);
+  KINDRED_ASSERT(is_contradicted || entries_.committed().index >= committed_before,
+                 "The commit index never decreases, unless a majority has lost data.");
   return equal;
 }
 
@@ -370,6 +390,8 @@ void GroupLog::apply(Now now) {
     open_gap({base});
   }
   applier_.run(promise_.leader, now);
+  KINDRED_ASSERT(durably_applied() <= applied() && applied() <= entries_.committed().index,
+                 "An entry is committed first, then applied, and then made durable.");
   // A new leader inherits the decisions in the log, and has to confirm each of them again.
   constexpr size_t kDecisionsMax = 512;
   if (applier_.size() >= kTailEntriesMax / 2 ||

@@ -105,10 +105,8 @@ class GroupLog {
   void commit_through(LogIndex index, Now now);
   /// Commits up to a position that another replica knows to be committed, if this log contains it.
   void learn_commit(const LogPosition& committed, Now now);
-  void truncate_through(LogIndex index) {
-    entries_.truncate_through(index);
-    transactions_.drop_through(index);
-  }
+  /// Drops the entries up to `index`. Only a leader calls this.
+  void truncate_through(LogIndex index);
   /// Updates this log to match that of the leader or, during an election, of a voter with a newer
   /// log. Returns the index up to which the logs are known to match, or nullopt if this log lacks
   /// the entry `other.previous`.
@@ -215,6 +213,7 @@ class GroupLog {
   bool is_cut_off(Now now) const;
   bool is_key_applied(const KeyRef& key, LogIndex through) const;
   bool has_minority_reads(const KeyRef& key) const;
+  bool conflicts(const LogPosition& position) const;
   bool contradicts(const AppendRequest& other) const;
   void advance_base(const AppendRequest& other, Now now);
   void start_from(const LogBase& base);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/assert.h"
+
 namespace kindred::atomic {
 
 namespace {
@@ -22,6 +24,8 @@ bool is_stored(ShardPorts& ports, const KeyEffect& effect, const KeyRef& key, co
 }  // namespace
 
 void LogApplier::push(SharedEntry entry) {
+  KINDRED_ASSERT(items_.empty() || items_.back().entry->position.index < entry->position.index,
+                 "Entries are applied once, in the order of the log.");
   entry = fragments_.assemble(std::move(entry));
   if (!entry->effects.empty()) {
     const size_t bytes = entry->bytes();

@@ -164,12 +164,21 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
   } else if (request.term <= log_.promise().term && asked != log_.promise()) {
     reply.status = VoteReply::Status::kSuperseded;
   } else if (log_.is_writable()) {
-    follow_term(request.term, from);
-    owed_vote_ = {request.last, transfer};
+    grant_vote(from, request, transfer);
     contact_us_ = now.mono_us;
     return;
   }
   context_.network.send(from, log_.group(), std::move(reply));
+}
+
+/// The vote is sent later, because a replica that forgot it in a crash could vote again.
+void LogReplica::grant_vote(NodeId candidate, const VoteRequest& request, MessageId transfer) {
+  const TermPromise& promise = log_.promise();
+  KINDRED_ASSERT(
+      request.term > promise.term || (request.term == promise.term && candidate == promise.leader),
+      "A replica votes for one candidate in each term.");
+  follow_term(request.term, candidate);
+  owed_vote_ = {request.last, transfer};
 }
 
 void LogReplica::send_vote() {
@@ -206,12 +215,14 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
     return context_.network.send(
         from, log_.group(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
   }
-  if (request.term == 0 || !is_chain(request.previous, request.entries, request.term) ||
+  if (request.term == 0 || from == context_.core.self ||
+      !is_chain(request.previous, request.entries, request.term) ||
       request.base.position.index > request.previous.index ||
       request.base.position.term > request.previous.term) {
     return;
   }
   follow_term(request.term, from);
+  KINDRED_ASSERT(!leader_, "A leader takes no entries from others.");
   owed_vote_.reset();
   contact_us_ = now.mono_us;
   following_.probe = std::max(following_.probe, request.probe);

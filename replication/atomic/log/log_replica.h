@@ -80,6 +80,7 @@ class LogReplica {
   void answer_leader_requesters(FindLeaderReply reply);
   FindLeaderReply own_leadership() const;
   bool probe_leader(NodeId candidate, Now now);
+  void grant_vote(NodeId candidate, const VoteRequest& request, MessageId transfer);
   void send_vote();
   void send_progress(Now now);
   void watch_leader(Now now);

@@ -69,6 +69,7 @@ void ReplicatedLog::discard_from(LogIndex index) {
 }
 
 const SharedEntry& ReplicatedLog::commit_next() {
+  KINDRED_ASSERT(has_uncommitted(), "The commit index never passes the end of the log.");
   return at(++committed_);
 }
 
