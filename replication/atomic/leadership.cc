@@ -28,22 +28,22 @@ bool may_overflow(const LogRecord& record) {
 }  // namespace
 
 Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
-                       replica::CatchUps& catch_ups, ExchangePartition exchange)
+                       replica::KeySync& key_sync, ExchangePartition exchange)
     : core_(core),
       network_(core),
       monitor_(core, network_),
       locator_(core, network_, monitor_),
       forwarder_(core, network_, locator_),
-      key_checks_(core, loads, catch_ups),
+      key_checks_(core, loads, key_sync),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      version_waits_(core, catch_ups, monitor_),
+      version_waits_(core, key_sync, monitor_),
       version_responder_(core, network_, version_waits_,
                          [this](uint16_t partition) { return term_of(partition); }),
       context_{core,
                loads,
                replica,
-               catch_ups,
+               key_sync,
                network_,
                monitor_,
                locator_,

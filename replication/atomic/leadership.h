@@ -29,7 +29,7 @@ class Leadership final : public core::GroupLogs {
  public:
   /// Registers the new object as `core.logs`. All reference arguments must outlive it.
   Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
-             replica::CatchUps& catch_ups, ExchangePartition exchange);
+             replica::KeySync& key_sync, ExchangePartition exchange);
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }

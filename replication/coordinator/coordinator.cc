@@ -22,7 +22,7 @@ constexpr uint64_t kForwardedWorkFactor = 5;
 }  // namespace
 
 Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
-                         replica::CatchUps& catch_ups, atomic::Leadership& leadership,
+                         replica::KeySync& key_sync, atomic::Leadership& leadership,
                          PartitionWaits::Exchange exchange)
     : core_(core),
       requests_(core),
@@ -31,14 +31,13 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
               [this](CoordinatedOp& op, Now now) { route_returned(op, now); }),
       request_router_(core, requests_, leader_, *this),
       own_(core, requests_, loads),
-      repairs_(core, replica),
-      reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this,
+      reads_(core, {requests_, request_router_, quorums_, own_, key_sync, *this,
                     leadership.splitter(), leadership.version_queries()}),
       partition_waits_(core, requests_, quorums_, std::move(exchange)),
       writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
-                     catch_ups, partition_waits_, reads_}),
-      leaderless_writes_(core, {requests_, request_router_, quorums_, own_, reads_, writes_,
-                                repairs_, catch_ups}) {}
+                     key_sync, partition_waits_, reads_}),
+      leaderless_writes_(core,
+                         {requests_, request_router_, quorums_, own_, reads_, writes_, key_sync}) {}
 
 void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed, uint8_t seen) {
   Outcome refusal = failure(code);

@@ -6,7 +6,6 @@
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
-#include "replication/coordinator/read/read_repair.h"
 #include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
@@ -22,7 +21,7 @@ namespace kindred::coordinator {
 class Coordinator : private RequestRunner {
  public:
   Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
-              replica::CatchUps& catch_ups, atomic::Leadership& leadership,
+              replica::KeySync& key_sync, atomic::Leadership& leadership,
               PartitionWaits::Exchange exchange);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
@@ -95,7 +94,6 @@ class Coordinator : private RequestRunner {
   LeaderRequests leader_;
   RequestRouter request_router_;
   LocalStateLoader own_;
-  ReadRepairs repairs_;
   Reads reads_;
   PartitionWaits partition_waits_;
   Writes writes_;

@@ -96,7 +96,7 @@ struct ShardCore {
   PageWork page_work{config, ports, large, store};
   ScannerReads scanner_reads;
   KeyLoads loads{*this};
-  KeyUpdates updates{*this, loads};
+  KeyUpdates updates{*this};
 };
 
 }  // namespace kindred::core

@@ -16,8 +16,8 @@ namespace kindred::repair {
 /// Explicit repair requests run first.
 class AntiEntropy {
  public:
-  AntiEntropy(core::ShardCore& core, replica::CatchUps& catch_ups)
-      : core_(core), exchanges_(core, catch_ups) {}
+  AntiEntropy(core::ShardCore& core, replica::KeySync& key_sync)
+      : core_(core), exchanges_(core, key_sync) {}
 
   /// Starts a cycle, unless the previous one is still running.
   void start_cycle(Now now);

@@ -468,21 +468,20 @@ void ReplicaBootstrap::pull_next(PartitionBootstrap& bootstrap, Now now) {
   const KeyRef key = next.ref();
   ++bootstrap.stores_waiting;
   const Origin origin{key.partition, bootstrap.number};
-  catch_ups_.pull(key, bootstrap.progress.source, now,
-                  [this, origin](const replica::CaughtUp& result, Now later) {
-                    core_.budget.spend(entropy::BackgroundWork::kTransfers, result.bytes);
-                    PartitionBootstrap* waited = find(origin);
-                    if (waited == nullptr) {
-                      return;
-                    }
-                    waited->progress.bytes += result.bytes;
-                    received_bytes_ += result.bytes;
-                    waited->failed = waited->failed || !result.ok;
-                    waited->is_source_bootstrapped =
-                        waited->is_source_bootstrapped && result.counts;
-                    pull_next(*waited, later);
-                    operation_done(origin.partition, *waited, later);
-                  });
+  key_sync_.pull(key, bootstrap.progress.source, now,
+                 [this, origin](const replica::CaughtUp& result, Now later) {
+                   core_.budget.spend(entropy::BackgroundWork::kTransfers, result.bytes);
+                   PartitionBootstrap* waited = find(origin);
+                   if (waited == nullptr) {
+                     return;
+                   }
+                   waited->progress.bytes += result.bytes;
+                   received_bytes_ += result.bytes;
+                   waited->failed = waited->failed || !result.ok;
+                   waited->is_source_bootstrapped = waited->is_source_bootstrapped && result.counts;
+                   pull_next(*waited, later);
+                   operation_done(origin.partition, *waited, later);
+                 });
 }
 
 void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,

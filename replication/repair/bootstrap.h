@@ -8,7 +8,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_cursor.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::repair {
 
@@ -19,8 +19,8 @@ namespace kindred::repair {
 /// for the sources used during a move, and docs/design/datacenters.md for those in several sites.
 class ReplicaBootstrap {
  public:
-  ReplicaBootstrap(core::ShardCore& core, replica::CatchUps& catch_ups)
-      : core_(core), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
+  ReplicaBootstrap(core::ShardCore& core, replica::KeySync& key_sync)
+      : core_(core), key_sync_(key_sync), counter_(core.config.id_seed) {}
 
   /// The progress of a bootstrap. progress() returns null if the partition has none running.
   struct Progress {
@@ -118,7 +118,7 @@ class ReplicaBootstrap {
   PartitionBootstrap* find(Origin origin);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   std::map<uint16_t, PartitionBootstrap> bootstraps_;
   std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
   /// The request id counter, which starts at a different value after each restart.

@@ -111,7 +111,7 @@ void DamageRepair::ask(const std::string& from, Now now) {
   const auto then = std::bind_front(&DamageRepair::on_listed, this);
   if (attempt.own == nullptr) {
     return attempt.peers.empty() ? conclude_record(/*has_good_copy=*/false, now)
-                                 : catch_ups_.list(key(), attempt.peers.back(), nullptr, now, then);
+                                 : key_sync_.list(key(), attempt.peers.back(), nullptr, now, then);
   }
   if (std::ranges::all_of(attempt.patches, &Patch::is_exact)) {
     return rebuild(now);
@@ -124,7 +124,7 @@ void DamageRepair::ask(const std::string& from, Now now) {
       ++attempt.patch;
     } else {
       const pages::KeyInterval range{std::max(from, patch.gap.keys.first), patch.gap.keys.end};
-      return catch_ups_.list(key(), attempt.peers.back(), &range, now, then);
+      return key_sync_.list(key(), attempt.peers.back(), &range, now, then);
     }
   }
   conclude_pages(now);
@@ -212,11 +212,11 @@ void DamageRepair::conclude_pages(Now now) {
   if (!core_.replicas.at(key().partition).is_assigned()) {
     return discard_spare(now);  // A handoff would have nothing to deliver.
   }
-  catch_ups_.replace(key(), newer[attempts_ % newer.size()], now,
-                     [this, give_up](const replica::CaughtUp& result, Now later) {
-                       core_.budget.spend(entropy::BackgroundWork::kScrubs, result.bytes);
-                       result.ok ? finish(Result::kRepaired, later) : give_up(later);
-                     });
+  key_sync_.replace(key(), newer[attempts_ % newer.size()], now,
+                    [this, give_up](const replica::CaughtUp& result, Now later) {
+                      core_.budget.spend(entropy::BackgroundWork::kScrubs, result.bytes);
+                      result.ok ? finish(Result::kRepaired, later) : give_up(later);
+                    });
 }
 
 /// Writes the collection into new pages, from its readable elements and the patches. That also

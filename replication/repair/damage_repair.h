@@ -8,7 +8,7 @@
 #include "replication/atomic/leadership.h"
 #include "replication/core/shard_core.h"
 #include "replication/repair/sweep.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::repair {
 
@@ -16,9 +16,9 @@ namespace kindred::repair {
 /// See docs/design/storage.md.
 class DamageRepair {
  public:
-  DamageRepair(core::ShardCore& core, replica::CatchUps& catch_ups, atomic::Leadership& leadership,
+  DamageRepair(core::ShardCore& core, replica::KeySync& key_sync, atomic::Leadership& leadership,
                Sweep& sweep)
-      : core_(core), catch_ups_(catch_ups), leadership_(leadership), sweep_(sweep) {}
+      : core_(core), key_sync_(key_sync), leadership_(leadership), sweep_(sweep) {}
 
   /// Call on every tick while storage accepts writes.
   void tick(Now now);
@@ -77,7 +77,7 @@ class DamageRepair {
   void finish(Result result, Now now);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   atomic::Leadership& leadership_;
   Sweep& sweep_;
   std::optional<Attempt> attempt_;

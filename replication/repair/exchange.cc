@@ -30,9 +30,9 @@ constexpr uint64_t kExchangeTimeoutUs =
 
 }  // namespace
 
-Exchanges::Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups)
+Exchanges::Exchanges(core::ShardCore& core, replica::KeySync& key_sync)
     : core_(core),
-      catch_ups_(catch_ups),
+      key_sync_(key_sync),
       table_(core.config.shard_index, core::IdKind::kExchange, core.config.id_seed),
       keys_(core.config.shard_index, core::IdKind::kExchangedKey, core.config.id_seed) {}
 
@@ -462,7 +462,7 @@ void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
     }
     on_key_progress(*waited, *exchange, later);
   };
-  catch_ups_.exchange(key.key.ref(), peer, replica::CatchUps::Await::kBothReplicas, now, then);
+  key_sync_.exchange(key.key.ref(), peer, replica::KeySync::Await::kBothReplicas, now, then);
 }
 
 void Exchanges::on_loaded(uint64_t id, LoadStatus status, const core::LocalKeyState& held,
@@ -619,7 +619,7 @@ void Exchanges::tick(Now now) {
 }
 
 /// Extends the timeout while a large value is being transferred, because its reply arrives only at
-/// the end. The same applies while CatchUps synchronises a large collection, which has its own
+/// the end. The same applies while KeySync synchronises a large collection, which has its own
 /// timeout.
 void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
   exchange.heard_us = std::max(exchange.heard_us,

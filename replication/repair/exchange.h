@@ -13,7 +13,7 @@
 #include "replication/entropy/descent.h"
 #include "replication/ports/key_cursor.h"
 #include "replication/ports/key_holder.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::repair {
 
@@ -40,7 +40,7 @@ struct ExchangeResult {
 /// deeper. See docs/design/repair.md.
 class Exchanges {
  public:
-  Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups);
+  Exchanges(core::ShardCore& core, replica::KeySync& key_sync);
 
   /// Starts an exchange. Returns false if the local replica is not ready or the peer is down.
   bool start(uint16_t partition, NodeId peer, ExchangeKind kind, Now now);
@@ -151,7 +151,7 @@ class Exchanges {
   }
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   core::OpTable<Exchange> table_;
   core::OpTable<ExchangedKey> keys_;
   // The second element is for bulk exchanges, which must not queue behind the slower normal ones.

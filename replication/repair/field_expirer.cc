@@ -124,8 +124,8 @@ void FieldExpirer::fetch_from_peers(Attempt& attempt, Now now) {
   }
   attempt.pending = peers.size();
   for (const NodeId peer : peers) {
-    catch_ups_.exchange(attempt.key.ref(), peer, replica::CatchUps::Await::kLocalReplica, now,
-                        std::bind_front(&FieldExpirer::on_fetched, this, attempt.key.hash()));
+    key_sync_.exchange(attempt.key.ref(), peer, replica::KeySync::Await::kLocalReplica, now,
+                       std::bind_front(&FieldExpirer::on_fetched, this, attempt.key.hash()));
   }
 }
 

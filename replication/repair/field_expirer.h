@@ -7,7 +7,7 @@
 #include "replication/atomic/leadership.h"
 #include "replication/core/shard_core.h"
 #include "replication/repair/tree_keeper.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::repair {
 
@@ -17,9 +17,9 @@ namespace kindred::repair {
 class FieldExpirer {
  public:
   /// The arguments must outlive the object.
-  FieldExpirer(core::ShardCore& core, atomic::Leadership& leadership, replica::CatchUps& catch_ups,
+  FieldExpirer(core::ShardCore& core, atomic::Leadership& leadership, replica::KeySync& key_sync,
                TreeKeeper& tree_keeper)
-      : core_(core), leadership_(leadership), catch_ups_(catch_ups), tree_keeper_(tree_keeper) {}
+      : core_(core), leadership_(leadership), key_sync_(key_sync), tree_keeper_(tree_keeper) {}
 
   void tick(Now now);
   /// Returns whether any work is under way or due within a few seconds.
@@ -50,7 +50,7 @@ class FieldExpirer {
 
   core::ShardCore& core_;
   atomic::Leadership& leadership_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   TreeKeeper& tree_keeper_;
   std::map<uint64_t, Attempt> attempts_;  // By key hash.
   /// The partitions with retired fields, which are scanned when all their replicas are reachable.

@@ -29,10 +29,10 @@ void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoc
 
 }  // namespace
 
-OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
+OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::KeySync& key_sync,
                                    const coordinator::Coordinator& coordinator)
     : core_(core),
-      catch_ups_(catch_ups),
+      key_sync_(key_sync),
       coordinator_(coordinator),
       items_(core.config.shard_index, core::IdKind::kOwnershipHandoff, core.config.id_seed) {}
 
@@ -231,13 +231,13 @@ void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now 
     return confirm_key(*item, from);
   }
   if (item->record.bytes() == kRecordOmitted) {
-    return catch_ups_.invite(item->key.ref(), from, now,
-                             [this, id = item->id, from](const replica::CaughtUp& result, Now) {
-                               if (Item* waited = items_.find(id); waited != nullptr) {
-                                 result.ok ? confirm_key(*waited, from)
-                                           : fail_page(waited->partition);
-                               }
-                             });
+    return key_sync_.invite(item->key.ref(), from, now,
+                            [this, id = item->id, from](const replica::CaughtUp& result, Now) {
+                              if (Item* waited = items_.find(id); waited != nullptr) {
+                                result.ok ? confirm_key(*waited, from)
+                                          : fail_page(waited->partition);
+                              }
+                            });
   }
   Replicate message;
   message.id = item->id;

@@ -10,7 +10,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
 #include "replication/ports/key_holder.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::repair {
 
@@ -22,7 +22,7 @@ namespace kindred::repair {
 class OwnershipHandoff {
  public:
   /// `coordinator` must outlive this object.
-  OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
+  OwnershipHandoff(core::ShardCore& core, replica::KeySync& key_sync,
                    const coordinator::Coordinator& coordinator);
 
   /// The progress of a handoff. progress() returns null if the partition has none running.
@@ -91,7 +91,7 @@ class OwnershipHandoff {
   void end(uint16_t partition);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   const coordinator::Coordinator& coordinator_;
   core::OpTable<Item> items_;
   std::map<uint16_t, Handoff> handoffs_;

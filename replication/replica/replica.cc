@@ -2,12 +2,37 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <vector>
 
 #include "replication/base/assert.h"
 #include "replication/core/local_reads.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::replica {
+
+namespace {
+
+constexpr size_t kEarlyBytesMax = size_t{8} << 20;
+constexpr size_t kEarlyKeysMax = 1024;
+
+/// Returns true if a key with the version metadata `held` has not seen the writer's previous write,
+/// a version that `delta` removes, or the write that last replaced the key. Merging such a delta
+/// would leave a gap in the key's context, and could acknowledge a removal while an older version
+/// of the element remains.
+bool is_early_delta(const DeltaHeader& header, const State& delta, const State& held) {
+  if (held.context.vector_covers(header.through)) {
+    return false;
+  }
+  const auto is_unknown = [&](const Dot& dot) {
+    return dot.actor != header.through.actor && !held.context.vector_covers(dot);
+  };
+  return held.context.stamp_of(header.through.actor) < header.after ||
+         std::ranges::any_of(delta.context.dots(), is_unknown) ||
+         (delta.floor > held.floor && !is_floor_of_expiry(delta.floor));
+}
+
+}  // namespace
 
 AckStatus Replica::ack_status(Agreement agreed) {
   return agreed == Agreement::kStale    ? AckStatus::kStale
@@ -21,10 +46,10 @@ FetchStatus Replica::fetch_status(Agreement agreed) {
                                         : FetchStatus::kNotOwner;
 }
 
-Replica::Replica(core::ShardCore& core, CatchUps& catch_ups)
+Replica::Replica(core::ShardCore& core, KeySync& key_sync)
     : core_(core),
-      table_(core.config.shard_index, core::IdKind::kReplica, core.config.id_seed),
-      early_deltas_(core, catch_ups, std::bind_front(&Replica::on_replicate, this)) {}
+      key_sync_(key_sync),
+      table_(core.config.shard_index, core::IdKind::kReplica, core.config.id_seed) {}
 
 void Replica::Task::keep(const Replicate& message) {
   key.assign(message.key);
@@ -74,6 +99,34 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   }
 }
 
+/// Returns kStored if this node may take the write, and otherwise the reason for refusing it.
+AckStatus Replica::admit(NodeId from, const Replicate& message) {
+  const bool is_hint = message.key.hint_for != 0;
+  if (!core_.topology.has_cluster()) {
+    // This node may be joining and about to receive the cluster configuration.
+    return is_hint ? AckStatus::kNotOwner : AckStatus::kBehind;
+  }
+  if (is_hint) {
+    // A drained node could otherwise never finish handing off its hints. A leaving node may already
+    // have reported that it holds no more data, so it could be removed before delivering them.
+    const bool is_closed = from != core_.self && (core_.yields || core_.topology.is_leaving());
+    return is_closed ? AckStatus::kNotOwner : AckStatus::kStored;
+  }
+  if (const auto agreed = agreement(from, message.key.partition, message.epoch);
+      agreed != Agreement::kSame) {
+    return ack_status(agreed);
+  }
+  core_.replicas.expect_change(message.key);
+  core_.round_marks.observe_commit(message.key.partition, message.rounds.committed);
+  // A replica accepts no writes while its outdated data is being erased. It also needs to know the
+  // latest tombstone cleanup round, in order to recognise outdated writes. It will soon learn that
+  // from a peer, so the sender should retry.
+  const core::LocalReplica& replica = core_.replicas.at(message.key.partition);
+  return replica.missed_round != 0 ? AckStatus::kNotOwner
+         : replica.knows_round     ? AckStatus::kStored
+                                   : AckStatus::kBehind;
+}
+
 void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   const bool is_hint = message.key.hint_for != 0;
   if (is_hint && message.key.hint_for == core_.self && core_.topology.has_cluster() &&
@@ -82,37 +135,8 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
     own.key.hint_for = 0;
     return on_replicate(from, own, now);
   }
-  if (!core_.topology.has_cluster()) {
-    // This node may be joining and about to receive the cluster configuration.
-    return refuse(from, message, is_hint ? AckStatus::kNotOwner : AckStatus::kBehind);
-  }
-  if (is_hint && from != core_.self && core_.yields) {
-    // A drained node could otherwise never finish handing off its hints.
-    return refuse(from, message, AckStatus::kNotOwner);
-  }
-  if (is_hint && from != core_.self && core_.topology.is_leaving()) {
-    // A leaving node refuses new hints. It may already have reported that it holds no more data, so
-    // it could be removed before delivering them.
-    return refuse(from, message, AckStatus::kNotOwner);
-  }
-  if (!is_hint) {
-    const auto agreed = agreement(from, message.key.partition, message.epoch);
-    if (agreed != Agreement::kSame) {
-      return refuse(from, message, ack_status(agreed));
-    }
-    core_.replicas.expect_change(message.key);
-    core_.round_marks.observe_commit(message.key.partition, message.rounds.committed);
-    // A replica accepts no writes while its outdated data is being erased. It also needs to know
-    // the latest tombstone cleanup round, in order to recognise outdated writes.
-    const core::LocalReplica& replica = core_.replicas.at(message.key.partition);
-    if (replica.missed_round != 0) {
-      return refuse(from, message, AckStatus::kNotOwner);
-    }
-    if (!replica.knows_round) {
-      // The sender should retry, because this replica will soon learn the latest cleanup round from
-      // a peer.
-      return refuse(from, message, AckStatus::kBehind);
-    }
+  if (const AckStatus status = admit(from, message); status != AckStatus::kStored) {
+    return refuse(from, message, status);
   }
   if (refuse_unclean(from, message)) {
     return;
@@ -134,14 +158,6 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   refuse(from, message, AckStatus::kFailed);
 }
 
-/// Returns the memory that counts towards ShardConfig::loading_bytes_max. It is capped, so that one
-/// very large record does not cause other writes to be refused.
-size_t Replica::loading_bytes_of(const Task& task) {
-  return task.kind == Task::Kind::kReplicate
-             ? sizeof task + std::min(task.record.size(), kLargeRecordBytes)
-             : 0;
-}
-
 void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
   if (loading_bytes_ > core_.config.loading_bytes_max && from != core_.self &&
       core::TableId::kind_of(message.id) != core::IdKind::kExchangedKey) {
@@ -149,18 +165,24 @@ void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
   }
   Task& task = make_task(Task::Kind::kReplicate, from);
   task.keep(message);
-  loading_bytes_ += loading_bytes_of(task);
-  load(task);
-}
-
-void Replica::load(Task& task) {
-  const KeyRef key = task.key.ref();
-  core_.loads.wait({&key, 1}, [this, &task](LoadStatus status, core::KeyLoads::Keys,
-                                            std::span<core::LocalKeyState> held, Now now) {
-    loading_bytes_ -= loading_bytes_of(task);
-    on_loaded(task, status, held.front(), now);
+  // The size is capped, so that one very large record does not cause other writes to be refused.
+  const size_t bytes = sizeof task + std::min(task.record.size(), kLargeRecordBytes);
+  loading_bytes_ += bytes;
+  const auto then = [this, &task, bytes](bool ok, const KeyRef&, core::LocalKeyState& held,
+                                         Now now) {
+    loading_bytes_ -= bytes;
+    const Replicate& kept = task.replicate;
+    const bool is_hint = kept.key.hint_for != 0;
+    const auto agreed =
+        is_hint ? Agreement::kSame : agreement(task.from, kept.key.partition, kept.epoch);
+    if (agreed != Agreement::kSame || !ok) {
+      refuse(task.from, kept, agreed != Agreement::kSame ? ack_status(agreed) : AckStatus::kFailed);
+    } else if (!refuse_unclean(task.from, kept)) {
+      is_hint ? apply_hint(task.from, kept, held.state, now) : apply(task.from, kept, held, now);
+    }
     table_.free(task);
-  });
+  };
+  core_.loads.wait_one(task.key.ref(), then);
 }
 
 /// Refuses a state that predates the latest tombstone cleanup round, because it could bring deleted
@@ -189,8 +211,7 @@ ReplicateAck Replica::ack_of(const Replicate& message, const Dot& highest) const
 
 AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* incoming, Now now) {
   State& state = incoming->state;
-  if (!core_.ports.decode(key, record, &state)) {
-    ++core_.metrics.damaged_records_received;
+  if (!core_.store.decode_received(key, record, &state)) {
     return AckStatus::kRefused;
   }
   const Stamp highest = state.highest_stamp();
@@ -225,19 +246,21 @@ bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* 
   return false;
 }
 
-void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now) {
+void Replica::apply(NodeId from, const Replicate& message, const core::LocalKeyState& held,
+                    Now now) {
   KINDRED_ASSERT(message.epoch == core_.topology.epoch(message.key.partition),
                  "A replica accepts a write only if it has the sender's list of replicas.");
   Incoming incoming;
   if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
   }
+  Task& task = make_task(Task::Kind::kStoring, from);
   // If the key is busy, the delta's predecessors may be among its deferred updates.
   if (message.delta.is_set() && !core_.updates.is_busy(message.key) &&
-      EarlyDeltas::is_early(message.delta, incoming.state, held.state)) {
-    return early_deltas_.hold(from, message, now);
+      is_early_delta(message.delta, incoming.state, held.state)) {
+    task.keep(message);
+    return hold_early_delta(task, now);
   }
-  Task& task = make_task(Task::Kind::kStoring, from);
   task.key.assign(message.key);
   task.ack = ack_of(message, {});
   task.written = incoming.state.highest_stamp();
@@ -269,7 +292,7 @@ bool Replica::may_store_deferred(Task& task, const core::LocalKeyState& held) co
   const Replicate& message = task.replicate;
   if (State delta;
       message.delta.is_set() && core_.ports.decode(message.key, message.record, &delta)) {
-    task.is_early = EarlyDeltas::is_early(message.delta, delta, held.state);
+    task.is_early = is_early_delta(message.delta, delta, held.state);
   }
   describe_key(task, held);
   return !task.is_early;
@@ -284,8 +307,7 @@ void Replica::describe_key(Task& task, const core::LocalKeyState& held) const {
 
 void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
   if (updated.is_outdated && task.is_early) {
-    early_deltas_.hold(task.from, task.replicate, now);
-    return table_.free(task);
+    return hold_early_delta(task, now);
   }
   if (updated.is_outdated) {
     // The sender retries, and then learns what has changed.
@@ -298,6 +320,39 @@ void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
     }
   }
   end_store(task, updated.status, task.ack);
+}
+
+/// Keeps a delta until this replica has fetched the earlier writes of its key from the sender. The
+/// write is refused if too many are waiting or the fetch fails.
+void Replica::hold_early_delta(Task& task, Now now) {
+  const DeltaSource source(task.key.ref().key, task.from);
+  if (early_bytes_ >= kEarlyBytesMax ||
+      (early_deltas_.size() >= kEarlyKeysMax && !early_deltas_.contains(source))) {
+    refuse(task.from, task.replicate, AckStatus::kOverloaded);
+    return table_.free(task);
+  }
+  early_bytes_ += task.bytes();
+  std::vector<Task*>& deltas = early_deltas_[source];
+  deltas.push_back(&task);
+  if (deltas.size() == 1) {
+    const auto then = [this, source, first = task.replicate.delta.through](const CaughtUp& result,
+                                                                           Now later) {
+      // This delta preceded the fetch. If the sender no longer has it, another fetch cannot help.
+      release_early_deltas(source, result.ok && result.head.context.covers(first), later);
+    };
+    key_sync_.pull(task.key.ref(), task.from, now, then);
+  }
+}
+
+void Replica::release_early_deltas(const DeltaSource& source, bool is_fetched, Now now) {
+  std::vector<Task*> deltas = std::move(early_deltas_.extract(source).mapped());
+  std::ranges::stable_sort(deltas, {}, [](Task* task) { return task->replicate.delta.through; });
+  for (Task* task : deltas) {
+    early_bytes_ -= task->bytes();
+    is_fetched ? on_replicate(task->from, task->replicate, now)
+               : refuse(task->from, task->replicate, AckStatus::kOverloaded);
+    table_.free(*task);
+  }
 }
 
 /// Merges a received hint with the existing hint for the same target. `held` must still include
@@ -356,44 +411,10 @@ void Replica::on_stored(uint64_t id, bool ok) {
   KINDRED_ASSERT(task->kind == Task::Kind::kStoring,
                  "A deferred acknowledgement is sent only after the write has been stored.");
   if (!ok) {
-    ++core_.metrics.storage_failures;
-    // Retire the writer id (actor): later writes under it would imply that the lost one is stored.
-    const KeyRef key = task->key.ref();
-    key.hint_for != 0 ? core_.hints.end_actor(key) : core_.replicas.retire_actor(key.partition);
+    core_.store.note_failed_store(task->key.ref());
     task->ack.status = AckStatus::kFailed;
   }
   end_store(*task, StoreStatus::kDone, task->ack);
-}
-
-void Replica::on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held, Now now) {
-  const bool is_hint = task.key.ref().hint_for != 0;
-  const bool is_fetch = task.kind == Task::Kind::kFetch;
-  const auto agreed = is_hint ? Agreement::kSame
-                              : agreement(task.from, task.key.partition(),
-                                          is_fetch ? task.fetch.epoch : task.replicate.epoch);
-  if (is_fetch) {
-    if (agreed != Agreement::kSame) {
-      fail_fetch(task.from, task.fetch.id, fetch_status(agreed));
-    } else if (status == LoadStatus::kLoaded) {
-      // A store that failed during the load may have undone a committed entry. Wait for it again.
-      if (core::TableId::kind_of(task.fetch.id) == core::IdKind::kCoordinated &&
-          !task.fetch.is_local && !task.fetch.is_undecided && core_.storage.accepts_writes() &&
-          core_.logs->pending(task.fetch.key).through != 0 &&
-          core_.logs->merge_stranded(task.fetch.key, nullptr)) {
-        return on_fetch(task.from, task.fetch, now);
-      }
-      answer_fetch(task.from, task.fetch, held);
-    } else {
-      fail_fetch(task.from, task.fetch.id, FetchStatus::kFailed);
-    }
-  } else if (agreed != Agreement::kSame) {
-    refuse(task.from, task.replicate, ack_status(agreed));
-  } else if (status != LoadStatus::kLoaded) {
-    refuse(task.from, task.replicate, AckStatus::kFailed);
-  } else if (!refuse_unclean(task.from, task.replicate)) {
-    is_hint ? apply_hint(task.from, task.replicate, held.state, now)
-            : apply(task.from, task.replicate, held, now);
-  }
 }
 
 void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done) {
@@ -459,11 +480,11 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
 }
 
 void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
-  if (core_.topology.has_cluster() && message.from_hints) {
-    return fetch_from_hints(from, message);
-  }
   if (!core_.topology.has_cluster()) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
+  }
+  if (message.from_hints) {
+    return fetch_from_hints(from, message);
   }
   // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
   // only the stored state, and a leader already has the entries. A local read normally does not,
@@ -498,8 +519,29 @@ void Replica::read_replica(NodeId from, const Fetch& message) {
     return fail_fetch(from, message.id, FetchStatus::kFailed);
   }
   if (Task* task = begin_fetch(from, message)) {
-    load(*task);
+    core_.loads.wait_one(
+        message.key, [this, task](bool ok, const KeyRef&, core::LocalKeyState& loaded, Now now) {
+          answer_loaded(*task, ok, loaded, now);
+          table_.free(*task);
+        });
   }
+}
+
+void Replica::answer_loaded(const Task& task, bool ok, const core::LocalKeyState& held, Now now) {
+  const Fetch& message = task.fetch;
+  const auto agreed = agreement(task.from, message.key.partition, message.epoch);
+  if (agreed != Agreement::kSame || !ok) {
+    return fail_fetch(task.from, message.id,
+                      agreed != Agreement::kSame ? fetch_status(agreed) : FetchStatus::kFailed);
+  }
+  // A store that failed during the load may have undone a committed entry. Wait for it again.
+  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated && !message.is_local &&
+      !message.is_undecided && core_.storage.accepts_writes() &&
+      core_.logs->pending(message.key).through != 0 &&
+      core_.logs->merge_stranded(message.key, nullptr)) {
+    return on_fetch(task.from, message, now);
+  }
+  answer_fetch(task.from, message, held);
 }
 
 FetchReply Replica::begin_reply(const Fetch& message) const {
@@ -515,20 +557,17 @@ FetchReply Replica::begin_reply(const Fetch& message) const {
   return reply;
 }
 
-void Replica::answer_from_large(NodeId from, const Fetch& message, const types::Collection& large) {
-  FetchReply reply = begin_reply(message);
-  reply.digest = large.digest();
-  reply.has_record = message.full_state;
-  reply.record = message.full_state ? kRecordOmitted : std::string_view();
-  core_.ports.send(from, reply);
-}
-
 void Replica::answer_fetch(NodeId from, const Fetch& message, const core::LocalKeyState& held) {
   const bool is_stranded = core_.store.is_stranded(message.key);
   if (held.large != nullptr) {
-    return is_stranded || (message.full_state && !message.unless_large)
-               ? answer_in_full(from, message, held.large)
-               : answer_from_large(from, message, *held.large);
+    if (is_stranded || (message.full_state && !message.unless_large)) {
+      return answer_in_full(from, message, held.large);
+    }
+    FetchReply reply = begin_reply(message);
+    reply.digest = held.large->digest();
+    reply.has_record = message.full_state;
+    reply.record = message.full_state ? kRecordOmitted : std::string_view();
+    return core_.ports.send(from, reply);
   }
   if (is_stranded) {
     State complete = held.state;
@@ -558,33 +597,27 @@ void Replica::answer_in_full(NodeId from, const Fetch& message,
       fail_fetch(task->from, reply.id, FetchStatus::kFailed);
       return table_.free(*task);
     }
-    send_large_state(*task, state, reply);
+    send_large_state(*task, std::move(*state), reply);
   };
   core_.page_work.run_later(
       message.key, large, [state, large] { *state = large->full_state(); }, then);
 }
 
 /// Like send_state(), but encodes the state in the background if necessary. Frees the task.
-void Replica::send_large_state(Task& task, const std::shared_ptr<State>& state, FetchReply reply) {
-  const size_t bytes = value_bytes(*state) + state->siblings.size() * sizeof(Sibling);
+void Replica::send_large_state(Task& task, State state, FetchReply reply) {
+  const size_t bytes = value_bytes(state) + state.siblings.size() * sizeof(Sibling);
   if (!task.fetch.full_state || bytes < kBackgroundBytesMin ||
       !core_.large.has_background_threads()) {
-    send_state(task.from, task.fetch, *state, reply);
+    send_state(task.from, task.fetch, state, reply);
     return table_.free(task);
   }
-  const uint64_t key_hash = task.key.hash();
-  const auto record = std::make_shared<Value>();
-  const auto encode = [key_hash, state, record](const auto& make_record) {
-    *record = make_record(key_hash, std::exchange(*state, {}));
-  };
-  const auto send = [this, &task, record, reply](Now) mutable {
-    core_.large.adopt_encoded(task.key.hash(), *record);
+  const auto send = [this, &task, reply](const Value& record, Now) mutable {
     reply.has_record = true;
-    reply.record = record->bytes();
+    reply.record = record.bytes();
     core_.ports.send(task.from, reply);
     table_.free(task);
   };
-  core_.large.run_in_background({key_hash, bytes, encode, send});
+  core::encode_later(core_, task.key.hash(), std::move(state), send);
 }
 
 void Replica::send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply) {
@@ -606,8 +639,13 @@ void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   if (status != LoadStatus::kPending) {
     return fail_fetch(from, message.id, FetchStatus::kFailed);
   }
-  if (const Task* task = begin_fetch(from, message)) {
-    core_.hint_reader.read(message.key, task->id);
+  if (Task* task = begin_fetch(from, message)) {
+    const auto then = [this, task](LoadStatus loaded, core::HintsOfKey& found, Now) {
+      loaded == LoadStatus::kLoaded ? answer_from_hints(task->from, task->fetch, found.state)
+                                    : fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
+      table_.free(*task);
+    };
+    core_.loads.wait_for_hints(message.key, then);
   }
 }
 
@@ -633,19 +671,6 @@ void Replica::answer_from_hints(NodeId from, const Fetch& message, State state) 
     return core_.ports.send(from, reply);
   }
   send_state(from, message, state, reply);
-}
-
-void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) {
-  Task* task = table_.find(id);
-  if (task == nullptr) {
-    return;
-  }
-  if (status == LoadStatus::kLoaded) {
-    answer_from_hints(task->from, task->fetch, state);
-  } else {
-    fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
-  }
-  table_.free(*task);
 }
 
 void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {

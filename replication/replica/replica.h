@@ -1,20 +1,25 @@
 #pragma once
 
+#include <map>
 #include <span>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
-#include "replication/replica/early_deltas.h"
 
 namespace kindred::replica {
+
+class KeySync;
 
 /// Serves reads and writes of the local replicas and hints, on behalf of remote coordinators and
 /// local read repair.
 class Replica {
  public:
-  /// `catch_ups` may be constructed later.
-  Replica(core::ShardCore& core, CatchUps& catch_ups);
+  /// `key_sync` may be constructed later.
+  Replica(core::ShardCore& core, KeySync& key_sync);
 
   void on_replicate(NodeId from, const Replicate& message, Now now);
   void on_fetch(NodeId from, const Fetch& message, Now now);
@@ -23,7 +28,6 @@ class Replica {
   /// split.
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
-  void on_hints_read(uint64_t id, LoadStatus status, const State& state);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
 
@@ -72,26 +76,31 @@ class Replica {
 
     /// Copies the message into `replicate`.
     void keep(const Replicate& message);
+    size_t bytes() const {
+      return sizeof(Task) + key.ref().key.size() + record.size() + locators.size();
+    }
     void release_buffers() {
       record = Value{};
       locators = Value{};
     }
   };
 
+  using DeltaSource = std::pair<std::string, NodeId>;  // A key and the sender of its deltas.
+
   static AckStatus ack_status(Agreement agreed);
+  AckStatus admit(NodeId from, const Replicate& message);
   Task& make_task(Task::Kind kind, NodeId from);
   AckStatus stored_status(uint16_t partition) const;
   void refuse(NodeId from, const Replicate& message, AckStatus status) {
     acknowledge(from, {.id = message.id, .status = status});
   }
-  void apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now);
-  void load(Task& task);
-  void on_loaded(Task& task, LoadStatus status, core::LocalKeyState& held, Now now);
+  void apply(NodeId from, const Replicate& message, const core::LocalKeyState& held, Now now);
+  void hold_early_delta(Task& task, Now now);
+  void release_early_deltas(const DeltaSource& source, bool is_fetched, Now now);
   void describe_key(Task& task, const core::LocalKeyState& held) const;
   bool may_store_deferred(Task& task, const core::LocalKeyState& held) const;
   void on_merged(Task& task, const core::Updated& updated, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
-  static size_t loading_bytes_of(const Task& task);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
   bool decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now);
@@ -99,25 +108,27 @@ class Replica {
   Durability durability_of(Durability asked) const;
   void end_store(Task& task, StoreStatus status, ReplicateAck ack);
   void read_replica(NodeId from, const Fetch& message);
+  void answer_loaded(const Task& task, bool ok, const core::LocalKeyState& held, Now now);
   void read_range(Task& task);
   void fetch_from_hints(NodeId from, const Fetch& message);
   void answer_from_hints(NodeId from, const Fetch& message, State state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
-  void answer_from_large(NodeId from, const Fetch& message, const types::Collection& large);
   void send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply);
   void answer_fetch(NodeId from, const Fetch& message, const core::LocalKeyState& held);
   void answer_in_full(NodeId from, const Fetch& message, const core::SharedCollection& large);
-  void send_large_state(Task& task, const std::shared_ptr<State>& state, FetchReply reply);
+  void send_large_state(Task& task, State state, FetchReply reply);
   /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded
   /// and returns null.
   Task* begin_fetch(NodeId from, const Fetch& message);
   void fail_fetch(NodeId from, MessageId id, FetchStatus status);
 
   core::ShardCore& core_;
+  KeySync& key_sync_;
   core::OpTable<Task> table_;
-  EarlyDeltas early_deltas_;
-  size_t loading_bytes_ = 0;  // The sum of loading_bytes_of() over all tasks.
+  size_t loading_bytes_ = 0;  // The memory of the writes that wait for a load.
+  std::map<DeltaSource, std::vector<Task*>> early_deltas_;
+  size_t early_bytes_ = 0;
 };
 
 }  // namespace kindred::replica

@@ -23,23 +23,22 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
-      replica_(core_, catch_ups_),
-      catch_ups_(core_, replica_, core_.loads),
-      difference_responder_(core_, replica_, core_.loads, catch_ups_),
-      leadership_(core_, core_.loads, replica_, catch_ups_,
+      replica_(core_, key_sync_),
+      key_sync_(core_, replica_),
+      leadership_(core_, core_.loads, replica_, key_sync_,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
                     site_repair_.exchange(partition, peer, now, std::move(done));
                   }),
-      coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_,
+      coordinator_(core_, replica_, core_.loads, key_sync_, leadership_,
                    std::bind_front(&repair::SiteRepair::exchange, &site_repair_)),
-      bootstrap_(core_, catch_ups_),
-      ownership_handoff_(core_, catch_ups_, coordinator_),
+      bootstrap_(core_, key_sync_),
+      ownership_handoff_(core_, key_sync_, coordinator_),
       hinted_handoff_(core_, replica_),
       scanner_(core_),
       sweep_(core_),
       tree_keeper_(core_, sweep_, scrubber_),
       tree_responder_(core_),
-      anti_entropy_(core_, catch_ups_),
+      anti_entropy_(core_, key_sync_),
       reaper_(core_),
       waits_(core_, core_.loads),
       expiry_(core_) {}
@@ -219,7 +218,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case core::IdKind::kKeyCheck:
       return leadership_.version_waits().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
-      return catch_ups_.on_stored(token, ok, now);
+      return key_sync_.on_stored(token, ok, now);
     case core::IdKind::kReap:
     case core::IdKind::kRoundVote:
       return reaper_.on_stored(token, ok, now);
@@ -288,21 +287,9 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case core::IdKind::kHandoff:
       return hinted_handoff_.on_loaded(token, status, state, now);
     case core::IdKind::kHintRead:
-      return hints_read(token, status, state, now);
+      return core_.loads.on_hint_loaded(token, status, state, now);
     default:
       return;  // The other components never load keys directly.
-  }
-}
-
-void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, Now now) {
-  auto done = core_.hint_reader.on_loaded(token, status, state);
-  if (!done.has_value()) {
-    return;
-  }
-  if (core::TableId::kind_of(done->requester) == core::IdKind::kLoad) {
-    core_.loads.on_hints_read(std::move(*done), now);
-  } else {
-    replica_.on_hints_read(done->requester, done->status, done->hints.state);
   }
 }
 
@@ -395,8 +382,7 @@ void Shard::tick(Now now) {
   core_.relay.tick(now);
   core_.page_work.tick(now);
   core_.updates.tick(now);
-  catch_ups_.tick(now);
-  difference_responder_.tick(now);
+  key_sync_.tick(now);
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
@@ -467,9 +453,9 @@ bool Shard::needs_tick() const {
          !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() ||
          sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
          anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
-         catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
-         field_expirer_.active() || scrubber_.active() || damage_repair_.active() ||
-         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
+         key_sync_.active() || core_.page_work.active() || field_expirer_.active() ||
+         scrubber_.active() || damage_repair_.active() || core_.store.has_keys_to_rewrite() ||
+         (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -599,8 +585,8 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const ScrubRequest& body) { scrubber_.on_request(from, body, now); },
       [&](const ScrubReply& body) { scrubber_.on_reply(from, body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
-      [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
-      [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },
+      [&](const DifferenceFetch& body) { key_sync_.on_fetch(from, body, now); },
+      [&](const DifferenceReply& body) { key_sync_.on_reply(from, body, now); },
       [&](const auto& body) { receive_one(from, body, now); },
   };
   std::visit(handlers, message);

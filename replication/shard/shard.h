@@ -32,7 +32,7 @@
 #include "replication/repair/site_repair.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
-#include "replication/replica/difference_responder.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_responder.h"
 
@@ -339,7 +339,6 @@ class Shard {
   void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
   void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                   Now now);
-  void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
@@ -348,8 +347,7 @@ class Shard {
 
   core::ShardCore core_;
   replica::Replica replica_;
-  replica::CatchUps catch_ups_;
-  replica::DifferenceResponder difference_responder_;
+  replica::KeySync key_sync_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
   repair::ReplicaBootstrap bootstrap_;
@@ -358,7 +356,7 @@ class Shard {
   coordinator::Scanner scanner_;
   repair::Sweep sweep_;
   repair::Scrubber scrubber_{core_};
-  repair::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
+  repair::DamageRepair damage_repair_{core_, key_sync_, leadership_, sweep_};
   repair::TreeKeeper tree_keeper_;
   replica::TreeResponder tree_responder_;
   repair::AntiEntropy anti_entropy_;
@@ -368,7 +366,7 @@ class Shard {
   repair::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
+  repair::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
 };

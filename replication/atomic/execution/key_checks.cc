@@ -53,7 +53,7 @@ void KeyChecks::gather(const void* owner, const KeyRef& key, const Sources& sour
     core_.ports.send(node, Fetch{.id = id, .key = key, .full_state = true, .from_hints = true});
   }
   for (const NodeId node : sources.replicas) {
-    catch_ups_.pull(key, node, now, [this, id, node](const replica::CaughtUp&, Now later) {
+    key_sync_.pull(key, node, now, [this, id, node](const replica::CaughtUp&, Now later) {
       on_gathered(id, &Sources::replicas, node, later);
     });
   }
@@ -161,15 +161,15 @@ void KeyChecks::on_reply(NodeId from, const FetchReply& reply, Now now) {
     return advance(reply.id, now);
   }
   check.peers[from] = PeerState::kExchanging;
-  catch_ups_.exchange(check.key.ref(), from, replica::CatchUps::Await::kBothReplicas, now,
-                      [this, id = reply.id, from](const replica::CaughtUp& result, Now later) {
-                        if (const auto waiting = checks_.find(id); waiting != checks_.end()) {
-                          waiting->second.peers[from] = result.ok && result.counts
-                                                            ? PeerState::kReconciled
-                                                            : PeerState::kAsked;
-                          advance(id, later);
-                        }
-                      });
+  key_sync_.exchange(check.key.ref(), from, replica::KeySync::Await::kBothReplicas, now,
+                     [this, id = reply.id, from](const replica::CaughtUp& result, Now later) {
+                       if (const auto waiting = checks_.find(id); waiting != checks_.end()) {
+                         waiting->second.peers[from] = result.ok && result.counts
+                                                           ? PeerState::kReconciled
+                                                           : PeerState::kAsked;
+                         advance(id, later);
+                       }
+                     });
 }
 
 void KeyChecks::tick(Now now) {

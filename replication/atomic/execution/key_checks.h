@@ -8,7 +8,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::atomic {
 
@@ -21,8 +21,8 @@ class KeyChecks {
   /// accepted its term.
   using IsEligible = std::function<bool(NodeId peer)>;
 
-  KeyChecks(core::ShardCore& core, core::KeyLoads& loads, replica::CatchUps& catch_ups)
-      : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
+  KeyChecks(core::ShardCore& core, core::KeyLoads& loads, replica::KeySync& key_sync)
+      : core_(core), loads_(loads), key_sync_(key_sync), counter_(core.config.id_seed) {}
 
   /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
   /// `owner` identifies the caller for cancel().
@@ -69,7 +69,7 @@ class KeyChecks {
 
   core::ShardCore& core_;
   core::KeyLoads& loads_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   uint64_t counter_;
   std::map<MessageId, Check> checks_;
 };

@@ -251,7 +251,7 @@ std::optional<core::Updated> LogApplier::store_effect(const KeyEffect& effect, c
     return core::Updated{StoreStatus::kDone};
   }
   if (lacks_base && leader_ != core.self) {
-    context_.catch_ups.pull(key, leader_, now, {});
+    context_.key_sync.pull(key, leader_, now, {});
   }
   return updated;
 }

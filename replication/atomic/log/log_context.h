@@ -12,7 +12,7 @@
 #include "replication/atomic/procedure_pause.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 
 namespace kindred::atomic {
@@ -35,7 +35,7 @@ struct LogContext {
   core::ShardCore& core;
   core::KeyLoads& loads;
   replica::Replica& replica;
-  replica::CatchUps& catch_ups;
+  replica::KeySync& key_sync;
   LeaderNetwork& network;
   PeerMonitor& monitor;
   LeaderLocator& locator;

@@ -129,7 +129,7 @@ void VersionWaits::pull(uint64_t id, Wait& wait, Now now) {
       found->second.merged += result.ok ? 1 : 0;
     }
   };
-  catch_ups_.pull(key_of(wait), wait.source, now, then);
+  key_sync_.pull(key_of(wait), wait.source, now, then);
 }
 
 void VersionWaits::finish(uint64_t id, bool ok, Now now) {

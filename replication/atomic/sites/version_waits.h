@@ -8,7 +8,7 @@
 #include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/site_messages.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::atomic {
 
@@ -22,8 +22,8 @@ class VersionWaits {
     kStored,   // They are also as durable as an acknowledged write.
   };
 
-  VersionWaits(core::ShardCore& core, replica::CatchUps& catch_ups, PeerMonitor& monitor)
-      : core_(core), catch_ups_(catch_ups), monitor_(monitor) {}
+  VersionWaits(core::ShardCore& core, replica::KeySync& key_sync, PeerMonitor& monitor)
+      : core_(core), key_sync_(key_sync), monitor_(monitor) {}
 
   /// Calls `then` exactly once, possibly before returning.
   void await(const KeyVersion& version, Until until, Callback then, Now now);
@@ -60,7 +60,7 @@ class VersionWaits {
   void finish(uint64_t id, bool ok, Now now);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   PeerMonitor& monitor_;
   uint64_t last_id_ = 0;
   std::map<uint64_t, Wait> waits_;

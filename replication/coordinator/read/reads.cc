@@ -424,8 +424,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
 
 void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
   State state;
-  if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
-    ++core_.metrics.damaged_records_received;
+  if (!core_.store.decode_received(op.key.ref(), reply.record, &state)) {
     asked.status = Responder::Status::kFailed;
     return;
   }
@@ -650,36 +649,33 @@ void Reads::count(types::ReadConflict conflict) {
 void Reads::end(Op& op, Now now) {
   if (op.read.differs) {
     ++core_.metrics.stale_reads;
-    parts_.repairs.send(plan_repair(op), now);
+    repair(op, now);
   }
   parts_.requests.free(op);
 }
 
-/// The repair covers every replica, including the local one, whose state differs from the merged
-/// state.
-ReadRepair Reads::plan_repair(const Op& op) const {
-  ReadRepair plan;
+void Reads::repair(const Op& op, Now now) {
   const ReadState& read = op.read;
   if (!read.differs || read.clean < parts_.own.required_round(op)) {
     // Either the replicas agree, or tombstones were removed during the read and a repair could
     // bring deleted data back.
-    return plan;
+    return;
   }
-  plan.epoch = core_.topology.epoch(op.key.partition());
-  plan.rounds = {op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).committed : 0,
-                 read.clean};
-  plan.key.assign(op.key.ref());
-  plan.digest = digest(read.merged);
+  const Digest merged = digest(read.merged);
+  std::vector<NodeId> stale;
   for (const Responder& one : read.asked) {
-    if (one.status == Responder::Status::kDone && !one.is_fallback && one.digest != plan.digest) {
-      plan.nodes.push_back(one.node);
+    if (one.status == Responder::Status::kDone && !one.is_fallback && one.digest != merged) {
+      stale.push_back(one.node);
     }
   }
-  if (op.fallback_for == 0 && read.local_digest != plan.digest) {
-    plan.nodes.push_back(core_.self);
+  if (op.fallback_for == 0 && read.local_digest != merged) {
+    stale.push_back(core_.self);
   }
-  plan.set_state(core_, read.merged);
-  return plan;
+  if (!stale.empty()) {
+    const Round committed =
+        op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).committed : 0;
+    parts_.key_sync.push(op.key.ref(), read.merged, {committed, read.clean}, stale, now);
+  }
 }
 
 // Reads of paged collections (docs/design/types.md).
@@ -810,10 +806,10 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
   constexpr uint64_t kBusyKeyMs = 1000;
   if (op.is_local() && op.read.paged != nullptr &&
       stamp_unix_ms(op.read.paged->head().highest_stamp()) + kBusyKeyMs > now.cluster_ms) {
-    parts_.catch_ups.pull_unless_seen(op.key.ref(), asked.node, now, then);
+    parts_.key_sync.pull_unless_seen(op.key.ref(), asked.node, now, then);
   } else {
-    parts_.catch_ups.exchange(op.key.ref(), asked.node, replica::CatchUps::Await::kLocalReplica,
-                              now, then);
+    parts_.key_sync.exchange(op.key.ref(), asked.node, replica::KeySync::Await::kLocalReplica, now,
+                             then);
   }
   return true;
 }

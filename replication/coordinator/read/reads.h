@@ -5,11 +5,10 @@
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
-#include "replication/coordinator/read/read_repair.h"
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/types/execution/read_reply.h"
 
 namespace kindred::coordinator {
@@ -26,8 +25,7 @@ class Reads {
     RequestRouter& request_router;
     Quorums& quorums;
     LocalStateLoader& own;
-    ReadRepairs& repairs;
-    replica::CatchUps& catch_ups;
+    replica::KeySync& key_sync;
     RequestRunner& runner;
     atomic::StringSplitter& splitter;
     atomic::VersionQueries& versions;
@@ -48,8 +46,8 @@ class Reads {
   /// read first waits for the earlier ones of its pipeline.
   void complete(CoordinatedOp& op, Now now);
 
-  /// Returns the repair for the replicas that the read found to be stale.
-  ReadRepair plan_repair(const CoordinatedOp& op) const;
+  /// Sends the merged state to every replica, including the local one, whose state differs from it.
+  void repair(const CoordinatedOp& op, Now now);
 
  private:
   using Op = CoordinatedOp;

@@ -207,8 +207,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
     source->last_position = entries.empty() ? scan.cursor : position_of(entries.back().key);
     for (const RangeEntry& entry : entries) {
       State state;
-      if (!core_.ports.decode(entry.key, entry.record, &state)) {
-        ++core_.metrics.damaged_records_received;
+      if (!core_.store.decode_received(entry.key, entry.record, &state)) {
         source->status = Source::Status::kFailed;  // The page would otherwise lack a key.
         continue;
       }

@@ -58,7 +58,7 @@ void ExpiryPurger::consider(const KeyRef& key, const core::LocalKeyState& held, 
   purges_[key.hash] = {KeyHolder(key), settled_ms, core_.replicas.at(key.partition).actor,
                        peers.size()};
   for (const NodeId peer : peers) {
-    catch_ups_.pull(key, peer, now, std::bind_front(&ExpiryPurger::on_pulled, this, key.hash));
+    key_sync_.pull(key, peer, now, std::bind_front(&ExpiryPurger::on_pulled, this, key.hash));
   }
 }
 

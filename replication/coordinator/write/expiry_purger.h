@@ -3,7 +3,7 @@
 #include <map>
 
 #include "replication/core/shard_core.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::coordinator {
 
@@ -12,8 +12,8 @@ namespace kindred::coordinator {
 /// the background, by fetching the key from a majority of the replicas in every site.
 class ExpiryPurger {
  public:
-  ExpiryPurger(core::ShardCore& core, replica::CatchUps& catch_ups)
-      : core_(core), catch_ups_(catch_ups) {}
+  ExpiryPurger(core::ShardCore& core, replica::KeySync& key_sync)
+      : core_(core), key_sync_(key_sync) {}
 
   /// Starts a purge if `held`, the key's local state, has enough expired data to justify one.
   void consider(const KeyRef& key, const core::LocalKeyState& held, Now now);
@@ -32,7 +32,7 @@ class ExpiryPurger {
   void raise_floor(const Purge& purge, const KeyRef& key, const core::LocalKeyState& held, Now now);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   std::map<uint64_t, Purge> purges_;  // Keyed by key hash.
 };
 

@@ -48,7 +48,7 @@ LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, const Parts& parts)
       parts_(parts),
       queues_(parts.requests, parts.request_router,
               [this](CoordinatedOp& op, Now now) { start(op, now); }),
-      purger_(core, parts.catch_ups) {}
+      purger_(core, parts.key_sync) {}
 
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
   // A request that was routed here again keeps its place at the head of the queue.
@@ -178,14 +178,13 @@ void LeaderlessWrites::commit(CoordinatedOp& op, LoadStatus status, const core::
 
 void LeaderlessWrites::end_unchanged(CoordinatedOp& op, Now now) {
   // The read of a paged collection has already repaired the replicas.
-  const ReadRepair plan = staged_write_of(op)->snapshot().large == nullptr
-                              ? parts_.reads.plan_repair(op)
-                              : ReadRepair();
+  if (staged_write_of(op)->snapshot().large == nullptr) {
+    parts_.reads.repair(op, now);
+  }
   op.batch->replies = std::move(op.batch->executor->replies());
   Outcome outcome;
   outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
   parts_.requests.end(op, std::move(outcome), now);
-  parts_.repairs.send(plan, now);
 }
 
 /// Stores the key's full state as one record, and sends that record.

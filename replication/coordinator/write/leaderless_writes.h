@@ -28,8 +28,7 @@ class LeaderlessWrites {
     LocalStateLoader& own;
     Reads& reads;
     Writes& writes;
-    ReadRepairs& repairs;
-    replica::CatchUps& catch_ups;
+    replica::KeySync& key_sync;
   };
   LeaderlessWrites(core::ShardCore& core, const Parts& parts);
 

@@ -803,8 +803,7 @@ void Writes::reconcile_for_wait(Op& op, Now now) {
       const AckStatus status = result.ok && result.counts ? AckStatus::kStored : AckStatus::kFailed;
       on_ack(node, {.id = id, .status = status, .durability = core_.config.durability}, later);
     };
-    parts_.catch_ups.exchange(op.key.ref(), node, replica::CatchUps::Await::kBothReplicas, now,
-                              then);
+    parts_.key_sync.exchange(op.key.ref(), node, replica::KeySync::Await::kBothReplicas, now, then);
   }
 }
 

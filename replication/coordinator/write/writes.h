@@ -15,7 +15,7 @@
 #include "replication/coordinator/write/write_hints.h"
 #include "replication/coordinator/write/write_ordering.h"
 #include "replication/core/shard_core.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 #include "replication/types/execution/staged_key.h"
 
@@ -36,7 +36,7 @@ class Writes {
     replica::Replica& replica;
     LeaderRequests& leader;
     atomic::Leadership& leadership;
-    replica::CatchUps& catch_ups;
+    replica::KeySync& key_sync;
     PartitionWaits& partition_waits;
     Reads& reads;
   };

@@ -143,9 +143,9 @@ void KeyLoads::wait_for_hints(const KeyRef& key, HintsCallback then) {
   core_.hint_reader.read(key, token);
 }
 
-void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
-  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
-    reading.mapped()(done.status, done.hints, now);
+void KeyLoads::on_hint_loaded(uint64_t token, LoadStatus status, const State& state, Now now) {
+  if (auto done = core_.hint_reader.on_loaded(token, status, state)) {
+    reading_hints_.extract(done->requester).mapped()(done->status, done->hints, now);
   }
 }
 

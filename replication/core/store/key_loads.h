@@ -53,14 +53,14 @@ class KeyLoads {
     then(status, keys, std::span<LocalKeyState>(held.data(), held.size()), now);
   }
 
-  /// Loads one key, and calls `then(bool ok, const KeyRef&, LocalKeyState&, Now)`.
+  /// Like load() and wait() for one key. They call `then(ok, const KeyRef&, LocalKeyState&, Now)`.
   template <typename Function>
   void load_one(const KeyRef& key, Now now, Function then) {
-    load({&key, 1}, now,
-         [then = std::move(then)](LoadStatus status, Keys keys, std::span<LocalKeyState> held,
-                                  Now later) mutable {
-           then(status == LoadStatus::kLoaded, keys.front(), held.front(), later);
-         });
+    load({&key, 1}, now, for_one(std::move(then)));
+  }
+  template <typename Function>
+  void wait_one(const KeyRef& key, Function then) {
+    wait({&key, 1}, for_one(std::move(then)));
   }
 
   /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
@@ -68,7 +68,7 @@ class KeyLoads {
   void wait_for_hints(const KeyRef& key, HintsCallback then);
 
   void on_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
-  void on_hints_read(HintReader::Done&& done, Now now);
+  void on_hint_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
   /// Recomputes the partitions of the keys being loaded after partitions were split.
   void on_new_partitions();
 
@@ -94,6 +94,13 @@ class KeyLoads {
     size_t key = 0;
   };
 
+  template <typename Function>
+  static auto for_one(Function then) {
+    return [then = std::move(then)](LoadStatus status, Keys keys, std::span<LocalKeyState> held,
+                                    Now now) mutable {
+      then(status == LoadStatus::kLoaded, keys.front(), held.front(), now);
+    };
+  }
   void start_read(uint64_t number, size_t key);
   void hold(Loading::Key& key, LocalKeyState&& state);
   void drop_flushed_later(uint64_t number, size_t key, const LocalKeyState& stored);

@@ -197,6 +197,11 @@ StoreStatus KeyStore::commit_prepared(const KeyRef& requested, const KeyStats& b
   });
 }
 
+void KeyStore::note_failed_store(const KeyRef& key) {
+  ++parts_.metrics.storage_failures;
+  key.hint_for != 0 ? parts_.hints.end_actor(key) : parts_.replicas.retire_actor(key.partition);
+}
+
 void KeyStore::quarantine(const KeyRef& found) {
   const KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(found) : found;
   if (key.hint_for != 0) {

@@ -56,6 +56,12 @@ class KeyStore {
   [[nodiscard]] Value encode_owned(const KeyRef& key, const State& state) {
     return Value::kept(parts_.ports.encode(key, state));
   }
+  /// Decodes a record that a peer has sent. A corrupt one is counted in the metrics.
+  [[nodiscard]] bool decode_received(const KeyRef& key, std::string_view record, State* state) {
+    const bool ok = parts_.ports.decode(key, record, state);
+    parts_.metrics.damaged_records_received += ok ? 0 : 1;
+    return ok;
+  }
   /// Loads a key without blocking and removes flushed versions. Returns kLoaded, kPending or
   /// kFailed. A corrupt record is quarantined and reported as kFailed. After kPending, use
   /// KeyLoads.
@@ -124,6 +130,9 @@ class KeyStore {
            : parts_.large.has_space_for(bytes) ? OutcomeCode::kOk
                                                : OutcomeCode::kNoSpaceForRecord;
   }
+  /// Handles a pending store that has failed. The replica or hint gives up its writer id (actor),
+  /// because later writes under that id would imply that the lost one is stored.
+  void note_failed_store(const KeyRef& key);
   /// Handles a corrupt record. A hint is set aside at once. Otherwise the replica has lost data and
   /// is copied again from the others, and loads of the key fail until discard() is called.
   void quarantine(const KeyRef& key);

@@ -14,9 +14,9 @@ constexpr uint64_t kLongUpdateUs = 200'000;
 
 }  // namespace
 
-KeyUpdates::Preconditions KeyUpdates::preconditions_of(const KeyRef& key) const {
-  return {core_.topology.epoch(key.partition), core_.replicas.at(key.partition).actor,
-          core_.round_marks.required_round(key), core_.topology.dead().up_to(key)};
+Preconditions Preconditions::of(const ShardCore& core, const KeyRef& key) {
+  return {key.hint_for == 0 ? core.replicas.at(key.partition).actor : core.hints.actor(key),
+          core.round_marks.required_round(key), core.topology.dead().up_to(key)};
 }
 
 KeyRef KeyUpdates::key_of(const Queue& queue) const {
@@ -101,7 +101,8 @@ void KeyUpdates::defer(const KeyRef& key, const LocalKeyState& held, Change chan
                        UpdateOptions options, Now now) {
   const auto [found, is_new] = queues_.try_emplace(std::string(key.key));
   Queue& queue = found->second;
-  queue.updates.push_back({std::move(change), std::move(options), preconditions_of(key)});
+  queue.updates.push_back({std::move(change), std::move(options),
+                           core_.topology.epoch(key.partition), Preconditions::of(core_, key)});
   if (is_new) {
     queue.key.assign(key);
     queue.began_us = now.mono_us;
@@ -132,13 +133,15 @@ void KeyUpdates::compute_later(Queue& queue, LocalKeyState held) {
 
 bool KeyUpdates::is_outdated(const Queue& queue, const LocalKeyState& held) const {
   const auto& first = queue.updates.front();
-  return first.preconditions != preconditions_of(key_of(queue)) ||
+  const KeyRef key = key_of(queue);
+  return first.epoch != core_.topology.epoch(key.partition) ||
+         first.preconditions != Preconditions::of(core_, key) ||
          (first.options.may_store && !first.options.may_store(held));
 }
 
-bool KeyUpdates::try_first(Queue& queue, LoadStatus status, const LocalKeyState& held, Now now) {
-  if (status != LoadStatus::kLoaded || is_outdated(queue, held)) {
-    finish_first(queue, {.is_outdated = status == LoadStatus::kLoaded}, now);
+bool KeyUpdates::try_first(Queue& queue, bool is_loaded, const LocalKeyState& held, Now now) {
+  if (!is_loaded || is_outdated(queue, held)) {
+    finish_first(queue, {.is_outdated = is_loaded}, now);
   } else if (auto write = try_prepare(held, queue.updates.front().change); write) {
     store_first(queue, held, *write, now);
   } else {
@@ -172,14 +175,14 @@ void KeyUpdates::resume(Queue& queue, Now now) {
     LocalKeyState held;
     const LoadStatus status = core_.store.load(key, &held);
     if (status == LoadStatus::kPending) {
-      return loads_.wait({&key, 1}, [this, &queue](LoadStatus loaded, KeyLoads::Keys,
-                                                   std::span<LocalKeyState> states, Now later) {
-        if (try_first(queue, loaded, states.front(), later)) {
-          resume(queue, later);
-        }
-      });
+      return core_.loads.wait_one(
+          key, [this, &queue](bool ok, const KeyRef&, LocalKeyState& loaded, Now later) {
+            if (try_first(queue, ok, loaded, later)) {
+              resume(queue, later);
+            }
+          });
     }
-    if (!try_first(queue, status, held, now)) {
+    if (!try_first(queue, status == LoadStatus::kLoaded, held, now)) {
       return;
     }
   }
@@ -194,8 +197,8 @@ void KeyUpdates::tick(Now now) {
     }
   }
   if (const auto key = core_.store.key_to_rewrite(); key && !std::exchange(is_rewriting_, true)) {
-    loads_.load_one(core_.topology.with_partition(key->ref()), now,
-                    std::bind_front(&KeyUpdates::rewrite, this));
+    core_.loads.load_one(core_.topology.with_partition(key->ref()), now,
+                         std::bind_front(&KeyUpdates::rewrite, this));
   }
 }
 

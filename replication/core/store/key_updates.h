@@ -13,6 +13,19 @@
 
 namespace kindred::core {
 
+/// What work on a snapshot of a key relies on. If it has changed, data has been lost, flushed or
+/// removed by tombstone cleanup since the snapshot, so the result must not be stored.
+struct Preconditions {
+  /// Returns the current values for the local replica or, if `key` names one, for the hint.
+  static Preconditions of(const ShardCore& core, const KeyRef& key);
+
+  ActorId actor = 0;
+  Round round = 0;
+  Stamp dead_up_to = 0;
+
+  friend bool operator==(const Preconditions&, const Preconditions&) = default;
+};
+
 /// The result of an update. Unless it failed, the new state is visible to loads.
 struct Updated {
   /// If this is kPending, Shard::stored() will report the update's token.
@@ -50,15 +63,15 @@ struct KeyMerge {
 ///
 /// An update that needs the disk or takes long is *deferred*: it is computed in the background, and
 /// later updates of the key wait for it. It is computed again if KeyStore has written the key
-/// meanwhile. It fails if the partition's epoch, the replica's writer id, the last flush or the
-/// last tombstone cleanup round has changed, because its input may then be obsolete.
+/// meanwhile. It fails if the partition's epoch or the Preconditions have changed, because its
+/// input may then be obsolete.
 class KeyUpdates {
  public:
   /// Computes a key's new state under the rules of PageWork. A collection in the result must derive
   /// from `held.large` or never have been saved.
   using Change = std::function<LocalKeyState(const LocalKeyState& held)>;
 
-  KeyUpdates(ShardCore& core, KeyLoads& loads) : core_(core), loads_(loads) {}
+  explicit KeyUpdates(ShardCore& core) : core_(core) {}
 
   /// Applies `change` to the key, whose current state is `held`. Returns nullopt if the update is
   /// deferred. Only then are the callbacks of `options` used, and never during this call.
@@ -75,17 +88,10 @@ class KeyUpdates {
   void tick(Now now);
 
  private:
-  struct Preconditions {
-    Epoch epoch = 0;
-    ActorId actor = 0;
-    Round round = 0;
-    Stamp dead_up_to = 0;
-
-    friend bool operator==(const Preconditions&, const Preconditions&) = default;
-  };
   struct Deferred {
     Change change;
     UpdateOptions options;
+    Epoch epoch = 0;
     Preconditions preconditions;
   };
   /// The deferred updates of one key. The first one is in progress.
@@ -95,7 +101,6 @@ class KeyUpdates {
     uint64_t began_us = 0;
   };
 
-  Preconditions preconditions_of(const KeyRef& key) const;
   KeyRef key_of(const Queue& queue) const;
   Updated merge_packed(const KeyRef& key, const LocalKeyState& held, const KeyMerge& incoming,
                        const UpdateOptions& options, Now now);
@@ -112,14 +117,13 @@ class KeyUpdates {
   bool is_outdated(const Queue& queue, const LocalKeyState& held) const;
   void compute_later(Queue& queue, LocalKeyState held);
   /// Continues with the first update. Returns false if that has to wait.
-  bool try_first(Queue& queue, LoadStatus status, const LocalKeyState& held, Now now);
+  bool try_first(Queue& queue, bool is_loaded, const LocalKeyState& held, Now now);
   void store_first(Queue& queue, const LocalKeyState& held, PreparedWrite& write, Now now);
   static void finish_first(Queue& queue, const Updated& updated, Now now);
   void resume(Queue& queue, Now now);
   void rewrite(bool is_loaded, const KeyRef& key, const LocalKeyState& held, Now now);
 
   ShardCore& core_;
-  KeyLoads& loads_;
   std::map<std::string, Queue, std::less<>> queues_;
   bool is_rewriting_ = false;
 };

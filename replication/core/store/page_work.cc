@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "replication/core/store/key_store.h"
+#include "replication/core/shard_core.h"
 
 namespace kindred::core {
 
@@ -11,6 +11,24 @@ namespace {
 constexpr uint64_t kProgressIntervalUs = 50'000;
 
 }  // namespace
+
+void encode_later(ShardCore& core, uint64_t key_hash, State state,
+                  std::function<void(const Value& record, Now now)> then) {
+  state.own();
+  const size_t bytes = value_bytes(state) + state.siblings.size() * sizeof(Sibling);
+  const auto record = std::make_shared<Value>();
+  // The state is destroyed on the background thread too.
+  auto encode = [key_hash, record,
+                 input = std::make_shared<State>(std::move(state))](const auto& make_record) {
+    *record = make_record(key_hash, std::exchange(*input, {}));
+  };
+  auto finish = [&core, key_hash, record, then = std::move(then)](Now now) {
+    core.now_ms = now.cluster_ms;
+    core.large.adopt_encoded(key_hash, *record);
+    then(*record, now);
+  };
+  core.large.run_in_background({key_hash, bytes, std::move(encode), std::move(finish)});
+}
 
 void PageWork::run(const KeyRef& key, SharedCollection source, Work work, Callback then, Now now) {
   if (try_now(work)) {

@@ -15,6 +15,12 @@
 namespace kindred::core {
 
 class KeyStore;
+struct ShardCore;
+
+/// Encodes a large state on a background thread, and passes the record to `then` on the shard's
+/// thread. Requires LargeRecordPorts::has_background_threads().
+void encode_later(ShardCore& core, uint64_t key_hash, State state,
+                  std::function<void(const Value& record, Now now)> then);
 
 /// Runs work that reads the pages of collections: on the event loop if it is short and needs no
 /// disk access, and otherwise on a background thread (docs/design/types.md).
