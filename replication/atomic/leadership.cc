@@ -34,12 +34,11 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
       monitor_(core, network_),
       locator_(core, network_, monitor_),
       forwarder_(core, network_, locator_),
-      key_checks_(core, loads, key_sync),
+      key_checks_(core, key_sync, monitor_),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      version_waits_(core, key_sync, monitor_),
-      version_responder_(core, network_, version_waits_,
-                         [this](uint16_t partition) { return term_of(partition); }),
+      version_queries_(core, network_, key_checks_,
+                       [this](uint16_t partition) { return term_of(partition); }),
       context_{core,
                loads,
                replica,
@@ -51,7 +50,6 @@ Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Re
                steps_,
                splitter_,
                version_queries_,
-               version_waits_,
                std::move(exchange),
                [this](uint16_t group) {
                  return find(group) != nullptr ? &find(group)->log() : nullptr;
@@ -139,7 +137,7 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
       locator_.on_reply(from, partition, *found, now);
     }
     if (const auto* query = std::get_if<VersionQuery>(&body)) {
-      version_responder_.on_query(from, partition, *query, now);
+      version_queries_.on_query(from, partition, *query, now);
     } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
@@ -439,7 +437,7 @@ bool Leadership::run(Now now) {
       context_.wake(group);  // A partition may be about to be erased.
     }
   }
-  version_waits_.run(now);
+  key_checks_.run(now);
   if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed() &&
       !steps_.has_mail() && !version_queries_.needs_run()) {
     return false;
@@ -474,7 +472,6 @@ void Leadership::tick(Now now) {
   splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
-  version_waits_.tick(now);
   version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
   if (cleans_up) {
@@ -491,8 +488,7 @@ void Leadership::tick(Now now) {
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
          locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick() ||
-         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty() ||
-         early_elections_.needs_tick();
+         splitter_.needs_tick() || !version_queries_.empty() || early_elections_.needs_tick();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -667,7 +663,7 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
-  version_responder_.on_key_changed(key);
+  version_queries_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
   if (LogReplica* replica = find(group);
       replica != nullptr && !idle_[group] && replica->executor() != nullptr) {

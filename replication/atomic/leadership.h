@@ -14,7 +14,7 @@
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/sites/site_requests.h"
-#include "replication/atomic/sites/version_responder.h"
+#include "replication/atomic/sites/version_queries.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/core/group_logs.h"
 
@@ -33,7 +33,6 @@ class Leadership final : public core::GroupLogs {
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }
-  VersionWaits& version_waits() { return version_waits_; }
   SiteRequests& site_requests() { return site_requests_; }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
@@ -129,9 +128,7 @@ class Leadership final : public core::GroupLogs {
   KeyChecks key_checks_;
   StepRouter steps_;
   StringSplitter splitter_;
-  VersionWaits version_waits_;
-  VersionResponder version_responder_;
-  VersionQueries version_queries_{core_, network_};
+  VersionQueries version_queries_;
   SiteRequests site_requests_{core_, forwarder_, version_queries_};
   LogContext context_;
   /// The log replicas, indexed by group. An element is null until it is first used.

@@ -216,7 +216,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case core::IdKind::kLogApply:
       return leadership_.on_stored(token, ok);
     case core::IdKind::kKeyCheck:
-      return leadership_.version_waits().on_stored(token, ok, now);
+      return leadership_.key_checks().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
       return key_sync_.on_stored(token, ok, now);
     case core::IdKind::kReap:

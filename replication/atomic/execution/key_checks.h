@@ -3,29 +3,32 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <optional>
+#include <memory>
 #include <vector>
 
+#include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
-#include "replication/core/store/key_loads.h"
+#include "replication/ports/site_messages.h"
 #include "replication/replica/key_sync.h"
 
 namespace kindred::atomic {
 
-/// Reconciles individual keys with a majority of their replicas, which is called a key check. After
-/// a successful check, this replica and that majority have merged each other's versions of the key.
+/// Makes sure that the local replica of a key is recent enough for an atomic command, which is
+/// called a key check. KeySync transfers the key. The kinds of check differ only in which peers
+/// they ask, and in when they are satisfied.
 class KeyChecks {
  public:
+  /// Receives the result of a check, possibly before the call that starts it returns.
   using Callback = std::function<void(bool ok, Now now)>;
   /// Returns true if the peer may count towards the majority. A leader accepts only peers that have
   /// accepted its term.
   using IsEligible = std::function<bool(NodeId peer)>;
 
-  KeyChecks(core::ShardCore& core, core::KeyLoads& loads, replica::KeySync& key_sync)
-      : core_(core), loads_(loads), key_sync_(key_sync), counter_(core.config.id_seed) {}
+  KeyChecks(core::ShardCore& core, replica::KeySync& key_sync, PeerMonitor& monitor);
+  ~KeyChecks();
 
-  /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
-  /// `owner` identifies the caller for cancel().
+  /// Makes this replica and a majority merge each other's versions of `key`. `owner` identifies the
+  /// caller for cancel().
   void start(const void* owner, const KeyRef& key, IsEligible is_eligible, Callback then, Now now);
   /// The nodes that may hold writes which a sloppy quorum has acknowledged.
   struct Sources {
@@ -37,41 +40,38 @@ class KeyChecks {
   /// Merges what `sources` hold of `key` into the local replica. It waits for them for at most a
   /// quarter of the request timeout, so `then` always receives true.
   void gather(const void* owner, const KeyRef& key, const Sources& sources, Callback then, Now now);
+  enum class Until : uint8_t {
+    kVisible,  // Loads return the writes.
+    kStored,   // They are also as durable as an acknowledged write.
+  };
+  /// Waits until the local replica has the given writes. They are normally on their way already, so
+  /// they are fetched from other replicas only after a short delay.
+  void await(const KeyVersion& version, Until until, Callback then, Now now);
   /// Drops the owner's checks without calling their callbacks.
   void cancel(const void* owner);
+
   void on_reply(NodeId from, const FetchReply& reply, Now now);
+  void on_stored(StoreToken token, bool ok, Now now);
+  /// Examines the awaited keys that have changed.
+  void run(Now now);
   void tick(Now now);
   bool needs_tick() const { return !checks_.empty(); }
 
  private:
-  enum class PeerState : uint8_t { kNotAsked, kAsked, kExchanging, kReconciled };
-  struct Check {
-    const void* owner = nullptr;
-    KeyHolder key;
-    IsEligible is_eligible;
-    Callback then;
-    Digest digest = 0;
-    /// The monotonic time at which the peers were first asked, or 0 while the key is still loading
-    /// locally.
-    uint64_t asked_us = 0;
-    uint64_t resend_at_us = 0;
-    std::map<NodeId, PeerState> peers;
-    /// For gather(), the sources that are still awaited.
-    std::optional<Sources> sources;
-  };
+  class Check;
+  class MajorityCheck;
+  class SloppyCheck;
+  class VersionCheck;
 
-  Check& add(MessageId* id, const void* owner, const KeyRef& key, Callback then);
-  void take_hints(NodeId from, const FetchReply& reply, Now now);
-  void on_gathered(MessageId id, std::vector<NodeId> Sources::*kind, NodeId node, Now now);
-  void advance(MessageId id, Now now);
-  void ask(MessageId id, Check& check, Now now);
-  void finish(MessageId id, bool ok, Now now) { checks_.extract(id).mapped().then(ok, now); }
+  template <typename Kind>
+  Kind& add(const void* owner, const KeyRef& key, Callback then, Now now);
 
   core::ShardCore& core_;
-  core::KeyLoads& loads_;
   replica::KeySync& key_sync_;
+  PeerMonitor& monitor_;
   uint64_t counter_;
-  std::map<MessageId, Check> checks_;
+  std::map<MessageId, VersionCheck*> awaiting_;  // The checks that run() examines.
+  std::map<MessageId, std::unique_ptr<Check>> checks_;
 };
 
 }  // namespace kindred::atomic

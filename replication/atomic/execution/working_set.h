@@ -11,7 +11,7 @@
 #include "replication/atomic/execution/key_lock.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/sites/read_durability.h"
+#include "replication/atomic/sites/site_writes.h"
 #include "replication/types/execution/staged_key.h"
 
 namespace kindred::atomic {

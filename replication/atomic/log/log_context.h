@@ -23,7 +23,6 @@ class LeaderLocator;
 class StepRouter;
 class StringSplitter;
 class VersionQueries;
-class VersionWaits;
 
 /// Runs anti-entropy on a partition with a peer and reports whether it succeeded. The callback may
 /// be empty, and may run within the call.
@@ -43,7 +42,6 @@ struct LogContext {
   StepRouter& steps;
   StringSplitter& splitter;
   VersionQueries& version_queries;
-  VersionWaits& version_waits;
   ExchangePartition exchange;
   /// Returns this replica's log of a group, or null if it has none.
   std::function<const GroupLog*(uint16_t group)> find_log;
