@@ -36,8 +36,7 @@ Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core:
       partition_waits_(core, requests_, quorums_, std::move(exchange)),
       writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership,
                      key_sync, partition_waits_, reads_}),
-      leaderless_writes_(core,
-                         {requests_, request_router_, quorums_, own_, reads_, writes_, key_sync}) {}
+      leaderless_writes_(core, {requests_, request_router_, quorums_, own_, reads_, writes_}) {}
 
 void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed, uint8_t seen) {
   Outcome refusal = failure(code);

@@ -26,6 +26,17 @@ bool FieldExpirer::reaches_all_replicas(uint16_t partition) const {
          core_.topology.replicas_up(partition) == core_.topology.replica_count_of(partition);
 }
 
+/// Returns true if there are several sites, and a majority of the replicas in each is up. A site
+/// that is joining or leaving may hold a renewal without being among the replicas.
+bool FieldExpirer::reaches_every_site(uint16_t partition) const {
+  std::map<core::SiteId, int> margins;
+  for (const NodeId node : core_.topology.owners(partition)) {
+    margins[core_.topology.sites().of(node)] += core_.topology.is_up(node) ? 1 : -1;
+  }
+  return margins.size() > 1 && !core_.topology.is_moving(partition) &&
+         std::ranges::all_of(margins, [](const auto& site) { return site.second > 0; });
+}
+
 bool FieldExpirer::active() const {
   constexpr uint64_t kSoonMs = 3000;  // This must exceed Shard::kSlowTickMs.
   return !attempts_.empty() || core_.field_expiries.has_due(core_.now_ms + kSoonMs) ||
@@ -76,7 +87,7 @@ void FieldExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeyState
   const bool has_key_expired =
       stats.expiry_time_ms > kRetiredFieldMs && stats.expiry_time_ms <= now.cluster_ms;
   if (has_key_expired || !core_.topology.cluster().holds(key.partition, core_.self)) {
-    return finish(key.hash, 0);
+    return purge_or_finish(key, held, 0, now);
   }
   const uint64_t expiry_ms = held.large != nullptr ? held.large->field_expiries().first_ms
                                                    : ExpiryTimes(held.state).next_field_expiry_ms();
@@ -90,12 +101,13 @@ void FieldExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeyState
   attempt.until_ms = now.cluster_ms - grace_ms;
   const bool has_expired = expiry_ms != 0 && expiry_ms <= attempt.until_ms;
   if (!has_expired && !(has_retired && is_complete)) {
-    return finish(key.hash, expiry_ms == 0 ? 0 : expiry_ms + grace_ms);
+    return purge_or_finish(key, held, expiry_ms == 0 ? 0 : expiry_ms + grace_ms, now);
   }
   if (has_expired) {
     // If the removal is overdue, as it is without a majority, caches must not wait for it.
     core_.notifications.note_arrival(key, stamp_at_ms(expiry_ms), now);
   }
+  attempt.is_purge = false;
   if (!leadership_.leads(key.partition)) {
     return wait_for_leader(attempt, has_expired ? expiry_ms : kRetiredFieldMs, now);
   }
@@ -133,11 +145,50 @@ void FieldExpirer::on_fetched(uint64_t key_hash, const replica::CaughtUp& result
   Attempt& attempt = attempts_.at(key_hash);
   const uint16_t partition = attempt.key.partition();
   attempt.may_remove = attempt.may_remove && result.ok && result.counts &&
-                       leadership_.leads(partition) &&
+                       (attempt.is_purge || leadership_.leads(partition)) &&
                        core_.replicas.at(partition).actor == attempt.actor;
-  if (--attempt.pending == 0) {
-    submit(attempt, now);
+  if (--attempt.pending != 0) {
+    return;
   }
+  if (!attempt.is_purge) {
+    return submit(attempt, now);
+  }
+  core_.loads.load_one(core_.topology.with_partition(attempt.key.ref()), now,
+                       std::bind_front(&FieldExpirer::raise_floor, this));
+}
+
+/// Continues with a key that has no fields to remove. An attempt purges at most once. If that
+/// fails, the key's next write asks for another attempt.
+void FieldExpirer::purge_or_finish(const KeyRef& key, const core::LocalKeyState& held,
+                                   uint64_t next_ms, Now now) {
+  Attempt& attempt = attempts_.at(key.hash);
+  // An EXPIRE that ran just before the expiry time may still be on its way to its quorum.
+  attempt.until_ms = now.cluster_ms - core_.config.request_timeout_ms - core_.config.clock_error_ms;
+  if (attempt.is_purge || core_.topology.scope_of(key) != QuorumScope::kLocal ||
+      !core_.replicas.serves(key.partition) || held.purgeable_expiry_ms(attempt.until_ms) == 0 ||
+      core_.updates.is_busy(key) || !reaches_every_site(key.partition)) {
+    return finish(key.hash, next_ms);
+  }
+  attempt.actor = core_.replicas.at(key.partition).actor;
+  attempt.is_purge = attempt.may_remove = true;
+  fetch_from_peers(attempt, now);
+}
+
+/// The other replicas receive the new floor with the key's next write or repair.
+void FieldExpirer::raise_floor(bool ok, const KeyRef& key, const core::LocalKeyState& held,
+                               Now now) {
+  Attempt& attempt = attempts_.at(key.hash);
+  const uint64_t expiry_ms = ok ? held.purgeable_expiry_ms(attempt.until_ms) : 0;
+  if (expiry_ms != 0 && attempt.may_remove && core_.replicas.serves(key.partition) &&
+      core_.replicas.at(key.partition).actor == attempt.actor) {
+    State raised;
+    raised.floor = floor_of_expiry(expiry_ms);
+    static_cast<void>(
+        core_.updates.merge(key, held, {raised}, {.durability = core_.config.durability}, now));
+  }
+  // Fields may have become due meanwhile.
+  attempt.may_remove = false;
+  core_.loads.load_one(key, now, std::bind_front(&FieldExpirer::examine, this));
 }
 
 void FieldExpirer::submit(const Attempt& attempt, Now now) {

@@ -11,9 +11,13 @@
 
 namespace kindred::repair {
 
-/// Removes expired hash fields that no client accesses, and reports them in ReplicaNotifications.
-/// The removal is a write at the partition's leader, so each expiry is reported at most once. See
-/// docs/design/types.md. Use it only on the shard's thread.
+/// Removes the expired parts of collections (docs/design/types.md). Another replica may know of a
+/// renewal, so each attempt first fetches the key from its peers. Use it only on the shard's
+/// thread.
+///
+/// Hash fields are removed by a write at the partition's leader, so that each expiry is reported in
+/// ReplicaNotifications at most once. A collection that is written with local quorums must not
+/// depend on the leader, so its replica purges the expired elements by raising its own floor.
 class FieldExpirer {
  public:
   /// The arguments must outlive the object.
@@ -27,13 +31,14 @@ class FieldExpirer {
   bool has_future_work() const { return !core_.field_expiries.empty() || !postponed_.empty(); }
 
  private:
-  /// One attempt to remove a key's expired fields.
+  /// One attempt to remove a key's expired fields or elements.
   struct Attempt {
     KeyHolder key;
-    uint64_t until_ms = 0;    // The attempt concerns the fields that expired up to this time.
+    uint64_t until_ms = 0;    // The attempt concerns what has expired up to this time.
     ActorId actor = 0;        // The local replica's writer id, which changes if it loses data.
     size_t pending = 0;       // The number of replicas whose state is still being fetched.
-    bool may_remove = false;  // If false, the fields are only retired.
+    bool may_remove = false;  // If false, fields are only retired, and elements are kept.
+    bool is_purge = false;
   };
 
   void rescan_partitions(Now now);
@@ -41,12 +46,16 @@ class FieldExpirer {
   void wait_for_leader(Attempt& attempt, uint64_t expiry_ms, Now now);
   void fetch_from_peers(Attempt& attempt, Now now);
   void on_fetched(uint64_t key_hash, const replica::CaughtUp& result, Now now);
+  void purge_or_finish(const KeyRef& key, const core::LocalKeyState& held, uint64_t next_ms,
+                       Now now);
+  void raise_floor(bool ok, const KeyRef& key, const core::LocalKeyState& held, Now now);
   void submit(const Attempt& attempt, Now now);
   void on_reply(uint64_t key_hash, atomic::Forwarder::Result result, const ExecuteReply* reply,
                 Now now);
   /// Ends the attempt, and examines the key again at `next_ms` unless that is 0.
   void finish(uint64_t key_hash, uint64_t next_ms);
   bool reaches_all_replicas(uint16_t partition) const;
+  bool reaches_every_site(uint16_t partition) const;
 
   core::ShardCore& core_;
   atomic::Leadership& leadership_;

@@ -47,8 +47,7 @@ LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
       queues_(parts.requests, parts.request_router,
-              [this](CoordinatedOp& op, Now now) { start(op, now); }),
-      purger_(core, parts.key_sync) {}
+              [this](CoordinatedOp& op, Now now) { start(op, now); }) {}
 
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
   // A request that was routed here again keeps its place at the head of the queue.
@@ -99,8 +98,9 @@ void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
   }
   stage(op, held, now);
   add_waiting_requests(op, batch_limit(held, now));
-  if (op.is_local() && op.fallback_for == 0) {
-    purger_.consider(op.key.ref(), staged_write_of(op)->snapshot(), now);
+  if (op.is_local() && op.fallback_for == 0 && held.purgeable_expiry_ms(now.cluster_ms) != 0) {
+    core_.field_expiries.schedule(op.key.ref(),
+                                  now.cluster_ms);  // This write only hides expired elements.
   }
   execute(op, now);
 }

@@ -7,7 +7,6 @@
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/requests.h"
-#include "replication/coordinator/write/expiry_purger.h"
 #include "replication/coordinator/write/leaderless_queues.h"
 #include "replication/coordinator/write/writes.h"
 #include "replication/core/shard_core.h"
@@ -28,7 +27,6 @@ class LeaderlessWrites {
     LocalStateLoader& own;
     Reads& reads;
     Writes& writes;
-    replica::KeySync& key_sync;
   };
   LeaderlessWrites(core::ShardCore& core, const Parts& parts);
 
@@ -61,7 +59,6 @@ class LeaderlessWrites {
   core::ShardCore& core_;
   const Parts parts_;
   LeaderlessQueues queues_;
-  ExpiryPurger purger_;
   std::vector<uint64_t> suspended_;  // The first requests of the batches that have yielded.
 };
 

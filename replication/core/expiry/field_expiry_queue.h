@@ -13,9 +13,10 @@
 
 namespace kindred::core {
 
-/// The hashes of a shard that have expiring fields, ordered by when they should next be examined.
-/// An entry may be early or obsolete, so its user must read the key. At the memory limit, the queue
-/// drops the latest entries and remembers their partitions. Times are on the cluster clock.
+/// The collections of a shard that have expiring fields or expired elements to purge, ordered by
+/// when they should next be examined. An entry may be early or obsolete, so its user must read the
+/// key. At the memory limit, the queue drops the latest entries and remembers their partitions.
+/// Times are on the cluster clock.
 class FieldExpiryQueue {
  public:
   /// A key is examined this long after a field expires, so that a write made just before the

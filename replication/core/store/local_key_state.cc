@@ -55,6 +55,23 @@ KeyStats LocalKeyState::stats() const {
   return result;
 }
 
+uint64_t LocalKeyState::purgeable_expiry_ms(uint64_t now_ms) const {
+  constexpr size_t kBytesMin = 1024;
+  constexpr size_t kBytesPerVersion = 64;
+  if (large != nullptr) {
+    return large->type() == kTypeChunk ? 0 : large->expiry_times().last_passed_expiry_ms(now_ms);
+  }
+  const uint64_t expiry_ms = ExpiryTimes(state).last_passed_expiry_ms(now_ms);
+  if (expiry_ms == 0 || chunk_header(state) != nullptr) {
+    return 0;
+  }
+  size_t bytes = 0;
+  for (const Sibling& sibling : state.siblings) {
+    bytes += sibling.dot < floor_of_expiry(expiry_ms) ? kBytesPerVersion + sibling.value.size() : 0;
+  }
+  return bytes >= kBytesMin ? expiry_ms : 0;
+}
+
 LocalKeyState LocalKeyState::merged_with(const State& other, std::string_view locators,
                                          const Dot& through) const {
   if (large == nullptr || large->is_replaced_by(other) || !large->can_merge(other)) {

@@ -26,6 +26,9 @@ struct LocalKeyState {
   Digest digest() const { return large != nullptr ? large->digest() : kindred::digest(state); }
   Dot highest_dot() const { return large != nullptr ? large->highest_dot() : state.highest_dot(); }
   KeyStats stats() const;
+  /// Returns the collection's last expiry time up to `now_ms` if it hides enough elements to
+  /// justify a purge, and otherwise 0.
+  uint64_t purgeable_expiry_ms(uint64_t now_ms) const;
 
   // The following methods read pages and may throw pages::PageFault; see PageWork.
 
