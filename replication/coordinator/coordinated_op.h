@@ -24,6 +24,7 @@ namespace kindred::coordinator {
 
 class BatchExecutor;
 struct CoordinatedOp;
+struct Parts;
 
 /// Identifies a client connection on this node. Within each partition, a connection's requests take
 /// effect in arrival order.
@@ -54,13 +55,6 @@ struct LeaderlessBatch {
     uint64_t request = 0;
     Outcome outcome;  // The reply to send if the combined write succeeds.
   };
-  /// If any of these changes, data has been lost, reaped or flushed, so a snapshot is obsolete.
-  struct Preconditions {
-    ActorId actor = 0;
-    Round round = 0;
-    Stamp dead_up_to = 0;
-    friend bool operator==(const Preconditions&, const Preconditions&) = default;
-  };
 
   explicit LeaderlessBatch(std::function<void()> ended) : on_end(std::move(ended)) {}
   LeaderlessBatch(const LeaderlessBatch&) = delete;
@@ -68,7 +62,6 @@ struct LeaderlessBatch {
   ~LeaderlessBatch() { on_end(); }
 
   const std::function<void()> on_end;
-  Preconditions preconditions;
   std::shared_ptr<BatchExecutor> executor;  // It is set while the requests are being executed.
   /// Once the result is final, the replies to all requests, beginning with the batch's owner.
   std::vector<Reply> replies;
@@ -199,7 +192,7 @@ bool remove_node(Nodes& nodes, NodeId node) {
 }
 
 /// Tracks whether the partition's leader has accepted a write that bypasses its log, such as SET
-/// (see WriteOrdering).
+/// (see LeaderRequests::order_write()).
 struct WriteOrder {
   enum class Phase : uint8_t {
     kCollecting,
@@ -257,8 +250,8 @@ struct WriteState {
   /// fallback nodes, and only once `uses_other_sites` is set.
   core::AckSet remote_acks;
   bool uses_other_sites = false;
-  bool is_exchanging = false;  // True during a round of PartitionWaits.
-  /// For PartitionWaits, the nodes that may still hold hints for this replica.
+  bool is_exchanging = false;  // True during a round of ReplicaWaits.
+  /// For ReplicaWaits, the nodes that may still hold hints for this replica.
   std::vector<NodeId> hint_holders;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;

@@ -2,46 +2,41 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <utility>
 
-#include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/local_state_loader.h"
-#include "replication/coordinator/quorums.h"
-#include "replication/coordinator/read/reads.h"
-#include "replication/coordinator/request_router.h"
-#include "replication/coordinator/requests.h"
-#include "replication/coordinator/write/leaderless_writes.h"
-#include "replication/coordinator/write/writes.h"
-#include "replication/core/shard_core.h"
-#include "replication/replica/replica.h"
+#include "replication/coordinator/parts.h"
 
 namespace kindred::coordinator {
 
 /// Coordinates client requests across the replicas of their keys (Dynamo paper, section 4.5). It
 /// routes each request and hands it to the component for its kind (docs/design/requests.md).
-class Coordinator : private RequestRunner {
+class Coordinator {
  public:
-  Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
-              replica::KeySync& key_sync, atomic::Leadership& leadership,
-              PartitionWaits::Exchange exchange);
+  Coordinator(core::ShardCore& core, replica::Replica& replica, replica::KeySync& key_sync,
+              atomic::Leadership& leadership, atomic::ExchangePartition exchange)
+      : core_(core), parts_(core, replica, key_sync, leadership, std::move(exchange)) {}
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 
   void submit(const Origin& origin, const Operation& operation, Now now);
   void set_internal_client(InternalClient client) {
-    requests_.set_internal_client(std::move(client));
+    parts_.requests.set_internal_client(std::move(client));
   }
-  void on_ack(NodeId from, const ReplicateAck& ack, Now now) { writes_.on_ack(from, ack, now); }
+  void on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+    parts_.writes.on_ack(from, ack, now);
+  }
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
-    if (!partition_waits_.on_reply(from, reply)) {
-      reads_.on_reply(from, reply, now);
+    if (!parts_.waits.on_reply(from, reply)) {
+      parts_.reads.on_reply(from, reply, now);
     }
   }
   void on_forward_reply(NodeId from, const ForwardReply& reply, Now now) {
-    request_router_.on_reply(from, reply, now);
+    parts_.router.on_reply(from, reply, now);
   }
-  void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
+  void on_stored(uint64_t id, bool ok, Now now) { parts_.writes.on_stored(id, ok, now); }
   /// A leader may be available again, so queued leaderless writes are routed again.
-  void on_peer_up(Now now) { leaderless_writes_.queues().route_again(now); }
+  void on_peer_up(Now now) { parts_.leaderless.queues().route_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Called after a cluster configuration change. Restarts the requests on the partitions that it
   /// affects.
@@ -52,13 +47,13 @@ class Coordinator : private RequestRunner {
   /// Starts the pipelined and queued requests that no longer need to wait for others. Returns true
   /// if there were any.
   bool begin_woken(Now now) {
-    const bool any_routed = request_router_.route_woken(now);
-    return leaderless_writes_.run(now) || any_routed;
+    const bool any_routed = parts_.router.route_woken(now);
+    return parts_.leaderless.run(now) || any_routed;
   }
   void tick(Now now);
-  bool idle() const { return requests_.size() == 0 && leaderless_writes_.idle(); }
-  size_t in_flight() const { return requests_.size(); }
-  const WriteHints& write_hints() const { return writes_.hints(); }
+  bool idle() const { return parts_.requests.size() == 0 && parts_.leaderless.idle(); }
+  size_t in_flight() const { return parts_.requests.size(); }
+  const WriteHints& write_hints() const { return parts_.hints; }
   /// Returns the origin of the request with this id, or null if the request has ended. The pointer
   /// is valid until the next call into the shard.
   const Origin* origin_of(uint64_t id);
@@ -71,33 +66,14 @@ class Coordinator : private RequestRunner {
  private:
   using Stage = CoordinatedOp::Stage;
 
-  void run(CoordinatedOp& op, const Operation& operation, Now now) override;
-  void answer_read(CoordinatedOp& op, Now now) override { reads_.complete(op, now); }
-  void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
-  bool waits_for_log(const CoordinatedOp& op, const Operation& operation) const;
-  void wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries, Now arrival);
-  void on_log_undecided(CoordinatedOp& op, Now now);
-  void begin(CoordinatedOp& op, const Operation& operation, Now now);
-  void route_returned(CoordinatedOp& op, Now now);
-  void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
-  void adopt_epoch(CoordinatedOp& op, Now now);
-  void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now);
   uint64_t busy_deadline_us(const CoordinatedOp& op) const;
   void on_due(uint64_t id, Now now);
   void on_wait(CoordinatedOp& op, Now now);
 
   core::ShardCore& core_;
-  Requests requests_;
-  Quorums quorums_;
-  LeaderRequests leader_;
-  RequestRouter request_router_;
-  LocalStateLoader own_;
-  Reads reads_;
-  PartitionWaits partition_waits_;
-  Writes writes_;
-  LeaderlessWrites leaderless_writes_;
+  Parts parts_;
   uint64_t grouping_ = 0;  // The LogGroups::epoch as of the last on_new_cluster().
 };
 

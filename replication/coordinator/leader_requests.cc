@@ -6,6 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/coordinator/parts.h"
 
 namespace kindred::coordinator {
 
@@ -18,6 +19,11 @@ constexpr size_t kLongRunRequests = 4;
 constexpr uint64_t kLongRunSpan = 32;
 /// A large collection is read at the leader for this long after a write.
 constexpr uint64_t kRecentWriteMs = 100;
+/// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
+/// asks the leader for confirmation.
+constexpr uint64_t kLeaderAckWaitUs = 25'000;
+/// How often a write checks on a replica or a later SET for which it waits.
+constexpr uint64_t kOrderWatchUs = 1'000;
 
 bool is_lone(const core::ShardCore& core, const CoordinatedOp& op) {
   return core.topology.replica_count_of(op.key.partition()) == 1 &&
@@ -28,25 +34,15 @@ uint8_t write_replicas(const core::QuorumRule& rule) {
   return std::max({rule.needed, rule.primary, rule.durable});
 }
 
-}  // namespace
-
+/// Restarts the timeout of a request whose key has moved to another log group, because that group
+/// must first elect a leader and take over the key.
 void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now) {
   if (op.spec.timeout_ms == 0) {
     op.deadline_us = std::max(op.deadline_us, core.large_work.deadline_after(now.mono_us));
   }
 }
 
-bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
-  if (op.is_local()) {
-    return true;
-  }
-  if (!op.is_sloppy() && asks_for_majority(core, op)) {
-    return false;
-  }
-  core.metrics.leaderless_requests += std::exchange(op.is_leaderless, true) ? 0 : 1;
-  return true;
-}
-
+/// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.
 atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const CoordinatedOp& op,
                                             const Operation& operation) {
   KINDRED_ASSERT(!op.is_local(), "A local request never involves the leader.");
@@ -65,6 +61,30 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
     submission.message.synced = op.quorum.write.durable;
   }
   return submission;
+}
+
+/// Returns true if a later SET of the same key and pipeline is running concurrently with `op`.
+bool has_running_successor(const CoordinatedOp& op) {
+  for (const CoordinatedOp* later = op.pipeline.behind;
+       later != nullptr && later->pipeline.dispatched_us != 0; later = later->pipeline.behind) {
+    if (later->pipeline.is_under_way() && later->key.ref().key == op.key.ref().key) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
+  if (op.is_local()) {
+    return true;
+  }
+  if (!op.is_sloppy() && asks_for_majority(core, op)) {
+    return false;
+  }
+  core.metrics.leaderless_requests += std::exchange(op.is_leaderless, true) ? 0 : 1;
+  return true;
 }
 
 uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
@@ -155,8 +175,9 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   // the client than a timeout.
   const bool waits =
       op.kind == OpKind::kModify && !op.may_run_leaderless && core_.storage.accepts_writes();
-  return waits ? atomic::is_majority_up(core_, partition)
-               : !leadership_.locator().is_leaderless(core_.topology.log_group(partition), now);
+  return waits
+             ? atomic::is_majority_up(core_, partition)
+             : !parts_.leadership.locator().is_leaderless(core_.topology.log_group(partition), now);
 }
 
 void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now now) {
@@ -166,19 +187,17 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.after =
       op.pipeline.before != nullptr ? op.pipeline.before->leader_sequence : 0;
-  submission.then = [this, id = op.id](atomic::Forwarder::Result result, const ExecuteReply* reply,
-                                       Now later) {
+  submission.then = [this, id = op.id](Result result, const ExecuteReply* reply, Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
-    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
+    if (CoordinatedOp* waiting = parts_.requests.find(id); waiting != nullptr) {
       on_result(*waiting, result, outcome, later);
     }
   };
-  atomic::SiteRequests& sites = leadership_.site_requests();
+  atomic::SiteRequests& sites = parts_.leadership.site_requests();
   const NodeId client = op.origin.forwarded() ? op.origin.forwarding_node : core_.self;
-
   op.leader_sequence = sites.applies_to(op.operation)
                            ? sites.submit(std::move(submission), client, now)
-                           : leadership_.forwarder().submit(std::move(submission), now);
+                           : parts_.leadership.forwarder().submit(std::move(submission), now);
 }
 
 Stamp LeaderRequests::fence_for(const CoordinatedOp& op, NodeId coordinator, Now now) {
@@ -191,34 +210,46 @@ Stamp LeaderRequests::fence_for(const CoordinatedOp& op, NodeId coordinator, Now
                    : 0;
 }
 
+/// Asks the leader to confirm or repeat the quorum write `dot`. For a repetition, `set` holds the
+/// value and the timestamp to exceed.
+void LeaderRequests::send_write(CoordinatedOp& op, Purpose purpose, Operation set, const Dot& dot,
+                                bool may_fall_back, OnResult then, Now now) {
+  core_.metrics.restamped_writes += purpose == Purpose::kRepeatSet ? 1 : 0;
+  set.kind = OpKind::kSet;
+  set.key = op.key.ref();
+  atomic::Forwarder::Submission submission = submission_of(core_, op, set);
+  submission.message.purpose = purpose;
+  submission.message.dot = dot;
+  submission.may_fall_back = may_fall_back;
+  submission.then =
+      parts_.requests.resume(op, [then = std::move(then)](CoordinatedOp& waiting, Result result,
+                                                          const ExecuteReply* reply, Now later) {
+        then(waiting, result, reply != nullptr ? reply->outcome.get() : nullptr, later);
+      });
+  parts_.leadership.forwarder().submit(std::move(submission), now);
+}
+
 void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
-  ++core_.metrics.restamped_writes;
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.operation.integer = static_cast<int64_t>(highest);
-  atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
-  submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
-  submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;
-  submission.then = [this, id = op.id, dot, highest](atomic::Forwarder::Result result,
-                                                     const ExecuteReply* reply, Now later) {
-    const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
-    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
-      if (result == atomic::Forwarder::Result::kRegrouped) {
-        restart_timeout(core_, *waiting, later);
-        return take_over(*waiting, dot, highest, later);
-      }
-      const bool is_written = result == atomic::Forwarder::Result::kDone && outcome->applied;
-      on_result(*waiting, is_written ? result : atomic::Forwarder::Result::kUnknown, outcome,
-                later);
+  const auto then = [this, dot, highest](CoordinatedOp& waiting, Result result,
+                                         const Outcome* outcome, Now later) {
+    if (result == Result::kRegrouped) {
+      restart_timeout(core_, waiting, later);
+      return take_over(waiting, dot, highest, later);
     }
+    const bool is_written = result == Result::kDone && outcome->applied;
+    on_result(waiting, is_written ? result : Result::kUnknown, outcome, later);
   };
-  leadership_.forwarder().submit(std::move(submission), now);
+  send_write(op, Purpose::kRepeatSet, op.operation, dot.is_zero() ? Dot{op.fence, 0} : dot,
+             /*may_fall_back=*/true, then, now);
 }
 
 void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   if (write.pipeline.connection == kNoConnection) {
     return;
   }
-  CoordinatedOp& op = requests_.make();
+  CoordinatedOp& op = parts_.requests.make();
   op.kind = OpKind::kSet;
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.has_replied = true;
@@ -229,31 +260,24 @@ void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   op.quorum = {};  // The write has met its own.
   op.deadline_us = core_.large_work.deadline_after(now.mono_us);
   op.write.dot = dot;
-  requests_.pipelines().enter_confirmation(op, write);
+  parts_.requests.pipelines().enter_confirmation(op, write);
   send_confirmation(op, now);
 }
 
 /// If the confirmation fails, so has the leader, and the next one reads the key from a majority.
 void LeaderRequests::send_confirmation(CoordinatedOp& op, Now now) {
-  Operation write;
-  write.kind = OpKind::kSet;
-  write.key = op.key.ref();
-  atomic::Forwarder::Submission submission = submission_of(core_, op, write);
-  submission.message.purpose = ExecuteRequest::Purpose::kConfirmWrite;
-  submission.message.dot = op.write.dot;
-  submission.then = [this, &op](atomic::Forwarder::Result result, const ExecuteReply*, Now later) {
-    if (result != atomic::Forwarder::Result::kRegrouped) {
-      return requests_.free(op);
+  const auto then = [this](CoordinatedOp& waiting, Result result, const Outcome*, Now later) {
+    if (result != Result::kRegrouped) {
+      return parts_.requests.free(waiting);
     }
-    restart_timeout(core_, op, later);
-    send_confirmation(op, later);
+    restart_timeout(core_, waiting, later);
+    send_confirmation(waiting, later);
   };
-  leadership_.forwarder().submit(std::move(submission), now);
+  send_write(op, Purpose::kConfirmWrite, Operation(), op.write.dot, /*may_fall_back=*/true, then,
+             now);
 }
 
-void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result result,
-                               const Outcome* outcome, Now now) {
-  using Result = atomic::Forwarder::Result;
+void LeaderRequests::on_result(CoordinatedOp& op, Result result, const Outcome* outcome, Now now) {
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
   if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
@@ -261,7 +285,7 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
     result = Result::kReturned;
   }
   if (result == Result::kDone) {
-    return requests_.end(op, Outcome(*outcome), now);
+    return parts_.requests.end(op, Outcome(*outcome), now);
   }
   if (result == Result::kRegrouped) {
     restart_timeout(core_, op, now);
@@ -272,8 +296,11 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
       (op.pipeline.behind == nullptr || !op.pipeline.behind->pipeline.is_under_way());
   if ((result == Result::kReturned || result == Result::kRegrouped || is_repeatable) &&
       now.mono_us < op.deadline_us) {
-    requests_.pipelines().take_back(op);
-    return route_again_(op, now);
+    parts_.requests.pipelines().take_back(op);
+    // The partition's replicas may have changed in the meantime.
+    parts_.requests.renew(op);
+    op.stage = CoordinatedOp::Stage::kDelayed;
+    return parts_.router.adopt_epoch(op, now);
   }
   Outcome error = failure(op.kind == OpKind::kRead     ? OutcomeCode::kNoQuorumRead
                           : result == Result::kUnknown ? OutcomeCode::kNoQuorumWrite
@@ -282,10 +309,158 @@ void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result resu
   if (error.code == OutcomeCode::kNoReplicas) {
     error.seen =
         std::min<uint8_t>(core_.topology.replicas_up(op.key.partition()), error.needed - 1);
-    requests_.pipelines().take_back(op);
+    parts_.requests.pipelines().take_back(op);
   }
   ++core_.metrics.quorum_failures;
-  requests_.end(op, std::move(error), now);
+  parts_.requests.end(op, std::move(error), now);
+}
+
+LeaderRequests::Next LeaderRequests::order_write(CoordinatedOp& op, bool is_overtaken,
+                                                 bool is_strict, Now now) {
+  using Phase = WriteOrder::Phase;
+  const WriteOrder& order = op.write.order;
+  if (order.phase == Phase::kCollecting && order.is_accepted() && is_strict && !is_overtaken) {
+    return Next::kComplete;
+  }
+  if (op.is_versioned && op.kind != OpKind::kModify && is_strict && !op.is_leaderless &&
+      asks_for_majority(core_, op)) {
+    // The latency of DPUT and DDEL must not depend on one node (Dynamo paper, section 2.2).
+    op.write.outcome.needs_confirmation = true;
+    return Next::kComplete;
+  }
+  // A later atomic command must see a Redis command that a majority has stored, even if its quorum
+  // is sloppy. That majority can elect a leader, so the write waits for one until its deadline.
+  // The exception is a partition whose elections need more replicas, after a forced removal.
+  const uint16_t partition = op.key.partition();
+  const bool can_elect = atomic::majority_size(core_, partition) <=
+                         core_.topology.replica_count_of(partition) / 2U + 1;
+  const bool must_order = is_strict && (!op.is_sloppy() || (!op.is_versioned && can_elect));
+  switch (order.phase) {
+    case Phase::kOrdered:
+      return Next::kComplete;
+    case Phase::kRepeating:
+      return Next::kWait;
+    case Phase::kUnknown:
+      return Next::kFail;
+    case Phase::kLeaderless:
+      return give_up(op, must_order);
+    case Phase::kKeyInDoubt:
+      return give_up(op, /*must_order=*/false);
+    case Phase::kCollecting:
+    case Phase::kConfirming:
+    case Phase::kOvertaken:
+      break;
+  }
+  if ((op.is_leaderless && !must_order) || !asks_for_majority(core_, op)) {
+    return Next::kUnordered;
+  }
+  // If a later SET on this node has succeeded, this one counts as having happened just before it.
+  if (is_strict && (op.write.is_replaced ||
+                    (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
+    return Next::kComplete;
+  }
+  if (!must_order && (op.fallback_for != 0 || !is_available(op, now))) {
+    return give_up(op, /*must_order=*/false);
+  }
+  if (is_overtaken || order.phase == Phase::kOvertaken) {
+    if (op.kind == OpKind::kModify) {
+      return Next::kUnordered;  // The leader has the DEL, or its coordinator repeats it first.
+    }
+    if (has_running_successor(op)) {
+      // A repeat would overwrite the later SET, and is unnecessary if that one succeeds.
+      parts_.requests.wake_at(op, now.mono_us + kOrderWatchUs);
+      return Next::kWait;
+    }
+    return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, must_order, now);
+  }
+  return is_strict ? await_leader(op, must_order, now) : await_primaries(op, now);
+}
+
+LeaderRequests::Next LeaderRequests::give_up(CoordinatedOp& op, bool must_order) {
+  return !must_order && fall_back(core_, op) ? Next::kUnordered : Next::kFail;
+}
+
+/// Waits for more replicas after hints have completed the quorum, because the leader's guarantees
+/// need a majority of real replicas.
+LeaderRequests::Next LeaderRequests::await_primaries(CoordinatedOp& op, Now now) {
+  const auto may_answer = [&](NodeId node) {
+    return op.write.hint_assignment(node) == nullptr && parts_.leadership.monitor().watch(node);
+  };
+  if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
+    return give_up(op, /*must_order=*/false);
+  }
+  parts_.requests.wake_at(op, now.mono_us + kOrderWatchUs);
+  return Next::kWait;
+}
+
+LeaderRequests::Next LeaderRequests::await_leader(CoordinatedOp& op, bool must_order, Now now) {
+  WriteOrder& order = op.write.order;
+  if (order.phase == WriteOrder::Phase::kConfirming) {
+    return Next::kWait;
+  }
+  const auto may_answer = [this](NodeId node) {
+    return parts_.leadership.monitor().is_reachable(node);
+  };
+  if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
+    if (order.ask_at_us == 0 || (now.mono_us >= order.ask_at_us &&
+                                 now.mono_us < core_.large_work.extended_deadline_us(op.id))) {
+      order.ask_at_us =
+          now.mono_us + kLeaderAckWaitUs + core_.topology.partition_distance_us(op.key.partition());
+      parts_.requests.wake_at(op, order.ask_at_us);
+    }
+    if (now.mono_us < order.ask_at_us) {
+      return Next::kWait;
+    }
+  }
+  return ask_leader(op, WriteOrder::Phase::kConfirming, must_order, now);
+}
+
+LeaderRequests::Next LeaderRequests::ask_leader(CoordinatedOp& op, WriteOrder::Phase phase,
+                                                bool must_order, Now now) {
+  WriteState& write = op.write;
+  const bool repeats = phase == WriteOrder::Phase::kRepeating;
+  Operation set;
+  if (repeats) {
+    set.value = write.version.value;
+    set.expire_at_ms = write.version.expire_at_ms;
+    set.integer = static_cast<int64_t>(write.highest.stamp);
+  }
+  const auto then = [this, phase](CoordinatedOp& waiting, Result result, const Outcome* outcome,
+                                  Now later) {
+    if (waiting.write.phase != WriteState::Phase::kSent || waiting.write.order.phase != phase) {
+      return;
+    }
+    if (result == Result::kRegrouped) {
+      restart_timeout(core_, waiting, later);
+      parts_.requests.wake_at(waiting, waiting.deadline_us);
+    }
+    take_order(waiting, result, outcome);
+    parts_.writes.evaluate_quorum(waiting, later);
+  };
+  write.order.phase = phase;
+  send_write(op, repeats ? Purpose::kRepeatSet : Purpose::kConfirmWrite, std::move(set), write.dot,
+             op.is_sloppy() && !must_order, then, now);
+  return Next::kWait;
+}
+
+void LeaderRequests::take_order(CoordinatedOp& op, Result result, const Outcome* outcome) {
+  using Phase = WriteOrder::Phase;
+  WriteOrder& order = op.write.order;
+  const bool was_repeated = order.phase == Phase::kRepeating;
+  if (result == Result::kRegrouped) {
+    order.phase = was_repeated ? Phase::kOvertaken : Phase::kCollecting;  // It asks again.
+  } else if (result != Result::kDone) {
+    order.phase = result == Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
+  } else if (outcome->code != OutcomeCode::kOk) {
+    order.phase = outcome->code == OutcomeCode::kNoQuorumRead ? Phase::kLeaderless
+                  : outcome->code == OutcomeCode::kKeyInDoubt ? Phase::kKeyInDoubt
+                                                              : Phase::kUnknown;
+  } else if (outcome->applied || !op.write.is_register) {
+    order.phase = Phase::kOrdered;
+    order.dot = outcome->dot;
+  } else {
+    order.phase = was_repeated ? Phase::kLeaderless : Phase::kOvertaken;
+  }
 }
 
 }  // namespace kindred::coordinator

@@ -1,27 +1,19 @@
 #pragma once
 
+#include <cstdint>
 #include <functional>
 
-#include "replication/atomic/leadership.h"
+#include "replication/atomic/forwarder.h"
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/quorums.h"
-#include "replication/coordinator/requests.h"
+#include "replication/core/shard_core.h"
 
 namespace kindred::coordinator {
 
-/// Decides which requests the group's leader executes, and hands them to the Forwarder
-/// (docs/design/leader.md).
+/// Decides which requests the group's leader executes, and hands them to the Forwarder. It also
+/// orders quorum writes, such as SET, with those requests (docs/design/leader.md).
 class LeaderRequests {
  public:
-  /// A callback that routes a request again after the leader did not execute it.
-  using RouteAgain = std::function<void(CoordinatedOp& op, Now now)>;
-
-  LeaderRequests(core::ShardCore& core, Requests& requests, atomic::Leadership& leadership,
-                 RouteAgain route_again)
-      : core_(core),
-        requests_(requests),
-        leadership_(leadership),
-        route_again_(std::move(route_again)) {}
+  LeaderRequests(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
   /// Returns true if the request should go to the leader and one is available.
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
@@ -44,9 +36,17 @@ class LeaderRequests {
   /// Makes sure that the leader gets a DPUT or DDEL that is about to be answered. The connection's
   /// next requests for the leader wait for that, so they see the write.
   void confirm(CoordinatedOp& write, const Dot& dot, Now now);
-  /// Returns true if `node` still counts as reachable, and keeps checking it (see
-  /// PeerMonitor::watch()).
-  bool watch(NodeId node) { return leadership_.monitor().watch(node); }
+  enum class Next : uint8_t {
+    kWait,  // Writes::evaluate_quorum() is called again when the leader has replied.
+    kComplete,
+    kFail,
+    kUnordered,  // The leader is not involved, so the quorum alone decides the result.
+  };
+  /// Decides what a write does after its quorum has answered. It checks that the leader has the
+  /// write too, and asks the leader to repeat a SET that a newer version hides. `is_strict` means
+  /// that the quorum was met without fallback nodes, and `is_overtaken` that a replica holds a
+  /// version with a higher timestamp.
+  [[nodiscard]] Next order_write(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now);
 
   /// Whether a pipelined request may go to `node` before the previous one is acknowledged.
   bool may_overlap(const CoordinatedOp& op, NodeId node) const;
@@ -55,16 +55,26 @@ class LeaderRequests {
   uint8_t replicas_needed(const CoordinatedOp& op) const;
 
  private:
+  using Result = atomic::Forwarder::Result;
+  using Purpose = ExecuteRequest::Purpose;
+  /// `outcome` is null unless the result is kDone.
+  using OnResult =
+      std::function<void(CoordinatedOp& op, Result result, const Outcome* outcome, Now now)>;
+
   bool is_for_leader(const CoordinatedOp& op, const Operation& operation) const;
   bool starts_long_run(const CoordinatedOp& op) const;
+  void on_result(CoordinatedOp& op, Result result, const Outcome* outcome, Now now);
+  void send_write(CoordinatedOp& op, Purpose purpose, Operation set, const Dot& dot,
+                  bool may_fall_back, OnResult then, Now now);
   void send_confirmation(CoordinatedOp& op, Now now);
-  void on_result(CoordinatedOp& op, atomic::Forwarder::Result result, const Outcome* outcome,
-                 Now now);
+  Next await_primaries(CoordinatedOp& op, Now now);
+  Next await_leader(CoordinatedOp& op, bool must_order, Now now);
+  Next give_up(CoordinatedOp& op, bool must_order);
+  Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, bool must_order, Now now);
+  static void take_order(CoordinatedOp& op, Result result, const Outcome* outcome);
 
   core::ShardCore& core_;
-  Requests& requests_;
-  atomic::Leadership& leadership_;
-  const RouteAgain route_again_;
+  Parts& parts_;
 };
 
 /// Returns true if the request asks for strong consistency: its scope is global, W is a majority
@@ -88,13 +98,5 @@ bool is_read_at_leader(const core::ShardCore& core, const CoordinatedOp& op,
 /// Marks the request as running without a leader, and counts it in the metrics. Returns false if
 /// its quorum is not sloppy. A local request needs no leader, so it is left as it is.
 [[nodiscard]] bool fall_back(core::ShardCore& core, CoordinatedOp& op);
-
-/// Restarts the timeout of a request whose key has moved to another log group, because that group
-/// must first elect a leader and take over the key.
-void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now);
-
-/// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.
-atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const CoordinatedOp& op,
-                                            const Operation& operation);
 
 }  // namespace kindred::coordinator

@@ -19,40 +19,36 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, core::LocalKeyState* he
 }
 
 void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
-  const uint64_t id = op.id;
   if (op.fallback_for != 0) {
-    return loads_.wait_for_hints(
-        op.key.ref(),
-        [this, id, then = std::move(then)](LoadStatus status, core::HintsOfKey& hints, Now later) {
-          if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
-            status = status == LoadStatus::kLoaded ? take_hints(*loaded, hints) : status;
-            core::LocalKeyState held{std::move(hints.state)};
-            then(*loaded, status, held, later);
-          }
-        });
+    const auto take = [this, then](CoordinatedOp& loaded, LoadStatus status,
+                                   core::HintsOfKey& hints, Now now) {
+      status = status == LoadStatus::kLoaded ? take_hints(loaded, hints) : status;
+      core::LocalKeyState held{std::move(hints.state)};
+      then(loaded, status, held, now);
+    };
+    return core_.loads.wait_for_hints(op.key.ref(), requests_.resume(op, take));
   }
-  const KeyRef key = op.key.ref();
-  loads_.wait({&key, 1}, [this, id, then = std::move(then)](LoadStatus status, core::KeyLoads::Keys,
-                                                            std::span<core::LocalKeyState> held,
-                                                            Now later) {
-    CoordinatedOp* loaded = requests_.find(id);
-    if (loaded == nullptr) {
-      return;
-    }
+  auto take = [this, then = std::move(then)](CoordinatedOp& loaded, bool ok, const KeyRef&,
+                                             core::LocalKeyState& held, Now now) {
     // A store that failed during the load may have undone a committed entry. A read must wait for
     // it again.
-    const auto entries = core_.logs->pending(loaded->key.ref()).ignoring_prepared_if(true);
-    if (!entries || loaded->is_local() || loaded->kind != OpKind::kRead ||
-        !core_.storage.accepts_writes() ||
-        !core_.logs->merge_stranded(loaded->key.ref(), nullptr)) {
-      return then(*loaded, status, held.front(), later);
+    const auto entries = core_.logs->pending(loaded.key.ref()).ignoring_prepared_if(true);
+    if (!entries || loaded.is_local() || loaded.kind != OpKind::kRead ||
+        !core_.storage.accepts_writes() || !core_.logs->merge_stranded(loaded.key.ref(), nullptr)) {
+      return then(loaded, ok ? LoadStatus::kLoaded : LoadStatus::kFailed, held, now);
     }
-    core_.logs->wait(entries, [this, id, then](bool is_decided, Now now) {
-      if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
-        core::LocalKeyState none;
-        is_decided ? load(*waiting, now, then) : then(*waiting, LoadStatus::kFailed, none, now);
-      }
-    });
+    core_.logs->wait(entries, load_if_ok(loaded, then));
+  };
+  core_.loads.wait_one(op.key.ref(), requests_.resume(op, std::move(take)));
+}
+
+/// Returns a callback that loads the key after a step has succeeded, and otherwise reports a failed
+/// load.
+std::function<void(bool ok, Now now)> LocalStateLoader::load_if_ok(const CoordinatedOp& op,
+                                                                   const Callback& then) {
+  return requests_.resume(op, [this, then](CoordinatedOp& waited, bool ok, Now now) {
+    core::LocalKeyState none;
+    ok ? load(waited, now, then) : then(waited, LoadStatus::kFailed, none, now);
   });
 }
 
@@ -70,33 +66,34 @@ LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, core::HintsOfKey& hin
   return hints.state.round >= mark.hint_round_min ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
-bool LocalStateLoader::try_expand(core::LocalKeyState* held) const {
-  return held->large == nullptr || core_.page_work.try_now([held] {
-    held->state = held->large->full_state();
-    held->large.reset();
-  });
-}
-
-LoadStatus LocalStateLoader::try_load_full(CoordinatedOp& op, core::LocalKeyState* held) {
-  const LoadStatus status = try_load(op, held);
-  return status != LoadStatus::kLoaded || try_expand(held) ? status : LoadStatus::kPending;
-}
-
-void LocalStateLoader::wait_full(const CoordinatedOp& op, Callback then) {
-  wait(op, [this, then = std::move(then)](CoordinatedOp& loaded, LoadStatus status,
-                                          core::LocalKeyState& held, Now now) {
-    if (status != LoadStatus::kLoaded || try_expand(&held)) {
-      return then(loaded, status, held, now);
-    }
-    expand_later(loaded, held.large, then);
-  });
-}
-
 void LocalStateLoader::load_full(CoordinatedOp& op, Now now, Callback then) {
-  core::LocalKeyState held;
-  const LoadStatus status = try_load_full(op, &held);
-  return status == LoadStatus::kPending ? wait_full(op, std::move(then))
-                                        : then(op, status, held, now);
+  load(op, now,
+       [this, then = std::move(then)](CoordinatedOp& loaded, LoadStatus status,
+                                      core::LocalKeyState& held, Now later) {
+         const auto expand = [&held] {
+           held.state = held.large->full_state();
+           held.large.reset();
+         };
+         if (status != LoadStatus::kLoaded || held.large == nullptr ||
+             core_.page_work.try_now(expand)) {
+           return then(loaded, status, held, later);
+         }
+         expand_later(loaded, held.large, then);
+       });
+}
+
+/// A request normally does not keep its record, so the key's current state is encoded instead.
+void LocalStateLoader::load_record(CoordinatedOp& op, Now now, const OnRecord& then) {
+  if (op.fallback_for != 0 || op.write.is_change) {
+    return then(op, op.write.hint_record.bytes(), now);
+  }
+  load_full(
+      op, now,
+      [this, then](CoordinatedOp& loaded, LoadStatus status, core::LocalKeyState& held, Now later) {
+        status == LoadStatus::kLoaded
+            ? then(loaded, core_.ports.encode(loaded.key.ref(), held.state), later)
+            : then(loaded, std::nullopt, later);
+      });
 }
 
 /// Reads all elements in the background, and starts again if the key changes meanwhile.
@@ -113,14 +110,8 @@ void LocalStateLoader::expand_later(const CoordinatedOp& op, const core::SharedC
     held.large.reset();
     then(loaded, status, held, now);
   };
-  const auto resume = [this, verify, id = op.id](bool ok, Now now) {
-    if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
-      core::LocalKeyState none;
-      return ok ? load(*waiting, now, verify) : verify(*waiting, LoadStatus::kFailed, none, now);
-    }
-  };
   core_.page_work.run_later(
-      op.key.ref(), paged, [full, paged] { *full = paged->full_state(); }, resume);
+      op.key.ref(), paged, [full, paged] { *full = paged->full_state(); }, load_if_ok(op, verify));
 }
 
 bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {

@@ -1,12 +1,13 @@
 #pragma once
 
 #include <functional>
+#include <optional>
+#include <string_view>
 #include <utility>
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
-#include "replication/core/store/key_loads.h"
 
 namespace kindred::coordinator {
 
@@ -14,8 +15,7 @@ namespace kindred::coordinator {
 /// fallback node, the merge of all hints for the key.
 class LocalStateLoader {
  public:
-  LocalStateLoader(core::ShardCore& core, Requests& requests, core::KeyLoads& loads)
-      : core_(core), requests_(requests), loads_(loads) {}
+  LocalStateLoader(core::ShardCore& core, Requests& requests) : core_(core), requests_(requests) {}
 
   /// Loads the key without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, core::LocalKeyState* held);
@@ -35,12 +35,13 @@ class LocalStateLoader {
     }
     wait(op, std::move(then));
   }
-
-  // These three are like the above, but put all elements of a paged collection into `held.state`,
-  // which takes O(N).
-  [[nodiscard]] LoadStatus try_load_full(CoordinatedOp& op, core::LocalKeyState* held);
-  void wait_full(const CoordinatedOp& op, Callback then);
+  /// Like load(), but puts all elements of a paged collection into `held.state`, which takes O(N).
   void load_full(CoordinatedOp& op, Now now, Callback then);
+  /// Receives nullopt if the key cannot be loaded.
+  using OnRecord =
+      std::function<void(CoordinatedOp& op, std::optional<std::string_view> record, Now now)>;
+  /// Like load(), for the record that carries a stored write to another node.
+  void load_record(CoordinatedOp& op, Now now, const OnRecord& then);
 
   /// Returns whether the hints of leaderless writes hold deltas of this collection instead of its
   /// full state.
@@ -100,14 +101,13 @@ class LocalStateLoader {
                      Durability durability) const;
 
  private:
-  [[nodiscard]] bool try_expand(core::LocalKeyState* held) const;
+  std::function<void(bool ok, Now now)> load_if_ok(const CoordinatedOp& op, const Callback& then);
   void expand_later(const CoordinatedOp& op, const core::SharedCollection& paged,
                     const Callback& then);
   LoadStatus take_hints(CoordinatedOp& op, core::HintsOfKey& hints) const;
 
   core::ShardCore& core_;
   Requests& requests_;
-  core::KeyLoads& loads_;
 };
 
 }  // namespace kindred::coordinator

@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/coordinator/parts.h"
+#include "replication/core/local_reads.h"
 
 namespace kindred::coordinator {
 
@@ -27,6 +30,16 @@ bool needs_replica(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
          op.kind == OpKind::kWaitForReplicas ||
          (op.kind == OpKind::kModify && !op.may_run_leaderless);
+}
+
+/// Committing an entry takes other sites, so neither a local request nor a WAIT for a known write
+/// of a local key may depend on it.
+bool waits_for_log(const core::Topology& topology, const CoordinatedOp& op,
+                   const Operation& operation) {
+  if (op.kind == OpKind::kWaitForReplicas && !operation.context.empty()) {
+    return topology.scope_of(operation.key) == QuorumScope::kGlobal;
+  }
+  return !op.is_local();
 }
 
 }  // namespace
@@ -126,20 +139,20 @@ void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operatio
     return std::pair(!core_.topology.is_in_scope(node, op.scope), core_.topology.is_up(node));
   });
   ++core_.metrics.fallback_coordinated;
-  runner_.run(op, operation, now);
+  run(op, operation, now);
 }
 
 void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now) {
   KINDRED_ASSERT(!op.written, "A stored write is never routed again, because it would run twice.");
-  if (leader_.takes(op, operation, now)) {
+  if (parts_.leader.takes(op, operation, now)) {
     op.leader_group = core_.topology.log_group(op.key.partition());
     if (admit(op, operation, PipelinePosition::kLeader, now)) {
-      leader_.submit(op, operation, now);
+      parts_.leader.submit(op, operation, now);
     }
   } else if (!runs_here(op)) {
     route_elsewhere(op, operation, now);
   } else if (admit(op, operation, core_.self, now)) {
-    runner_.run(op, operation, now);
+    run(op, operation, now);
   }
 }
 
@@ -147,20 +160,20 @@ void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now
 /// holds or fails the request.
 bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
   recall_later_reads(op, now);
-  const bool may_overlap = op.pipeline.before != nullptr && leader_.may_overlap(op, node);
+  const bool may_overlap = op.pipeline.before != nullptr && parts_.leader.may_overlap(op, node);
   const PipelineQueues::Admission decision =
-      requests_.pipelines().admit(op, node, may_overlap, now);
+      parts_.requests.pipelines().admit(op, node, may_overlap, now);
   if (decision == PipelineQueues::Admission::kLater) {
     const CoordinatedOp* before = op.pipeline.before;
     op.pipeline.prefers_leader |=
         before != nullptr && before->pipeline.runs_at == core_.self && !before->has_loaded();
     op.keep(operation);
-    op.stage = CoordinatedOp::Stage::kHeld;
+    op.stage = Stage::kHeld;
     op.held_us = now.mono_us;
     // Let the key's next queued write start. This request may be waiting for that very write.
     op.batch.reset();
   } else if (decision == PipelineQueues::Admission::kNever) {
-    requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
+    parts_.requests.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
   return decision == PipelineQueues::Admission::kNow;
 }
@@ -172,11 +185,11 @@ void RequestRouter::recall_later_reads(const CoordinatedOp& op, Now now) {
   for (CoordinatedOp* later = op.pipeline.behind;
        later != nullptr && later->kind == OpKind::kRead && later->pipeline.runs_at == core_.self;
        later = later->pipeline.behind) {
-    if (later->stage != CoordinatedOp::Stage::kHeld) {
-      requests_.renew(*later);
+    if (later->stage != Stage::kHeld) {
+      parts_.requests.renew(*later);
       restore_operation(*later);
       later->read.caught_up.clear();
-      later->stage = CoordinatedOp::Stage::kHeld;
+      later->stage = Stage::kHeld;
       later->held_us = now.mono_us;
     }
     later->pipeline.runs_at = 0;
@@ -185,21 +198,21 @@ void RequestRouter::recall_later_reads(const CoordinatedOp& op, Now now) {
 }
 
 bool RequestRouter::route_woken(Now now) {
-  const bool any_woken = requests_.pipelines().has_woken();
-  while (requests_.pipelines().has_woken()) {
-    CoordinatedOp* op = requests_.find(requests_.pipelines().take_woken());
-    if (op != nullptr && op->stage == CoordinatedOp::Stage::kReading &&
+  const bool any_woken = parts_.requests.pipelines().has_woken();
+  while (parts_.requests.pipelines().has_woken()) {
+    CoordinatedOp* op = parts_.requests.find(parts_.requests.pipelines().take_woken());
+    if (op != nullptr && op->stage == Stage::kReading &&
         op->read.phase == ReadState::Phase::kAwaitingTurn) {
-      runner_.answer_read(*op, now);
+      parts_.reads.complete(*op, now);
       continue;
     }
-    if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
+    if (op == nullptr || op->stage != Stage::kHeld) {
       continue;
     }
     op->started_us += now.mono_us - op->held_us;
     op->deadline_us += now.mono_us - op->held_us;
-    op->stage = CoordinatedOp::Stage::kDelayed;
-    requests_.renew(*op);
+    op->stage = Stage::kDelayed;
+    parts_.requests.renew(*op);
     route(*op, op->operation, now);
   }
   return any_woken;
@@ -212,9 +225,9 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
         core_.replicas.at(op.key.partition()).knows_round) {
       return run_as_fallback(op, operation, now);
     }
-    return requests_.refuse(op);
+    return parts_.requests.refuse(op);
   }
-  requests_.pipelines().take_back(op);
+  parts_.requests.pipelines().take_back(op);
   NodeId to = next_candidate(op, op.scope);
   if (to == 0 && op.may_succeed_later) {
     return delay(op, now);
@@ -230,15 +243,15 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
     }
   }
   if (to == 0 && (cannot_store(op) || has_tried(op, core_.self))) {
-    return requests_.fail(op, core_.storage.write_error(), 0, 0, now);
+    return parts_.requests.fail(op, core_.storage.write_error(), 0, 0, now);
   }
   if (to == 0) {
     const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed
                            : op.kind == OpKind::kModify && !op.may_run_leaderless
-                               ? leader_.replicas_needed(op)
+                               ? parts_.leader.replicas_needed(op)
                                : op.quorum.write.needed;
-    return requests_.fail(op, OutcomeCode::kNoReplicas, needed,
-                          core_.topology.group(op.key.partition(), op.scope).serving.up, now);
+    return parts_.requests.fail(op, OutcomeCode::kNoReplicas, needed,
+                                core_.topology.group(op.key.partition(), op.scope).serving.up, now);
   }
   if (admit(op, operation, to, now)) {
     forward(op, operation, to, as_fallback, now);
@@ -246,7 +259,7 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
 }
 
 void RequestRouter::route_again(CoordinatedOp& op, Now now) {
-  requests_.renew(op);
+  parts_.requests.renew(op);
   restore_operation(op);
   route(op, op.operation, now);
 }
@@ -265,7 +278,8 @@ void RequestRouter::restore_operation(CoordinatedOp& op) {
 }
 
 bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
-  if (op.fallback_for != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
+  if (op.fallback_for != 0 || !asks_for_majority(core_, op) ||
+      !parts_.leader.is_available(op, now)) {
     return false;
   }
   --(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
@@ -279,10 +293,10 @@ void RequestRouter::leave(CoordinatedOp& op, Now now) {
                      op.kind == OpKind::kExplain || op.kind == OpKind::kWaitForReplicas;
   const core::DamagedKeys& damage = core_.store.damage();
   if (!op.written && damage.is_lost(op.key.hash())) {
-    return requests_.fail(op, OutcomeCode::kDamaged, 0, 0, now);
+    return parts_.requests.fail(op, OutcomeCode::kDamaged, 0, 0, now);
   }
   if (stays || op.written) {
-    return requests_.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+    return parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
   op.may_succeed_later = op.may_succeed_later || damage.is_repairing(op.key.hash());
   op.tried.push_back(core_.self);
@@ -293,12 +307,12 @@ void RequestRouter::leave(CoordinatedOp& op, Now now) {
 /// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
 void RequestRouter::delay(CoordinatedOp& op, Now now) {
   recall_later_reads(op, now);
-  requests_.renew(op);
-  requests_.pipelines().take_back(op);
-  op.stage = CoordinatedOp::Stage::kDelayed;
+  parts_.requests.renew(op);
+  parts_.requests.pipelines().take_back(op);
+  op.stage = Stage::kDelayed;
   op.tried.clear();
   op.may_succeed_later = false;
-  requests_.wake_at(op, now.mono_us + core::kEpochRetryUs);
+  parts_.requests.wake_at(op, now.mono_us + core::kEpochRetryUs);
 }
 
 void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeId to,
@@ -306,19 +320,19 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   KINDRED_ASSERT(!op.origin.forwarded(),
                  "Only the node that a client is connected to forwards its request.");
   ++core_.metrics.forwarded_requests;
-  op.stage = CoordinatedOp::Stage::kForwarded;
+  op.stage = Stage::kForwarded;
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.forwarded_ms = now.cluster_ms;
   } else if (op.kind == OpKind::kSet) {
-    op.fence = as_fallback ? 0 : leader_.fence_for(op, to, now);
+    op.fence = as_fallback ? 0 : parts_.leader.fence_for(op, to, now);
     op.operation.integer = static_cast<int64_t>(op.fence);
   }
   op.tried.push_back(to);
   if (op.kind == OpKind::kWaitForReplicas) {
     // The coordinator may use the whole timeout before it reports its count.
     op.deadline_us += peer_timeout_us(op);
-    requests_.wake_at(op, op.deadline_us);
+    parts_.requests.wake_at(op, op.deadline_us);
   } else {
     start_peer_timer(op, now);
   }
@@ -340,7 +354,7 @@ uint64_t RequestRouter::peer_timeout_us(const CoordinatedOp& op) const {
 void RequestRouter::start_peer_timer(CoordinatedOp& op, Now now) {
   op.forwarded_us = now.mono_us;
   if (now.mono_us + peer_timeout_us(op) < op.deadline_us) {
-    requests_.wake_at(op, now.mono_us + peer_timeout_us(op));
+    parts_.requests.wake_at(op, now.mono_us + peer_timeout_us(op));
   }
 }
 
@@ -354,8 +368,9 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
   }
   core_.unresponsive.add(op.tried.back(), now);
   if (op.fence != 0) {
-    return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
-               ? requests_.wake_at(op, now.mono_us + 1)
+    return parts_.leadership.monitor().watch(op.tried.back()) ||
+                   !parts_.leader.is_available(op, now)
+               ? parts_.requests.wake_at(op, now.mono_us + 1)
                : on_lost(op, now);
   }
   // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
@@ -370,7 +385,7 @@ void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
       core_.topology.group(op.key.partition(), op.scope).serving.up <= 1) {
     // Another site may lack recent writes, so the site's only replica gets much longer to reply.
     if (now.mono_us < halfway_us(op)) {
-      return requests_.wake_at(op, halfway_us(op));
+      return parts_.requests.wake_at(op, halfway_us(op));
     }
     next = next_candidate(op, QuorumScope::kGlobal);
   }
@@ -383,19 +398,19 @@ void RequestRouter::on_lost(CoordinatedOp& op, Now now) {
   if (is_read(op.kind)) {
     return route(op, op.operation, now);
   }
-  if (op.fence != 0 && leader_.is_available(op, now)) {
-    return leader_.take_over(op, {}, 0, now);
+  if (op.fence != 0 && parts_.leader.is_available(op, now)) {
+    return parts_.leader.take_over(op, {}, 0, now);
   }
-  requests_.fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
+  parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
 }
 
 void RequestRouter::on_due(CoordinatedOp& op, Now now) {
   if (is_read(op.kind)) {
-    return requests_.fail(op, OutcomeCode::kNoQuorumRead, op.quorum.read.needed, 0, now);
+    return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.quorum.read.needed, 0, now);
   }
-  const bool is_untouched = op.stage == CoordinatedOp::Stage::kDelayed;
-  requests_.fail(op, is_untouched ? OutcomeCode::kNoReplicas : OutcomeCode::kNoQuorumWrite,
-                 op.quorum.write.needed, 0, now);
+  const bool is_untouched = op.stage != Stage::kForwarded;
+  parts_.requests.fail(op, is_untouched ? OutcomeCode::kNoReplicas : OutcomeCode::kNoQuorumWrite,
+                       op.quorum.write.needed, 0, now);
 }
 
 void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
@@ -404,8 +419,8 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
     // The client's next write must get a higher timestamp than the one just acknowledged.
     core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
   }
-  CoordinatedOp* op = requests_.find(reply.id);
-  if (op == nullptr || op->stage != CoordinatedOp::Stage::kForwarded || op->tried.empty()) {
+  CoordinatedOp* op = parts_.requests.find(reply.id);
+  if (op == nullptr || op->stage != Stage::kForwarded || op->tried.empty()) {
     return;
   }
   // Accept a late reply to a read that has been retried elsewhere. Otherwise the read could never
@@ -450,21 +465,175 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
     return take_back_set(*op, outcome, now);
   }
   if (outcome.needs_confirmation && !op->is_local()) {
-    leader_.confirm(*op, outcome.dot, now);
+    parts_.leader.confirm(*op, outcome.dot, now);
   }
-  requests_.end(*op, std::move(outcome), now);
+  parts_.requests.end(*op, std::move(outcome), now);
 }
 
 /// Hands a forwarded SET to the leader after its coordinator could not finish it within the
 /// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
 void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
   if (!outcome.dot.is_zero()) {
-    return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
+    return parts_.leader.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
   }
   op.needs_leader = true;
   op.operation.integer = 0;
   op.tried.clear();
   route_again(op, now);
+}
+
+void RequestRouter::run(CoordinatedOp& op, const Operation& operation, Now now) {
+  const auto entries = core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
+  if (entries && waits_for_log(core_.topology, op, operation)) {
+    op.keep(operation);
+    return wait_for_log(op, entries, now);
+  }
+  if (entries && op.kind == OpKind::kRead && core::may_predate_second_site(core_, entries, now)) {
+    op.keep(operation);
+    return wait_for_log(op, entries.ignoring_prepared_if(true), now);
+  }
+  begin(op, operation, now);
+}
+
+void RequestRouter::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries,
+                                 Now now) {
+  // If a prepared two-phase transaction holds the key, send the request to the leader, the only
+  // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
+  // leader would not respect its timestamp limit (`fence`).
+  const bool may_divert =
+      op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
+  const auto is_busy_collection = [&] {
+    // After the wait, a read of a busy collection would go to the leader anyway.
+    core::LocalKeyState held;
+    return op.kind == OpKind::kRead && core_.store.peek(op.key.ref(), &held) &&
+           is_read_at_leader(core_, op, held, now);
+  };
+  if (op.fallback_for == 0 &&
+      ((entries.is_prepared && may_divert && asks_for_majority(core_, op)) ||
+       is_busy_collection()) &&
+      parts_.leader.is_available(op, now)) {
+    op.needs_leader = true;
+    return route_again(op, now);
+  }
+  op.stage = Stage::kBehindLog;
+  const auto then = [this](CoordinatedOp& waited, bool is_decided, Now later) {
+    is_decided || fall_back(core_, waited) ? begin(waited, waited.operation, later)
+                                           : on_log_undecided(waited, later);
+  };
+  core_.logs->wait(entries, parts_.requests.resume(op, then));
+}
+
+/// Handles a request whose key has a log entry that no leader has committed or discarded. While a
+/// majority of the replicas is up, the request waits for a new leader. Otherwise it fails.
+void RequestRouter::on_log_undecided(CoordinatedOp& op, Now now) {
+  const uint16_t partition = op.key.partition();
+  if (!atomic::is_majority_up(core_, partition)) {
+    const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed : op.quorum.write.needed;
+    return parts_.requests.fail(op, OutcomeCode::kNoReplicas, needed,
+                                std::min<size_t>(core_.topology.replicas_up(partition), needed - 1),
+                                now);
+  }
+  core_.storage.accepts_writes() ? delay(op, now) : on_due(op, now);
+}
+
+void RequestRouter::begin(CoordinatedOp& op, const Operation& operation, Now now) {
+  if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
+    ++core_.metrics.coordinated_reads;
+    op.read.time_ms = operation.forwarded_ms;
+    if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
+      op.keep(operation);
+    }
+    return parts_.reads.begin(op, now);
+  }
+  if (operation.kind == OpKind::kWaitForReplicas) {
+    op.quorum.write.needed =
+        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted(), 0,
+                                                 core_.topology.cluster().ring.list_length()) +
+                             1);
+    return parts_.writes.begin(op, operation, now);
+  }
+  if (operation.kind == OpKind::kRemove && operation.context.empty()) {
+    return parts_.requests.end(op, Outcome{}, now);
+  }
+  ++core_.metrics.coordinated_writes;
+  switch (operation.kind) {
+    case OpKind::kModify:
+      KINDRED_ASSERT(op.may_run_leaderless,
+                     "Only commands whose effects can be merged run without a leader.");
+      if (!fall_back(core_, op)) {
+        return parts_.requests.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
+      }
+      op.keep(operation);
+      return parts_.leaderless.begin(op, now);
+    case OpKind::kSet:
+      return begin_set(op, operation, now);
+    default:
+      return parts_.writes.begin(op, operation, now);
+  }
+}
+
+/// Starts a SET. In a keyspace without last-write-wins, the SET first reads from R replicas, so
+/// that it replaces every version a client could have seen. Concurrent writes remain as siblings.
+void RequestRouter::begin_set(CoordinatedOp& op, const Operation& operation, Now now) {
+  const Keyspace* keyspace = core_.topology.keyspace_of(operation.key.key);
+  if (keyspace == nullptr || keyspace->has_registers) {
+    return parts_.writes.begin(op, operation, now);
+  }
+  if (!parts_.quorums.writers_are_up(op, now)) {
+    return;
+  }
+  op.keep(operation);
+  op.write.covers_read = true;
+  parts_.reads.begin(op, now);
+}
+
+void RequestRouter::adopt_epoch(CoordinatedOp& op, Now now) {
+  op.epoch = core_.topology.epoch(op.key.partition());
+  const bool was_answered =
+      (op.stage == Stage::kReading && op.read.phase == ReadState::Phase::kAnswered) ||
+      WriteHints::is_settling(op);
+  if (was_answered) {
+    return;  // Only read repair or hints remain, and they need no new quorum.
+  }
+  if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
+    return;  // The Forwarder retries the request at the next leader.
+  }
+  const uint8_t wait_count = op.quorum.write.needed;
+  if (op.is_local() && !core_.topology.may_be_local(op.key.partition())) {
+    op.scope = QuorumScope::kGlobal;
+    // A request that has started without the leader must also finish without it.
+    op.is_leaderless = op.stage != Stage::kHeld && op.stage != Stage::kDelayed;
+  }
+  parts_.quorums.assign(op, parts_.quorums.of(op.spec, op.key.ref(), op.scope));
+  if (op.stage == Stage::kForwarded) {
+    return;  // The node to which the request was forwarded handles the configuration change.
+  }
+  if (op.kind == OpKind::kWaitForReplicas) {
+    op.quorum.write.needed = wait_count;
+  }
+  if (op.quorum.error != core::RuleError::kNone) {
+    return parts_.writes.fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
+                              core_.topology.replica_count_of(op.key.partition()), now);
+  }
+  if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
+    return;  // The request is routed again when it leaves its queue.
+  }
+  if (op.stage == Stage::kBehindLog) {
+    return route_again(op, now);
+  }
+  if (op.stage == Stage::kDelayed) {
+    return route(op, op.operation, now);
+  }
+  const bool is_untouched = op.write.phase == WriteState::Phase::kLoading;
+  if (op.stage == Stage::kReading || (is_untouched && op.reads_first())) {
+    return parts_.reads.begin_again(op, now);
+  }
+  if (!is_untouched) {
+    return parts_.writes.send_to_new_replicas(op, now);
+  }
+  if (parts_.own.is_lost(op)) {
+    route_again(op, now);
+  }
 }
 
 }  // namespace kindred::coordinator

@@ -5,23 +5,9 @@
 #include <span>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/leader_requests.h"
-#include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 
 namespace kindred::coordinator {
-
-/// The interface for running a request on this node once it has been routed here.
-class RequestRunner {
- public:
-  virtual ~RequestRunner() = default;
-  /// Starts the request. `operation` is valid only during this call.
-  virtual void run(CoordinatedOp& op, const Operation& operation, Now now) = 0;
-  /// Answers a read that has its quorum and has become the first request of its pipeline.
-  virtual void answer_read(CoordinatedOp& op, Now now) = 0;
-  /// Continues a write that had to read first. The result of the read is in `op.read`.
-  virtual void write_over_read(CoordinatedOp& op, Now now) = 0;
-};
 
 /// Returns true if `node` has been answering late, and one of `peers` is likely to be much faster.
 inline bool has_faster_peer(const core::ShardCore& core, NodeId node,
@@ -32,12 +18,11 @@ inline bool has_faster_peer(const core::ShardCore& core, NodeId node,
 }
 
 /// Decides where a request runs: on this node, at the partition's leader, on another replica
-/// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
+/// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node. It also starts
+/// the requests that run on this node.
 class RequestRouter {
  public:
-  RequestRouter(core::ShardCore& core, Requests& requests, LeaderRequests& leader,
-                RequestRunner& runner)
-      : core_(core), requests_(requests), leader_(leader), runner_(runner) {}
+  RequestRouter(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
   /// Runs, forwards, holds or fails the request. `op` may have been freed when this returns.
   void route(CoordinatedOp& op, const Operation& operation, Now now);
@@ -58,6 +43,9 @@ class RequestRouter {
   /// Routes the pipelined requests that no longer need to wait for others (see PipelineQueues).
   /// Returns true if there were any.
   bool route_woken(Now now);
+  /// Continues the request under the partition's current configuration (epoch). Responses from the
+  /// previous epoch are discarded, because the set of replicas may have changed.
+  void adopt_epoch(CoordinatedOp& op, Now now);
 
   void on_reply(NodeId from, const ForwardReply& reply, Now now);
   /// Retries or fails a request that was forwarded to a node that has gone down.
@@ -65,10 +53,17 @@ class RequestRouter {
   /// Handles a forwarded request that is slow but has not timed out. Marks the peer as unresponsive
   /// and retries elsewhere if that is safe.
   void on_peer_slow(CoordinatedOp& op, Now now);
-  /// Fails a forwarded or delayed request whose deadline has passed.
+  /// Fails a request that was forwarded or has not started, because its deadline has passed.
   void on_due(CoordinatedOp& op, Now now);
 
  private:
+  using Stage = CoordinatedOp::Stage;
+
+  void run(CoordinatedOp& op, const Operation& operation, Now now);
+  void wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries, Now now);
+  void on_log_undecided(CoordinatedOp& op, Now now);
+  void begin(CoordinatedOp& op, const Operation& operation, Now now);
+  void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
   [[nodiscard]] bool admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void restore_operation(CoordinatedOp& op);
@@ -86,9 +81,7 @@ class RequestRouter {
   void forward(CoordinatedOp& op, const Operation& operation, NodeId to, bool as_fallback, Now now);
 
   core::ShardCore& core_;
-  Requests& requests_;
-  LeaderRequests& leader_;
-  RequestRunner& runner_;
+  Parts& parts_;
 };
 
 }  // namespace kindred::coordinator

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "replication/base/assert.h"
@@ -25,6 +26,16 @@ class Requests {
   }
   /// Returns the request with this id, or null if it has ended or has a new id.
   CoordinatedOp* find(uint64_t id) { return table_.find(id); }
+  /// Returns a callback that calls `then` with the request and its own arguments, unless the
+  /// request has ended or has a new id by then.
+  template <typename Function>
+  auto resume(const CoordinatedOp& op, Function then) {
+    return [this, id = op.id, then = std::move(then)](auto&&... arguments) {
+      if (CoordinatedOp* found = this->find(id); found != nullptr) {
+        then(*found, std::forward<decltype(arguments)>(arguments)...);
+      }
+    };
+  }
   void free(CoordinatedOp& op) {
     KINDRED_ASSERT(op.has_replied, "Every request gets a reply before it is freed.");
     pipelines_.leave(op);

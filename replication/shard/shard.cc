@@ -29,7 +29,7 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
                     site_repair_.exchange(partition, peer, now, std::move(done));
                   }),
-      coordinator_(core_, replica_, core_.loads, key_sync_, leadership_,
+      coordinator_(core_, replica_, key_sync_, leadership_,
                    std::bind_front(&repair::SiteRepair::exchange, &site_repair_)),
       bootstrap_(core_, key_sync_),
       ownership_handoff_(core_, key_sync_, coordinator_),

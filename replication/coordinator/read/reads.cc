@@ -1,12 +1,14 @@
 #include "replication/coordinator/read/reads.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/coordinator/parts.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
@@ -105,10 +107,57 @@ bool may_have_holes(const core::LocalKeyState& held) {
               : std::ranges::count(held.state.siblings, kTypeChunk, &Sibling::type) != 0);
 }
 
+bool may_have_expired_since(const CoordinatedOp& op, uint64_t since_ms, Now now) {
+  const auto has_expired = [&](const Sibling& sibling) {
+    return sibling.expire_at_ms > since_ms && sibling.expire_at_ms <= now.cluster_ms;
+  };
+  const core::SharedCollection& paged = op.read.paged;
+  return paged != nullptr ? (paged->has_field_ttls() && now.cluster_ms > since_ms) ||
+                                std::ranges::any_of(paged->expiry_markers(), has_expired)
+                          : std::ranges::any_of(op.read.merged.siblings, has_expired);
+}
+
+core::Outstanding may_still_answer(const CoordinatedOp& op) {
+  core::Outstanding outstanding;
+  for (const auto& one : op.read.asked) {
+    if (one.status == ReadState::Responder::Status::kWaiting ||
+        one.status == ReadState::Responder::Status::kRefused) {
+      ++(one.is_fallback ? outstanding.fallbacks : outstanding.primaries);
+    }
+  }
+  return outstanding;
+}
+
+/// Returns the number of received and pending responses that can count towards the quorum.
+size_t may_count(const CoordinatedOp& op) {
+  const core::Outstanding outstanding = may_still_answer(op);
+  size_t primaries = outstanding.primaries;
+  size_t fallbacks = outstanding.fallbacks;
+  size_t empty = 0;
+  for (const core::Ack& ack : op.read.acks.all()) {
+    ++(ack.is_primary ? primaries : ack.is_empty ? empty : fallbacks);
+  }
+  return primaries + fallbacks + (primaries > 0 || op.read.rule.accepts_absence ? empty : 0);
+}
+
+/// Returns true if `state` has seen writes that `held` has not, and all of them are by `writer`.
+bool is_ahead_by(ActorId writer, const State& state, const State& held) {
+  const auto entries = state.context.vector();
+  const auto dots = state.context.dots();
+  return state.context.stamp_of(writer) > held.context.stamp_of(writer) &&
+         std::ranges::all_of(entries,
+                             [&](const CausalContext::Entry& entry) {
+                               return entry.actor == writer ||
+                                      held.context.stamp_of(entry.actor) >= entry.stamp;
+                             }) &&
+         std::ranges::all_of(
+             dots, [&](const Dot& dot) { return dot.actor == writer || held.context.covers(dot); });
+}
+
 }  // namespace
 
 void Reads::begin(Op& op, Now now) {
-  parts_.request_router.recall_later_reads(op, now);
+  parts_.router.recall_later_reads(op, now);
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
   op.read.rule = op.kind == OpKind::kReadLocal ? core::QuorumRule{} : op.quorum.read;
@@ -127,7 +176,7 @@ void Reads::begin_again(Op& op, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
     return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
                                              op.quorum.write.needed, 0, now)
-                      : parts_.request_router.route_again(op, now);
+                      : parts_.router.route_again(op, now);
   }
   op.read.caught_up.clear();
   parts_.requests.renew(op);
@@ -137,33 +186,31 @@ void Reads::begin_again(Op& op, Now now) {
 void Reads::on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now) {
   if (status != LoadStatus::kLoaded ||
       (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain)) {
-    return parts_.request_router.leave(op, now);
+    return parts_.router.leave(op, now);
   }
   if (may_have_holes(held) && op.kind == OpKind::kRead && !op.is_local()) {
     const size_t majority = core_.topology.replica_count_of(op.key.partition()) / 2U + 1;
     op.read.rule.needed = std::max(op.read.rule.needed, static_cast<uint8_t>(majority));
   }
-  return held.large != nullptr ? on_local_paged(op, held, now)
-                               : on_local_state(op, std::move(held.state), now);
-}
-
-void Reads::on_local_state(Op& op, State&& state, Now now) {
   ReadState& read = op.read;
-  read.merged = std::move(state);
-  read.merged.own();
-  if (!core_.storage.accepts_writes()) {
-    core_.logs->merge_stranded(op.key.ref(), &read.merged);
+  if (held.large == nullptr) {
+    read.merged = std::move(held.state);
+    read.merged.own();
+    if (!core_.storage.accepts_writes()) {
+      core_.logs->merge_stranded(op.key.ref(), &read.merged);
+    }
+  } else if (!take_paged(op, held, now)) {
+    return;
   }
   read.clean =
       op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).clean : read.merged.round;
   read.phase = Phase::kAsking;
-
   read.acks.add(parts_.own.ack(op, core_.config.durability, read.merged.never_written()));
   if (op.fallback_for == 0 && read.rule.needed <= 1 && read.rule.primary <= 1 &&
       op.kind != OpKind::kExplain) {
     return complete(op, now);
   }
-  read.local_digest = digest(read.merged);
+  read.local_digest = held.large != nullptr ? held.digest() : digest(read.merged);
   if (op.kind == OpKind::kExplain) {
     report(op, core_.self,
            core_.replicas.at(op.key.partition()).state == core::ReplicaState::kBootstrapped,
@@ -172,33 +219,20 @@ void Reads::on_local_state(Op& op, State&& state, Now now) {
   ask_others(op, now);
 }
 
-bool Reads::may_have_expired_since(const Op& op, uint64_t since_ms, Now now) {
-  const auto has_expired = [&](const Sibling& sibling) {
-    return sibling.expire_at_ms > since_ms && sibling.expire_at_ms <= now.cluster_ms;
-  };
-  const core::SharedCollection& paged = op.read.paged;
-  return paged != nullptr ? (paged->has_field_ttls() && now.cluster_ms > since_ms) ||
-                                std::ranges::any_of(paged->expiry_markers(), has_expired)
-                          : std::ranges::any_of(op.read.merged.siblings, has_expired);
-}
-
 /// Returns true if the key expired very recently. A leader with a slower clock or an uncommitted
 /// entry may still extend its TTL, so reporting it as expired could make it reappear.
 bool Reads::has_just_expired(const Op& op, Now now) const {
   const auto is_recent = [&](const Sibling& sibling) {
-    return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
+    const uint64_t at_ms = sibling.expire_at_ms;
+    if (at_ms == 0 || at_ms > op.read.time_ms) {
+      return false;
+    }
+    const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
+    return now.cluster_ms < at_ms + (may_have_entry ? core_.topology.request_timeout_us() / 1000
+                                                    : 2 * core_.config.clock_error_ms);
   };
   return op.read.paged != nullptr ? std::ranges::any_of(op.read.paged->expiry_markers(), is_recent)
                                   : std::ranges::any_of(op.read.merged.siblings, is_recent);
-}
-
-bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
-  if (at_ms > op.read.time_ms) {
-    return false;
-  }
-  const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
-  return now.cluster_ms < at_ms + (may_have_entry ? core_.topology.request_timeout_us() / 1000
-                                                  : 2 * core_.config.clock_error_ms);
 }
 
 void Reads::ask_others(Op& op, Now now) {
@@ -463,28 +497,6 @@ void Reads::accept(Op& op, Responder& asked) const {
   op.read.acks.add(ack);
 }
 
-core::Outstanding Reads::may_still_answer(const Op& op) {
-  core::Outstanding outstanding;
-  for (const Responder& one : op.read.asked) {
-    if (one.status == Responder::Status::kWaiting || one.status == Responder::Status::kRefused) {
-      ++(one.is_fallback ? outstanding.fallbacks : outstanding.primaries);
-    }
-  }
-  return outstanding;
-}
-
-/// Returns the number of received and pending responses that can count towards the quorum.
-size_t Reads::may_count(const Op& op) {
-  const core::Outstanding outstanding = may_still_answer(op);
-  size_t primaries = outstanding.primaries;
-  size_t fallbacks = outstanding.fallbacks;
-  size_t empty = 0;
-  for (const core::Ack& ack : op.read.acks.all()) {
-    ++(ack.is_primary ? primaries : ack.is_empty ? empty : fallbacks);
-  }
-  return primaries + fallbacks + (primaries > 0 || op.read.rule.accepts_absence ? empty : 0);
-}
-
 void Reads::evaluate_quorum(Op& op, Now now) {
   const core::Outstanding outstanding = may_still_answer(op);
   const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
@@ -534,7 +546,7 @@ void Reads::complete(Op& op, Now now) {
   }
   op.read.phase = Phase::kAsking;
   if (op.read.differs) {
-    parts_.request_router.recall_later_reads(op, now);
+    parts_.router.recall_later_reads(op, now);
   }
   op.read.time_ms = std::max(op.read.time_ms, now.cluster_ms);
   if (op.fallback_for != 0 && !op.read.merged.never_written() &&
@@ -548,9 +560,10 @@ void Reads::complete(Op& op, Now now) {
     op.read.merged = op.read.paged->summary();
   }
   if (op.reads_first()) {
-    return parts_.runner.write_over_read(op, now);
+    return op.kind == OpKind::kModify ? parts_.leaderless.write_over_read(op, now)
+                                      : parts_.writes.begin_over_read(op, now);
   }
-  if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) {
+  if (has_just_expired(op, now) && parts_.router.divert_to_leader(op, now)) {
     return;
   }
   const bool is_local_watch = op.is_local() && (op.flags & op_flag::kWantFingerprint) != 0;
@@ -562,15 +575,14 @@ void Reads::complete(Op& op, Now now) {
 void Reads::answer_watch(Op& op, Now now) {
   op.read.phase = Phase::kComputing;
   const State& seen = op.read.paged != nullptr ? op.read.paged->head() : op.read.merged;
-  const auto then = [this, id = op.id](const std::shared_ptr<const SiteView>& result, Now later) {
-    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
-      return result != nullptr ? answer(*waiting, later)
-                               : parts_.requests.fail(*waiting, OutcomeCode::kNoQuorumRead,
-                                                      waiting->read.rule.needed, 0, later);
-    }
+  const auto then = [this](Op& waited, const std::shared_ptr<const SiteView>& result, Now later) {
+    result != nullptr ? answer(waited, later)
+                      : parts_.requests.fail(waited, OutcomeCode::kNoQuorumRead,
+                                             waited.read.rule.needed, 0, later);
   };
-  parts_.versions.spread(op.key.partition(), {core_.self}, {KeyVersion{op.key, seen.context}}, then,
-                         now);
+  parts_.leadership.version_queries().spread(op.key.partition(), {core_.self},
+                                             {KeyVersion{op.key, seen.context}},
+                                             parts_.requests.resume(op, then), now);
 }
 
 void Reads::answer(Op& op, Now now) {
@@ -578,7 +590,7 @@ void Reads::answer(Op& op, Now now) {
   if (op.read.paged != nullptr) {
     return answer_from_paged(op, now);
   }
-  parts_.splitter.note_read(op.key.ref(), op.flags, op.read.merged);
+  parts_.leadership.splitter().note_read(op.key.ref(), op.flags, op.read.merged);
   parts_.requests.pipelines().leave(op);
   ReadState& read = op.read;
   const bool waits =
@@ -680,45 +692,33 @@ void Reads::repair(const Op& op, Now now) {
 
 // Reads of paged collections (docs/design/types.md).
 
-/// Keeps a snapshot of the collection and compares only its digest with the other replicas. No page
-/// is read until they agree.
-void Reads::on_local_paged(Op& op, const core::LocalKeyState& held, Now now) {
-  ReadState& read = op.read;
+/// Keeps a snapshot of the collection, of which only the digest is compared with the other
+/// replicas. No page is read until they agree. Returns false if the read continues in another way.
+bool Reads::take_paged(Op& op, const core::LocalKeyState& held, Now now) {
   if (op.kind == OpKind::kExplain) {
-    return explain_paged(op, held.large, now);
+    explain_paged(op, held.large, now);
+    return false;
   }
-  if (read.caught_up.empty() && is_read_at_leader(core_, op, held, now) &&
-      parts_.request_router.divert_to_leader(op, now)) {
-    return;
+  if (op.read.caught_up.empty() && is_read_at_leader(core_, op, held, now) &&
+      parts_.router.divert_to_leader(op, now)) {
+    return false;
   }
-  if (needs_full_state(op, *held.large)) {
-    return parts_.own.load_full(op, now, std::bind_front(&Reads::on_loaded, this));
+  if (op.read.wants_full_states || core_.store.is_stranded(op.key.ref()) ||
+      (op.write.covers_read &&
+       !held.large->is_covered_by(context_of_read(held.large->head()).covered))) {
+    parts_.own.load_full(op, now, std::bind_front(&Reads::on_loaded, this));
+    return false;
   }
-  read.paged = held.large;
-  read.clean = core_.round_marks.rounds(op.key.partition()).clean;
-  read.phase = Phase::kAsking;
-
-  read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  if (read.rule.needed <= 1 && read.rule.primary <= 1) {
-    return complete(op, now);
-  }
-  read.local_digest = held.digest();
-  ask_others(op, now);
-}
-
-bool Reads::needs_full_state(const Op& op, const types::Collection& paged) const {
-  return op.read.wants_full_states || core_.store.is_stranded(op.key.ref()) ||
-         (op.write.covers_read && !paged.is_covered_by(context_of_read(paged.head()).covered));
+  op.read.paged = held.large;
+  return true;
 }
 
 /// DEXPLAIN lists every version. A snapshot suffices, because the result is never stored.
 void Reads::explain_paged(Op& op, const core::SharedCollection& paged, Now now) {
   const auto full = std::make_shared<core::LocalKeyState>();
-  const auto then = [this, full, id = op.id](bool ok, Now later) {
-    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
-      on_loaded(*waiting, ok ? LoadStatus::kLoaded : LoadStatus::kFailed, *full, later);
-    }
-  };
+  const auto then = parts_.requests.resume(op, [this, full](Op& waited, bool ok, Now later) {
+    on_loaded(waited, ok ? LoadStatus::kLoaded : LoadStatus::kFailed, *full, later);
+  });
   core_.page_work.run(
       op.key.ref(), paged, [full, paged] { full->state = paged->full_state(); }, then, now);
 }
@@ -736,12 +736,10 @@ void Reads::answer_from_paged(Op& op, Now now) {
     return finish_paged(op, std::move(outcome), now);
   }
   op.read.phase = Phase::kComputing;
-  const auto then = [this, id = op.id](bool ok, Outcome&& outcome, Now later) {
-    if (Op* waiting = parts_.requests.find(id); waiting != nullptr) {
-      return ok ? finish_paged(*waiting, std::move(outcome), later)
-                : parts_.request_router.leave(*waiting, later);
-    }
-  };
+  const auto then =
+      parts_.requests.resume(op, [this](Op& waited, bool ok, Outcome&& outcome, Now later) {
+        ok ? finish_paged(waited, std::move(outcome), later) : parts_.router.leave(waited, later);
+      });
   answer_paged_later(core_, op.key.ref(), paged, read, op.read.time_ms, then);
 }
 
@@ -752,20 +750,6 @@ void Reads::finish_paged(Op& op, Outcome&& outcome, Now now) {
   outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
   outcome.read_ms = op.read.time_ms;
   parts_.requests.end(op, std::move(outcome), now);
-}
-
-/// Returns true if `state` has seen writes that `held` has not, and all of them are by `writer`.
-bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
-  const auto entries = state.context.vector();
-  const auto dots = state.context.dots();
-  return state.context.stamp_of(writer) > held.context.stamp_of(writer) &&
-         std::ranges::all_of(entries,
-                             [&](const CausalContext::Entry& entry) {
-                               return entry.actor == writer ||
-                                      held.context.stamp_of(entry.actor) >= entry.stamp;
-                             }) &&
-         std::ranges::all_of(
-             dots, [&](const Dot& dot) { return dot.actor == writer || held.context.covers(dot); });
 }
 
 /// Returns true if the snapshot taken at the start of the read is still valid although the peer's
@@ -801,7 +785,10 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
     return true;
   }
   ++core_.metrics.stale_reads;
-  const auto then = std::bind_front(&Reads::on_caught_up, this, op.id, asked.node);
+  const auto then = parts_.requests.resume(
+      op, [this, node = asked.node](Op& waited, const replica::CaughtUp& result, Now later) {
+        on_caught_up(waited, node, result, later);
+      });
   // The replicas of a busy key differ by the writes that are on their way, which need no repair.
   constexpr uint64_t kBusyKeyMs = 1000;
   if (op.is_local() && op.read.paged != nullptr &&
@@ -817,42 +804,41 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
 /// Continues a read after fetching a peer's differences. The earlier result is still valid if the
 /// peer had nothing new apart from this node's later writes. Otherwise the local replica is read
 /// again.
-void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now) {
-  Op* op = parts_.requests.find(id);
-  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kComputing ||
-      op->read.phase == Phase::kAwaitingTurn) {
+void Reads::on_caught_up(Op& op, NodeId node, const replica::CaughtUp& result, Now now) {
+  if (op.stage != Op::Stage::kReading || op.read.phase == Phase::kComputing ||
+      op.read.phase == Phase::kAwaitingTurn) {
     return;
   }
-  ReadState& read = op->read;
+  ReadState& read = op.read;
   const auto asked = std::ranges::find(read.asked, node, &Responder::node);
   if (asked == read.asked.end() || asked->status != Responder::Status::kWaiting) {
     return;
   }
   if (read.phase == Phase::kAsking &&
-      (parts_.own.is_lost(*op) || (!result.ok && !core_.storage.accepts_writes()))) {
-    return begin_again(*op, now);
+      (parts_.own.is_lost(op) || (!result.ok && !core_.storage.accepts_writes()))) {
+    return begin_again(op, now);
   }
   if (read.phase == Phase::kAsking && !result.ok &&
-      (result.has_new_data || core_.store.damage().contains(op->key.hash()))) {
+      (result.has_new_data || core_.store.damage().contains(op.key.hash()))) {
     // The local replica is stale, and cannot store the missing data or compare its own.
-    return parts_.request_router.leave(*op, now);
+    return parts_.router.leave(op, now);
   }
   if (read.phase != Phase::kAsking || !result.ok || !result.counts) {
     asked->status = Responder::Status::kFailed;
-    return evaluate_quorum(*op, now);
+    return evaluate_quorum(op, now);
   }
   const State& seen = read.paged != nullptr ? read.paged->head() : read.merged;
   if (!result.has_new_data && (includes_context(seen.context, result.head.context) ||
-                               is_ahead_by(parts_.own.actor(*op), result.head, seen))) {
+                               is_ahead_by(parts_.own.actor(op), result.head, seen))) {
     asked->digest = read.local_digest;
-    accept(*op, *asked);
-    return evaluate_quorum(*op, now);
+    accept(op, *asked);
+    return evaluate_quorum(op, now);
   }
   if (std::ranges::find(read.caught_up, node) == read.caught_up.end()) {
     read.caught_up.push_back(node);
   }
-  parts_.requests.renew(*op);
-  begin(*op, now);
+  parts_.requests.renew(op);
+  begin(op, now);
 }
 
 /// Builds the reply in the background and sends it when it is ready. The task owns its inputs,

@@ -1,12 +1,9 @@
 #pragma once
 
-#include "replication/atomic/sites/version_queries.h"
-#include "replication/atomic/string_splitter.h"
+#include <cstdint>
+#include <span>
+
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/local_state_loader.h"
-#include "replication/coordinator/quorums.h"
-#include "replication/coordinator/request_router.h"
-#include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/key_sync.h"
 #include "replication/types/execution/read_reply.h"
@@ -19,18 +16,7 @@ namespace kindred::coordinator {
 /// the reads that precede some writes.
 class Reads {
  public:
-  /// The components that this class uses. They must outlive it.
-  struct Parts {
-    Requests& requests;
-    RequestRouter& request_router;
-    Quorums& quorums;
-    LocalStateLoader& own;
-    replica::KeySync& key_sync;
-    RequestRunner& runner;
-    atomic::StringSplitter& splitter;
-    atomic::VersionQueries& versions;
-  };
-  Reads(core::ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
+  Reads(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
   void begin(CoordinatedOp& op, Now now);
   /// Discards the responses so far and restarts the read, for example after the replicas have
@@ -55,11 +41,8 @@ class Reads {
   using Responder = ReadState::Responder;
 
   void on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now);
-  void on_local_state(Op& op, State&& state, Now now);
   void ask_others(Op& op, Now now);
-  static bool may_have_expired_since(const Op& op, uint64_t since_ms, Now now);
   bool has_just_expired(const Op& op, Now now) const;
-  bool is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const;
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);
   bool ask_replica(Op& op, std::span<const NodeId> replicas);
@@ -68,8 +51,6 @@ class Reads {
   void ask(Op& op, Responder& asked);
   void ask_enough(Op& op);
   void hedge(Op& op, Now now);
-  static core::Outstanding may_still_answer(const Op& op);
-  static size_t may_count(const Op& op);
   void accept(Op& op, Responder& asked) const;
   void take_state(Op& op, Responder& asked, const FetchReply& reply);
   void evaluate_quorum(Op& op, Now now);
@@ -85,19 +66,17 @@ class Reads {
   void finish_explain(Op& op, Now now);
 
   // The following functions read paged collections.
-  void on_local_paged(Op& op, const core::LocalKeyState& held, Now now);
-  bool needs_full_state(const Op& op, const types::Collection& paged) const;
+  [[nodiscard]] bool take_paged(Op& op, const core::LocalKeyState& held, Now now);
   void explain_paged(Op& op, const core::SharedCollection& paged, Now now);
   void answer_from_paged(Op& op, Now now);
   void finish_paged(Op& op, Outcome&& outcome, Now now);
   bool is_written_since(const Op& op, const FetchReply& reply);
-  static bool is_ahead_by(ActorId writer, const State& state, const State& held);
   bool may_catch_up(const Op& op, const Responder& asked) const;
   [[nodiscard]] bool catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now);
-  void on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now);
+  void on_caught_up(Op& op, NodeId node, const replica::CaughtUp& result, Now now);
 
   core::ShardCore& core_;
-  const Parts parts_;
+  Parts& parts_;
   double hedge_allowance_ = 0;  // A token bucket that limits hedged reads to 5 % of all reads.
 };
 

@@ -1,19 +1,31 @@
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <map>
 #include <span>
 #include <string>
+#include <string_view>
 
-#include <algorithm>
-#include "replication/coordinator/read/scan_quorum.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/scan.h"
 
 namespace kindred::coordinator {
+
+/// The replicas that a page of a SCAN must read so that it misses no acknowledged key. A partition
+/// holds keys of many keyspaces, so the page must satisfy the quorums and scopes of all of them.
+struct ScanQuorum {
+  uint8_t needed = 1;
+  uint8_t in_site = 0;   // How many of the `needed` replicas must be in this node's site.
+  bool is_local = true;  // True if all the wanted keys have the local scope.
+};
+
+/// `within` is ScanRequest::within.
+[[nodiscard]] ScanQuorum scan_quorum(const core::Topology& topology, uint16_t partition,
+                                     std::string_view within);
 
 /// Produces the pages of a SCAN. It reads one partition from enough replicas to see every
 /// acknowledged write, merges the results, and returns the live keys with a cursor that any node

@@ -2,13 +2,152 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <utility>
 
-#include "replication/coordinator/write/batch_executor.h"
+#include "replication/coordinator/parts.h"
+#include "replication/coordinator/write/staged_write.h"
+#include "replication/ports/procedure.h"
 #include "replication/types/data_type.h"
 #include "replication/types/items.h"
 
 namespace kindred::coordinator {
+
+/// Executes the requests of a leaderless batch in order on a StagedWrite. A request is either one
+/// operation or a transaction on the batch's key. Destroying the object discards the results.
+class BatchExecutor final : private ProcedureKeys,
+                            public std::enable_shared_from_this<BatchExecutor> {
+ public:
+  enum class Progress : uint8_t {
+    kDone,
+    kComputing,  // A step is running in the background, after which the callback is called.
+    kSuspended,  // A transaction has yielded. Call advance() in a later event loop iteration.
+  };
+
+  /// The callback receives false if a page could not be read. Otherwise it must call advance().
+  BatchExecutor(core::ShardCore& core, const KeyRef& key, std::shared_ptr<StagedWrite> write,
+                core::PageWork::Callback computed)
+      : staged(std::move(write)),
+        preconditions(core::Preconditions::of(core, key)),
+        core_(core),
+        computed_(std::move(computed)) {}
+
+  /// Appends a request. At least one must be added before the first advance().
+  void add(const CoordinatedOp& op) {
+    operations_.push_back(std::make_shared<const OwnedOperation>(op.operation));
+    replies.push_back({op.id, {}});
+  }
+
+  [[nodiscard]] Progress advance() {
+    is_open_ = is_open_ || step([write = staged] { write->open(); });
+    if (!is_open_) {
+      return Progress::kComputing;
+    }
+    for (; next_ < operations_.size(); ++next_) {
+      const Operation& operation = operations_[next_]->operation;
+      Outcome& outcome = replies[next_].outcome;
+      if (operation.modification == Modification::kProcedure) {
+        if (const Progress progress = run_procedure(operation, &outcome);
+            progress != Progress::kDone) {
+          return progress;
+        }
+      } else if (compute(operations_[next_])) {
+        outcome = staged->take_outcome();
+      } else {
+        return Progress::kComputing;
+      }
+    }
+    return step([write = staged] { write->close(); }) ? Progress::kDone : Progress::kComputing;
+  }
+
+  const std::shared_ptr<StagedWrite> staged;
+  const core::Preconditions preconditions;
+  /// The requests in order. Their outcomes are valid after Progress::kDone.
+  std::vector<LeaderlessBatch::Reply> replies;
+
+ private:
+  using SharedOperation = std::shared_ptr<const OwnedOperation>;
+  enum class Background : uint8_t { kIdle, kRunning, kFinished };
+
+  bool open(const KeyRef& key) override { return key.key == operations_.front()->key.ref().key; }
+  bool precompute(const Operation& operation) override {
+    return compute(std::make_shared<const OwnedOperation>(operation));
+  }
+  Outcome run(const Operation&) override { return staged->take_outcome(); }
+  uint64_t fingerprint(const KeyRef&) override { return staged->key().fingerprint(now_ms()); }
+  uint64_t now_ms() const override { return staged->now_ms(); }
+  bool is_contended() const override { return false; }
+
+  /// Runs `work` and returns true, or moves it to the background and returns false. The same call
+  /// must then be repeated, and returns true once the work has finished.
+  template <typename Work>
+  bool step(Work work) {
+    if (background_ == Background::kRunning) {
+      return false;
+    }
+    if (std::exchange(background_, Background::kIdle) == Background::kFinished ||
+        core_.page_work.try_now(work)) {
+      return true;
+    }
+    background_ = Background::kRunning;
+    const auto then = [weak = weak_from_this()](bool ok, Now now) {
+      if (const auto self = weak.lock()) {
+        self->background_ = Background::kFinished;
+        self->computed_(ok, now);
+      }
+    };
+    core_.page_work.run_later(operations_.front()->key.ref(), staged->snapshot().large, work, then);
+    return false;
+  }
+
+  bool compute(const SharedOperation& request) {
+    return step([write = staged, request] { write->run(request->operation); });
+  }
+
+  Progress run_procedure(const Operation& operation, Outcome* outcome) {
+    using Status = Procedure::Status;
+    if (procedure_ == nullptr) {
+      procedure_ = core_.ports.make_procedure(operation);
+      if (procedure_ != nullptr) {
+        core_.completed_procedures.set(procedure_->position(), /*is_completed=*/false);
+        if (!core_.completed_procedures.may_start(procedure_->position())) {
+          std::exchange(procedure_, nullptr)->give_back(outcome);
+          return Progress::kDone;
+        }
+      }
+      staged->set_savepoint();
+    }
+    const Status status =
+        procedure_ != nullptr ? procedure_->resume(*this, outcome) : Status::kWaitsForKeys;
+    if (background_ == Background::kRunning) {
+      return Progress::kComputing;
+    }
+    if (status == Status::kSuspended) {
+      return Progress::kSuspended;
+    }
+    if (status == Status::kWaitsForKeys) {
+      // The request is malformed, or uses a key other than the batch's.
+      *outcome = failure(OutcomeCode::kStorageFailed);
+    }
+    if (status != Status::kCommit) {
+      staged->roll_back();
+    }
+    if (status == Status::kCommit || status == Status::kRollback) {
+      core_.completed_procedures.set(procedure_->position(), /*is_completed=*/true);
+    }
+    procedure_.reset();
+    background_ = Background::kIdle;  // The procedure may have ended without taking a result.
+    return status == Status::kRetry ? Progress::kSuspended : Progress::kDone;
+  }
+
+  core::ShardCore& core_;
+  const core::PageWork::Callback computed_;
+  std::vector<SharedOperation> operations_;
+  size_t next_ = 0;
+  bool is_open_ = false;
+  Background background_ = Background::kIdle;
+  std::unique_ptr<Procedure> procedure_;
+};
 
 namespace {
 
@@ -37,16 +176,12 @@ size_t batch_limit(const core::LocalKeyState& held, Now now) {
   return std::min(kRequestsMax, kScannedMax / (scanned + 1));
 }
 
-const std::shared_ptr<StagedWrite>& staged_write_of(const CoordinatedOp& op) {
-  return op.batch->executor->staged();
-}
-
 }  // namespace
 
-LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, const Parts& parts)
+LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, Parts& parts)
     : core_(core),
       parts_(parts),
-      queues_(parts.requests, parts.request_router,
+      queues_(parts.requests, parts.router,
               [this](CoordinatedOp& op, Now now) { start(op, now); }) {}
 
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
@@ -88,7 +223,7 @@ void LeaderlessWrites::write_over_read(CoordinatedOp& op, Now now) {
 void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
                                  const core::LocalKeyState& held, Now now) {
   if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
-    return parts_.request_router.leave(op, now);
+    return parts_.router.leave(op, now);
   }
   if (op.read.clean < parts_.own.required_round(op)) {
     parts_.requests.renew(op);
@@ -97,7 +232,6 @@ void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
     return parts_.reads.begin(op, now);
   }
   stage(op, held, now);
-  add_waiting_requests(op, batch_limit(held, now));
   if (op.is_local() && op.fallback_for == 0 && held.purgeable_expiry_ms(now.cluster_ms) != 0) {
     core_.field_expiries.schedule(op.key.ref(),
                                   now.cluster_ms);  // This write only hides expired elements.
@@ -105,26 +239,21 @@ void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
   execute(op, now);
 }
 
-/// Takes a snapshot of the key and prepares to execute `op` on it.
+/// Takes a snapshot of the key and prepares to execute `op` and the requests behind it.
 void LeaderlessWrites::stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
   const ActorId actor = parts_.own.actor(op);  // A hint has none before its first write.
   const Dot above{
       core_.stamp(now, op.key.partition(), held.state, parts_.own.log_ack(op, 0).highest.stamp),
       actor != 0 ? actor : core_.replicas.new_actor()};
-  const auto computed = [this, id = op.id](bool ok, Now later) {
-    if (CoordinatedOp* waiting = parts_.requests.find(id); waiting != nullptr) {
-      return ok ? execute(*waiting, later) : parts_.request_router.leave(*waiting, later);
-    }
+  const auto computed = [this](CoordinatedOp& waited, bool ok, Now later) {
+    ok ? execute(waited, later) : parts_.router.leave(waited, later);
   };
-  op.batch->preconditions = preconditions_of(op);
   op.batch->executor = std::make_shared<BatchExecutor>(
-      core_, std::make_shared<StagedWrite>(core_, op, held, above, now), computed);
+      core_, LocalStateLoader::ref(op), std::make_shared<StagedWrite>(core_, op, held, above, now),
+      parts_.requests.resume(op, computed));
   op.batch->executor->add(op);
-}
-
-void LeaderlessWrites::add_waiting_requests(CoordinatedOp& op, size_t limit) {
   size_t bytes = op.operation.value.size();
-  for (const CoordinatedOp* next : queues_.behind(op, limit)) {
+  for (const CoordinatedOp* next : queues_.behind(op, batch_limit(held, now))) {
     bytes += next->operation.value.size();
     if (bytes > kLeaderlessBatchBytesMax || !may_share_write(op, *next)) {
       return;
@@ -146,19 +275,16 @@ void LeaderlessWrites::execute(CoordinatedOp& op, Now now) {
   }
 }
 
-LeaderlessBatch::Preconditions LeaderlessWrites::preconditions_of(const CoordinatedOp& op) const {
-  return {parts_.own.actor(op), parts_.own.required_round(op),
-          core_.topology.dead().up_to(op.key.ref())};
-}
-
 /// Returns false if the batch must be executed again. Writes from other nodes never cause that.
 bool LeaderlessWrites::may_commit(const CoordinatedOp& op, const core::LocalKeyState& held) {
   const auto is_waiting = [this](const LeaderlessBatch::Reply& reply) {
     return parts_.requests.find(reply.request) != nullptr;
   };
-  return !parts_.own.is_lost(op) && op.batch->preconditions == preconditions_of(op) &&
-         staged_write_of(op)->applies_to(held) &&
-         std::ranges::all_of(op.batch->executor->replies(), is_waiting);
+  return !parts_.own.is_lost(op) &&
+         op.batch->executor->preconditions ==
+             core::Preconditions::of(core_, LocalStateLoader::ref(op)) &&
+         op.batch->executor->staged->applies_to(held) &&
+         std::ranges::all_of(op.batch->executor->replies, is_waiting);
 }
 
 void LeaderlessWrites::commit(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held,
@@ -166,7 +292,7 @@ void LeaderlessWrites::commit(CoordinatedOp& op, LoadStatus status, const core::
   if (status != LoadStatus::kLoaded || !may_commit(op, held)) {
     return on_loaded(op, status, held, now);
   }
-  const StagedWrite& staged = *staged_write_of(op);
+  const StagedWrite& staged = *op.batch->executor->staged;
   if (staged.dot().is_zero()) {
     return end_unchanged(op, now);
   }
@@ -178,10 +304,10 @@ void LeaderlessWrites::commit(CoordinatedOp& op, LoadStatus status, const core::
 
 void LeaderlessWrites::end_unchanged(CoordinatedOp& op, Now now) {
   // The read of a paged collection has already repaired the replicas.
-  if (staged_write_of(op)->snapshot().large == nullptr) {
+  if (op.batch->executor->staged->snapshot().large == nullptr) {
     parts_.reads.repair(op, now);
   }
-  op.batch->replies = std::move(op.batch->executor->replies());
+  op.batch->replies = std::move(op.batch->executor->replies);
   Outcome outcome;
   outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
   parts_.requests.end(op, std::move(outcome), now);
@@ -189,7 +315,7 @@ void LeaderlessWrites::end_unchanged(CoordinatedOp& op, Now now) {
 
 /// Stores the key's full state as one record, and sends that record.
 void LeaderlessWrites::store_packed(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
-  const std::shared_ptr<StagedWrite> staged = staged_write_of(op);
+  const std::shared_ptr<StagedWrite> staged = op.batch->executor->staged;
   State state = merge(staged->effect().state, held.state);
   if (op.fallback_for != 0) {
     state.round = std::min({held.state.round, staged->snapshot().state.round, op.read.clean});
@@ -203,7 +329,7 @@ void LeaderlessWrites::store_packed(CoordinatedOp& op, const core::LocalKeyState
 
 /// Stores the result in order with the key's other updates, which may take until a later call.
 void LeaderlessWrites::store_update(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
-  const std::shared_ptr<StagedWrite> staged = staged_write_of(op);
+  const std::shared_ptr<StagedWrite> staged = op.batch->executor->staged;
   if (const OutcomeCode error = core_.store.size_error(value_bytes(staged->effect().state));
       error != OutcomeCode::kOk) {
     return parts_.requests.fail(op, error, 0, 0, now);
@@ -212,39 +338,37 @@ void LeaderlessWrites::store_update(CoordinatedOp& op, const core::LocalKeyState
     const CoordinatedOp* waiting = parts_.requests.find(id);
     return waiting != nullptr && may_commit(*waiting, current);
   };
+  const auto then =
+      parts_.requests.resume(op, std::bind_front(&LeaderlessWrites::on_updated, this));
   const auto updated =
       core_.updates.update(op.key.ref(), held, std::bind_front(&StagedWrite::applied_to, staged),
                            {.durability = parts_.writes.durability_of(op),
                             .token = op.id,
                             .may_store = may_store,
-                            .then = std::bind_front(&LeaderlessWrites::on_updated, this, op.id)},
+                            .then = then},
                            now);
   if (updated) {
-    on_updated(op.id, *updated, now);
+    then(*updated, now);
   }
 }
 
-void LeaderlessWrites::on_updated(uint64_t id, const core::Updated& updated, Now now) {
-  CoordinatedOp* op = parts_.requests.find(id);
-  if (op == nullptr) {
-    return;
-  }
+void LeaderlessWrites::on_updated(CoordinatedOp& op, const core::Updated& updated, Now now) {
   if (updated.is_outdated) {
-    return write_over_read(*op, now);
+    return write_over_read(op, now);
   }
-  const std::shared_ptr<StagedWrite> staged = staged_write_of(*op);
-  seal(*op, now);
-  op->write.is_change =
+  const std::shared_ptr<StagedWrite> staged = op.batch->executor->staged;
+  seal(op, now);
+  op.write.is_change =
       staged->key().is_large() && parts_.own.hints_deltas(*staged->key().collection());
-  parts_.writes.send_effect(*op, updated.status, staged->effect(), now);
+  parts_.writes.send_effect(op, updated.status, staged->effect(), now);
 }
 
 /// Makes `op` the write of the whole batch, whose requests now succeed or fail together.
 void LeaderlessWrites::seal(CoordinatedOp& op, Now now) {
   const std::shared_ptr<BatchExecutor> executor = std::move(op.batch->executor);
-  const State& written = executor->staged()->effect().state;
+  const State& written = executor->staged->effect().state;
   WriteState& write = op.write;
-  write.dot = executor->staged()->dot();
+  write.dot = executor->staged->dot();
   write.outcome = Outcome{};
   write.order.add(parts_.own.log_ack(op, 0));
   // Like a SET, the DEL of a string is repeated if a replica reports a newer version.
@@ -252,7 +376,7 @@ void LeaderlessWrites::seal(CoordinatedOp& op, Now now) {
   write.first_cover = write.is_register ? written.context : CausalContext();
   core_.clock.observe(now.cluster_ms, write.dot.stamp);
   op.batch->dot = write.dot;
-  op.batch->replies = std::move(executor->replies());
+  op.batch->replies = std::move(executor->replies);
   // A write that reaches the replicas still cannot remove what a sloppy read has missed.
   const bool was_read_strict = core::is_strictly_met(op.read.acks, op.read.rule);
   for (LeaderlessBatch::Reply& reply : op.batch->replies) {

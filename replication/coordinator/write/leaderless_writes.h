@@ -1,14 +1,10 @@
 #pragma once
 
+#include <cstdint>
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/local_state_loader.h"
-#include "replication/coordinator/quorums.h"
-#include "replication/coordinator/read/reads.h"
-#include "replication/coordinator/requests.h"
 #include "replication/coordinator/write/leaderless_queues.h"
-#include "replication/coordinator/write/writes.h"
 #include "replication/core/shard_core.h"
 
 namespace kindred::coordinator {
@@ -19,16 +15,7 @@ namespace kindred::coordinator {
 /// such as INCR and LPOP always need the leader. See docs/design/requests.md.
 class LeaderlessWrites {
  public:
-  /// The components that this class uses. They must outlive it.
-  struct Parts {
-    Requests& requests;
-    RequestRouter& request_router;
-    Quorums& quorums;
-    LocalStateLoader& own;
-    Reads& reads;
-    Writes& writes;
-  };
-  LeaderlessWrites(core::ShardCore& core, const Parts& parts);
+  LeaderlessWrites(core::ShardCore& core, Parts& parts);
 
   void begin(CoordinatedOp& op, Now now);
   /// Starts queued writes and resumes suspended transactions. Call it at the end of each event loop
@@ -45,19 +32,17 @@ class LeaderlessWrites {
   void start(CoordinatedOp& op, Now now);
   void on_loaded(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
   void stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
-  void add_waiting_requests(CoordinatedOp& op, size_t limit);
   void execute(CoordinatedOp& op, Now now);
-  LeaderlessBatch::Preconditions preconditions_of(const CoordinatedOp& op) const;
   bool may_commit(const CoordinatedOp& op, const core::LocalKeyState& held);
   void commit(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
   void end_unchanged(CoordinatedOp& op, Now now);
   void store_packed(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
   void store_update(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
-  void on_updated(uint64_t id, const core::Updated& updated, Now now);
+  void on_updated(CoordinatedOp& op, const core::Updated& updated, Now now);
   void seal(CoordinatedOp& op, Now now);
 
   core::ShardCore& core_;
-  const Parts parts_;
+  Parts& parts_;
   LeaderlessQueues queues_;
   std::vector<uint64_t> suspended_;  // The first requests of the batches that have yielded.
 };

@@ -1,8 +1,12 @@
 #include "replication/coordinator/write/write_hints.h"
 
 #include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/coordinator/parts.h"
 
 namespace kindred::coordinator {
 
@@ -30,21 +34,10 @@ void release_written_value(CoordinatedOp& op) {
 
 }  // namespace
 
-Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) const {
-  const bool is_delta =
-      op.write.delta.is_set() && record.data() == op.write.hint_record.bytes().data();
-  return {.id = op.id,
-          .epoch = op.epoch,
-          .rounds = own_.rounds(op),
-          .key = op.key.ref(),
-          .record = record,
-          .durability = durability_of(op),
-          .delta = is_delta ? op.write.delta : DeltaHeader()};
-}
-
 void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now) {
   if (record.size() >= kLargeRecordBytes) [[unlikely]] {
-    std::erase_if(large_writes_, [this](MessageId id) { return requests_.find(id) == nullptr; });
+    std::erase_if(large_writes_,
+                  [this](MessageId id) { return parts_.requests.find(id) == nullptr; });
     large_writes_.push_back(op.id);
   }
   const uint16_t partition = op.key.partition();
@@ -82,30 +75,27 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
   if (op.write.loads_for_hints || op.write.unhinted.empty()) {
     return;
   }
-  if (op.fallback_for != 0 || op.write.is_change) {
-    return send(op, op.write.hint_record.bytes(), now);
-  }
-  core::LocalKeyState held;
-  const LoadStatus status = own_.try_load_full(op, &held);
-  if (status != LoadStatus::kPending) {
-    return loaded(op, status, held.state, now);
-  }
   op.write.loads_for_hints = true;
-  own_.wait_full(op, [this](CoordinatedOp& waited, LoadStatus later_status,
-                            const core::LocalKeyState& full, Now later) {
-    waited.write.loads_for_hints = false;
-    loaded(waited, later_status, full.state, later);
-    on_resumed_(waited, later);
-  });
-}
-
-void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now) {
-  if (status == LoadStatus::kLoaded) {
-    return send(op, core_.ports.encode(op.key.ref(), state), now);
-  }
-  core_.metrics.hints_refused += op.write.unhinted.size();
-  note_missed_sites(op, SIZE_MAX);
-  op.write.unhinted.clear();
+  const auto is_deferred = std::make_shared<bool>(false);
+  parts_.own.load_record(op, now,
+                         [this, is_deferred](CoordinatedOp& loaded,
+                                             std::optional<std::string_view> record, Now later) {
+                           loaded.write.loads_for_hints = false;
+                           if (record) {
+                             send(loaded, *record, later);
+                           } else {
+                             core_.metrics.hints_refused += loaded.write.unhinted.size();
+                             note_missed_sites(loaded, SIZE_MAX);
+                             loaded.write.unhinted.clear();
+                           }
+                           // If the load was immediate, the caller continues with the request.
+                           if (*is_deferred && loaded.write.phase == WriteState::Phase::kSent) {
+                             parts_.writes.evaluate_quorum(loaded, later);
+                           } else if (*is_deferred && is_settled(loaded)) {
+                             parts_.requests.free(loaded);
+                           }
+                         });
+  *is_deferred = true;
 }
 
 /// Returns true if a replica in the site of `remote` may still acknowledge the write.
@@ -120,7 +110,7 @@ bool WriteHints::awaits_site_of(const CoordinatedOp& op, NodeId remote) const {
 bool WriteHints::is_worth_a_site_hint(const CoordinatedOp& op, NodeId target,
                                       size_t record_bytes) const {
   return !op.write.is_change && record_bytes <= kSiteHintBytesMax &&
-         replica_.in_flight() < kSiteHintTasksMax &&
+         parts_.replica.in_flight() < kSiteHintTasksMax &&
          core_.hints.pending_bytes() + 2 * kSiteHintBytesMax <= core_.hint_store.bytes_max(target);
 }
 
@@ -153,7 +143,7 @@ void WriteHints::add_writes_in_flight(core::SiteBacklogs* sites) const {
     core::SiteBacklog& backlog = (*sites)[all.name(site)];
     const auto is_there = [&](NodeId node) { return all.of(node) == site; };
     for (const SettlingWrite& write : settling_) {
-      const CoordinatedOp* op = requests_.find(write.id);
+      const CoordinatedOp* op = parts_.requests.find(write.id);
       const auto awaited = op != nullptr ? std::ranges::count_if(op->write.waiting, is_there) : 0;
       if (awaited != 0 &&
           awaited >=
@@ -166,7 +156,7 @@ void WriteHints::add_writes_in_flight(core::SiteBacklogs* sites) const {
 
 bool WriteHints::is_sending_large_value(uint16_t partition) const {
   return std::ranges::any_of(large_writes_, [&](MessageId id) {
-    const CoordinatedOp* op = requests_.find(id);
+    const CoordinatedOp* op = parts_.requests.find(id);
     return op != nullptr && op->key.partition() == partition;
   });
 }
@@ -181,7 +171,7 @@ void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
     return;
   }
   note_missed_sites(op, record.size());
-  Replicate hint = message(op, record);
+  Replicate hint = parts_.writes.message(op, record);
   boost::container::small_vector<NodeId, 1> own;
   for (const NodeId target : write.unhinted) {
     const NodeId holder = next_holder(op, target);
@@ -205,7 +195,7 @@ void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
   hint.id = 0;
   for (const NodeId target : own) {
     hint.key.hint_for = target;
-    replica_.on_replicate(core_.self, hint, now);
+    parts_.replica.on_replicate(core_.self, hint, now);
   }
 }
 
@@ -232,9 +222,9 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   write.waiting.insert(write.waiting.end(), write.refused.begin(), write.refused.end());
   write.refused.clear();
   const bool holds_write =
-      op.fallback_for != 0 || (write.dot.actor == own_.actor(op) && !own_.is_lost(op));
+      op.fallback_for != 0 || (write.dot.actor == parts_.own.actor(op) && !parts_.own.is_lost(op));
   if (is_settled(op) || !holds_write) {
-    return requests_.free(op);
+    return parts_.requests.free(op);
   }
   write.phase = WriteState::Phase::kSettling;
   // The size is capped, so that one very large value can wait for its replicas.
@@ -244,7 +234,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   settling_bytes_ += settling_.back().bytes;
   release_written_value(op);
   for (; !settling_.empty(); settling_.pop_front()) {
-    CoordinatedOp* oldest = requests_.find(settling_.front().id);
+    CoordinatedOp* oldest = parts_.requests.find(settling_.front().id);
     const bool waits = oldest != nullptr && is_settling(*oldest);
     if (waits && settling_.size() <= kSettlingMax &&
         settling_bytes_ <= core_.config.settling_bytes_max) {
@@ -263,7 +253,7 @@ void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
   if (write.keeps_hints_itself && write.loads_for_hints) {
     ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.
     note_missed_sites(op, SIZE_MAX);
-    return requests_.free(op);
+    return parts_.requests.free(op);
   }
   boost::container::small_vector<NodeId, 3> unresponsive;
   unresponsive.swap(write.waiting);
@@ -280,11 +270,11 @@ void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
   }
   load(op, now);
   if (is_settled(op)) {
-    return requests_.free(op);
+    return parts_.requests.free(op);
   }
   write.keeps_hints_itself = write.keeps_hints_itself || write.loads_for_hints;
   op.deadline_us = now.mono_us + core_.topology.request_timeout_us();
-  requests_.wake_at(op, op.deadline_us);
+  parts_.requests.wake_at(op, op.deadline_us);
 }
 
 }  // namespace kindred::coordinator

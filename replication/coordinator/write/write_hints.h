@@ -2,15 +2,11 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <string_view>
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/local_state_loader.h"
-#include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
-#include "replication/replica/replica.h"
 
 namespace kindred::coordinator {
 
@@ -22,16 +18,7 @@ namespace kindred::coordinator {
 /// hint would be expensive, SiteRepair delivers the write instead (docs/design/datacenters.md).
 class WriteHints {
  public:
-  /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.
-  using OnResumed = std::function<void(CoordinatedOp& op, Now now)>;
-
-  WriteHints(core::ShardCore& core, Requests& requests, LocalStateLoader& own,
-             replica::Replica& replica, OnResumed on_resumed)
-      : core_(core),
-        requests_(requests),
-        own_(own),
-        replica_(replica),
-        on_resumed_(std::move(on_resumed)) {}
+  WriteHints(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
   /// Sends the stored `record` as a hint for each replica that is down when the write starts.
   void add_absent(CoordinatedOp& op, std::string_view record, Now now);
@@ -56,13 +43,6 @@ class WriteHints {
   /// Returns true if a write of a large value still waits for a replica.
   bool is_sending_large_value(uint16_t partition) const;
 
-  /// Builds the message that asks a replica to store `record`, the encoded local state after the
-  /// write.
-  Replicate message(const CoordinatedOp& op, std::string_view record) const;
-  Durability durability_of(const CoordinatedOp& op) const {
-    return op.quorum.write.durable > 0 ? Durability::kSynced : core_.config.durability;
-  }
-
  private:
   struct SettlingWrite {
     MessageId id = 0;
@@ -70,7 +50,6 @@ class WriteHints {
   };
 
   void load(CoordinatedOp& op, Now now);
-  void loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now);
   void send(CoordinatedOp& op, std::string_view record, Now now);
   NodeId next_holder(const CoordinatedOp& op, NodeId target);
   bool awaits_site_of(const CoordinatedOp& op, NodeId remote) const;
@@ -78,10 +57,7 @@ class WriteHints {
   void note_missed_sites(CoordinatedOp& op, size_t record_bytes);
 
   core::ShardCore& core_;
-  Requests& requests_;
-  LocalStateLoader& own_;
-  replica::Replica& replica_;
-  const OnResumed on_resumed_;
+  Parts& parts_;
   /// The ids of answered requests that still wait for replicas, oldest first.
   std::deque<SettlingWrite> settling_;
   size_t settling_bytes_ = 0;

@@ -1,12 +1,12 @@
 #include "replication/coordinator/write/writes.h"
 
-#include <memory>
-
 #include <algorithm>
+#include <memory>
+#include <optional>
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/core/tombstone_grace.h"
+#include "replication/coordinator/parts.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
@@ -25,20 +25,6 @@ Dot reported_version(const CoordinatedOp& op, const ReplicateAck& ack) {
 }
 
 }  // namespace
-
-Writes::Writes(core::ShardCore& core, const Parts& parts)
-    : core_(core),
-      parts_(parts),
-      hints_(core, parts.requests, parts.own, parts.replica,
-             [this](Op& op, Now now) {
-               if (op.write.phase == Phase::kSent) {
-                 evaluate_quorum(op, now);
-               } else if (WriteHints::is_settled(op)) {
-                 parts_.requests.free(op);
-               }
-             }),
-      ordering_(core, parts.requests, parts.leader, parts.leadership,
-                [this](Op& op, Now now) { evaluate_quorum(op, now); }) {}
 
 void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
@@ -86,7 +72,7 @@ void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
                        core::LocalKeyState& held, Now now) {
   if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
     op.keep(operation);
-    return parts_.request_router.leave(op, now);
+    return parts_.router.leave(op, now);
   }
   // This replica may lack the key's TTL, or hold a collection that has been deleted since.
   if (operation.kind == OpKind::kPut && operation.is_versioned() && !op.write.checks_key &&
@@ -102,7 +88,7 @@ void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
     return parts_.own.load_full(op, now, resume_loading());
   }
   if (operation.kind == OpKind::kWaitForReplicas) {
-    return resend_for_wait(op, operation, held, now);
+    return parts_.waits.begin(op, operation, held, now);
   }
   const core::KeyStats before = held.stats();
   if (held.large != nullptr) {
@@ -115,7 +101,7 @@ void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
 bool Writes::needs_elements(const Op& op, const Operation& operation,
                             const types::Collection& paged) const {
   if (operation.kind == OpKind::kWaitForReplicas) {
-    return hints_.durability_of(op) > core_.config.durability;
+    return durability_of(op) > core_.config.durability;
   }
   if (operation.modification == Modification::kMigrate) {
     return true;
@@ -211,7 +197,7 @@ bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
     return true;
   }
   op.keep(operation);
-  return parts_.request_router.divert_to_leader(op, now);
+  return parts_.router.divert_to_leader(op, now);
 }
 
 void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now now) {
@@ -232,7 +218,7 @@ void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now
     // refer to those.
     write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
   }
-  const Durability durability = hints_.durability_of(op);
+  const Durability durability = durability_of(op);
   const StoreStatus status =
       op.fallback_for == 0 ? core_.store.commit(op.key.ref(), before, core::key_stats(state),
                                                 record, durability, op.id, now)
@@ -241,13 +227,11 @@ void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now
   if (!track_store(op, status, now)) {
     return;
   }
-  count_own_store(op);
   if (op.fallback_for != 0) {
     write.hint_record = Value::kept(record);
     write.hint_clean = state.round;
   }
-  send(op, record, now);
-  evaluate_quorum(op, now);
+  replicate(op, record, now);
 }
 
 /// Records the result of passing the write to local storage. If storage refused it, fails the
@@ -258,50 +242,62 @@ bool Writes::track_store(Op& op, StoreStatus status, Now now) {
     return false;
   }
   op.written = true;
-
   if (status == StoreStatus::kPending) {
-    KINDRED_ASSERT(!is_storing(op), "A request has at most one storage write in progress.");
-    if (op.fallback_for == 0) {
-      storing_[op.id] = op.key.partition();
-    } else {
-      storing_hints_[op.id].assign(LocalStateLoader::ref(op));
-    }
+    auto hint =
+        op.fallback_for != 0 ? std::make_unique<KeyHolder>(LocalStateLoader::ref(op)) : nullptr;
+    const bool is_new =
+        storing_.try_emplace(op.id, Storing{op.key.partition(), std::move(hint)}).second;
+    KINDRED_ASSERT(is_new, "A request has at most one storage write in progress.");
   }
   return true;
 }
 
-/// Counts this node towards the quorum, or waits for it like a peer if its store is still pending.
-void Writes::count_own_store(Op& op) {
-  if (is_storing(op)) {
-    op.write.waiting.push_back(core_.self);
-  } else {
-    op.write.acks.add(parts_.own.ack(op, hints_.durability_of(op), /*is_empty=*/false));
-  }
+Replicate Writes::message(const Op& op, std::string_view record) const {
+  const bool is_delta =
+      op.write.delta.is_set() && record.data() == op.write.hint_record.bytes().data();
+  return {.id = op.id,
+          .epoch = op.epoch,
+          .rounds = parts_.own.rounds(op),
+          .key = op.key.ref(),
+          .record = record,
+          .durability = durability_of(op),
+          .delta = is_delta ? op.write.delta : DeltaHeader()};
 }
 
-void Writes::send(Op& op, std::string_view record, Now now) {
+void Writes::replicate(Op& op, std::string_view record, Now now, bool counts_itself) {
   KINDRED_ASSERT(op.written || op.kind == OpKind::kWaitForReplicas,
                  "A write is stored locally before it is sent to other nodes.");
+  op.write.phase = Phase::kSent;
+  if (storing_.contains(op.id)) {
+    op.write.waiting.push_back(core_.self);  // The write waits for this node like for a peer.
+  } else if (counts_itself) {
+    op.write.acks.add(parts_.own.ack(op, durability_of(op), /*is_empty=*/false));
+  }
   const auto nodes = core_.topology.write_targets(op.key.partition());
   if (!nodes.empty()) {
     for (const NodeId node : nodes) {
       op.write.waiting.push_back(node);
     }
-    core_.relay.send(nodes, hints_.message(op, record), now);
+    core_.relay.send(nodes, message(op, record), now);
   }
   if (op.kind != OpKind::kWaitForReplicas) {
-    hints_.add_absent(op, record, now);
+    parts_.hints.add_absent(op, record, now);
   }
+  evaluate_quorum(op, now);
 }
 
-/// Sends the reply. The request lives on until each replica has the write or a hint for it.
+void Writes::fail(Op& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
+  finish(op, parts_.requests.failure(op, code, needed, seen), now);
+}
+
 void Writes::finish(Op& op, Outcome&& outcome, Now now) {
   pending_registers_.remove(op, outcome.applied);
-  outcome.strict = outcome.strict && !op.is_leaderless;
-  if (op.write.phase != Phase::kSent || op.kind == OpKind::kWaitForReplicas) {
+  if (op.stage != Op::Stage::kWriting || op.write.phase != Phase::kSent ||
+      op.kind == OpKind::kWaitForReplicas) {
     return parts_.requests.end(op, std::move(outcome), now);
   }
   const Origin origin = Requests::claim_reply(op);
+  outcome.strict = outcome.strict && !op.is_leaderless;
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
@@ -310,48 +306,35 @@ void Writes::finish(Op& op, Outcome&& outcome, Now now) {
   }
   const auto batch = std::move(op.batch);
   parts_.requests.pipelines().leave(op);
-  hints_.settle(op, now);
+  parts_.hints.settle(op, now);
   parts_.requests.answer(origin, batch.get(), std::move(outcome));
 }
 
 void Writes::on_stored(uint64_t id, bool ok, Now now) {
-  Op* op = parts_.requests.find(id);
-  const bool waits =
-      op != nullptr && op->stage == Op::Stage::kWriting && op->write.phase == Phase::kSent;
-  if (auto hint = storing_hints_.extract(id); !hint.empty()) {
-    if (!ok) {
-      ++core_.metrics.storage_failures;
-      core_.hints.end_actor(hint.mapped().ref());
-    }
-    if (!ok && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
-      // Storing the hint failed while the record was still being encoded for the other nodes.
-      return fail_unknown(*op, now);
-    }
-    return waits ? note_stored(*op, ok, now) : void();
-  }
   const auto storing = storing_.extract(id);
   if (storing.empty()) {
     return;
   }
-  if (waits) {
-    return note_stored(*op, ok, now);
-  }
+  const auto& [partition, hint] = storing.mapped();
+  Op* op = parts_.requests.find(id);
+  const bool waits =
+      op != nullptr && op->stage == Op::Stage::kWriting && op->write.phase == Phase::kSent;
   if (!ok) {
-    // The request has ended or has a new id, but the local replica has still lost the write.
-    ++core_.metrics.storage_failures;
-    return core_.replicas.retire_actor(storing.mapped());
+    // This node has lost the write, even if the request has ended or has a new id.
+    core_.store.note_failed_store(hint != nullptr ? hint->ref()
+                                                  : KeyRef{.key = {}, .partition = partition});
   }
-}
-
-void Writes::note_stored(Op& op, bool ok, Now now) {
-  KINDRED_ASSERT(!is_storing(op),
-                 "This node acknowledges a write only after storage has completed it.");
-  const AckStatus status = ok ? AckStatus::kStored : AckStatus::kFailed;
-  on_ack(core_.self, {.id = op.id, .status = status, .durability = hints_.durability_of(op)}, now);
+  if (waits) {
+    const AckStatus status = ok ? AckStatus::kStored : AckStatus::kFailed;
+    on_ack(core_.self, {.id = id, .status = status, .durability = durability_of(*op)}, now);
+  } else if (!ok && hint != nullptr && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
+    // Storing the hint failed while the record was still being encoded for the other nodes.
+    fail_unknown(*op, now);
+  }
 }
 
 void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
-  if (PartitionWaits::handles(op)) {
+  if (ReplicaWaits::is_for_partition(op)) {
     return;  // The exchange reports the failure.
   }
   if (std::ranges::count(op.write.waiting, peer) + std::ranges::count(op.write.refused, peer) > 0) {
@@ -404,15 +387,11 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
       write.hint_assignment(from) == nullptr) {
     write.order.add(ack);
   }
-  const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
-  if (own_failure && op->fallback_for == 0) {
-    ++core_.metrics.storage_failures;
-    core_.replicas.retire_actor(op->key.partition());
-  }
   note_answer(*op, from, ack, now);
   // A replica takes a new writer id (actor) when it may have lost data, so fail the write if the id
   // has changed. Fallback nodes skip this check, because a hint's actor is also dropped after
   // successful delivery.
+  const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
   const bool actor_ended = own_failure || (op->fallback_for == 0 && write.dot.actor != 0 &&
                                            write.dot.actor != parts_.own.actor(*op));
   if (actor_ended && op->kind != OpKind::kWaitForReplicas) {
@@ -449,7 +428,7 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
                           ack.status != AckStatus::kBootstrapping &&
                           ack.status != AckStatus::kRefused;
   if (is_refused && from != core_.self && op.kind != OpKind::kWaitForReplicas) {
-    hints_.add(op, target, now);
+    parts_.hints.add(op, target, now);
   }
 }
 
@@ -530,13 +509,12 @@ core::Verdict Writes::verdict_with_other_sites(Op& op, core::Verdict in_site, No
   return verdict(op);
 }
 
-/// Completes, repeats or fails the write, unless it must wait for more responses.
 void Writes::evaluate_quorum(Op& op, Now now) {
   WriteState& write = op.write;
   core::Verdict found = verdict(op);
   if (op.kind == OpKind::kWaitForReplicas) {
     // WAIT counts every replica that replies, even if the requested number cannot be reached.
-    if (found == core::Verdict::kMet || !may_count_more(op)) {
+    if (found == core::Verdict::kMet || !parts_.waits.may_count_more(op)) {
       complete(op, now);
     }
     return;
@@ -545,12 +523,12 @@ void Writes::evaluate_quorum(Op& op, Now now) {
   if (may_use_other_sites(op) && found != core::Verdict::kMet && !is_hidden) {
     found = verdict_with_other_sites(op, found, now);
   }
-  using Next = WriteOrdering::Next;
-  const Next next =
-      found == core::Verdict::kPending ? Next::kWait
-      : found == core::Verdict::kMet || is_hidden
-          ? ordering_.decide(op, is_hidden, found == core::Verdict::kMet && is_strict(op), now)
-          : Next::kFail;
+  using Next = LeaderRequests::Next;
+  const Next next = found == core::Verdict::kPending ? Next::kWait
+                    : found == core::Verdict::kMet || is_hidden
+                        ? parts_.leader.order_write(
+                              op, is_hidden, found == core::Verdict::kMet && is_strict(op), now)
+                        : Next::kFail;
   if (next == Next::kWait) {
     // Only a SET needs to keep its value, because it may be repeated with a higher timestamp.
     if (write.is_register && write.has_version) {
@@ -658,7 +636,7 @@ void Writes::on_due(Op& op, Now now) {
     return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
   if (op.write.phase == Phase::kSettling) {
-    return hints_.hint_unresponsive(op, now);
+    return parts_.hints.hint_unresponsive(op, now);
   }
   if (op.kind == OpKind::kWaitForReplicas) {
     return complete(op, now);
@@ -671,7 +649,7 @@ void Writes::on_due(Op& op, Now now) {
   const uint64_t id = op.id;
   fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, op.write.acks.size(), now);
   if (Op* left = parts_.requests.find(id); left != nullptr) {
-    hints_.hint_unresponsive(*left, now);
+    parts_.hints.hint_unresponsive(*left, now);
   }
 }
 
@@ -687,7 +665,7 @@ void Writes::store_first(Op& op, const core::KeyStats& before, const State& stat
   }
   State owned = state;
   owned.own();
-  const Durability durability = hints_.durability_of(op);
+  const Durability durability = durability_of(op);
   const StoreStatus status =
       op.fallback_for == 0
           ? core_.store.commit_state(op.key.ref(), before, owned, durability, op.id, now)
@@ -696,115 +674,20 @@ void Writes::store_first(Op& op, const core::KeyStats& before, const State& stat
   if (!track_store(op, status, now)) {
     return;
   }
-  if (op.fallback_for != 0) {
-    return encode_to_send(op, std::move(owned));
+  if (op.fallback_for == 0) {
+    return load_to_send(op, /*is_committed=*/true, now);
   }
-  load_to_send(op, /*is_committed=*/true, now);
-}
-
-/// Encodes the state in the background and sends it. A fallback node cannot read the record back
-/// from storage, because its hint may already have been delivered and erased.
-void Writes::encode_to_send(Op& op, State&& state) {
+  // A fallback node cannot read the record back from storage, because its hint may already have
+  // been delivered and erased.
   op.write.phase = Phase::kLoadingAgain;
   op.write.hint_clean = state.round;
-  const auto record = std::make_shared<Value>();
-  LargeRecordPorts::BackgroundComputation work;
-  work.key_hash = op.key.hash();
-  work.bytes = value_bytes(state);
-  work.compute = [record, key_hash = work.key_hash, state = std::move(state)](
-                     const auto& make_record) { *record = make_record(key_hash, state); };
-  work.then = [this, record, id = op.id, epoch = op.epoch](Now later) {
-    if (Op* waited = parts_.requests.find(id); waited != nullptr) {
-      core_.now_ms = later.cluster_ms;
-      waited->write.hint_record = std::move(*record);
-      // If the partition's replicas changed meanwhile, fail the write, because a fallback node
-      // cannot resend it (see send_to_new_replicas()).
-      return waited->epoch == epoch ? send_hinted(*waited, later) : fail_unknown(*waited, later);
-    }
+  const auto send = [this, epoch = op.epoch](Op& waited, const Value& record, Now later) {
+    waited.write.hint_record = record;
+    // If the partition's replicas changed meanwhile, fail the write, because a fallback node
+    // cannot resend it (see send_to_new_replicas()).
+    waited.epoch == epoch ? replicate(waited, record.bytes(), later) : fail_unknown(waited, later);
   };
-  core_.large.run_in_background(std::move(work));
-}
-
-void Writes::send_hinted(Op& op, Now now) {
-  op.write.phase = Phase::kSent;
-  count_own_store(op);
-  core_.large.adopt_encoded(op.key.hash(), op.write.hint_record);
-  send(op, op.write.hint_record.bytes(), now);
-  evaluate_quorum(op, now);
-}
-
-/// Implements WAIT by sending the local state to all other replicas and counting their
-/// acknowledgements. The count is 0 if the local state does not include the awaited writes.
-void Writes::resend_for_wait(Op& op, const Operation& operation, const core::LocalKeyState& held,
-                             Now now) {
-  if (PartitionWaits::handles(op)) {
-    op.keep(operation);
-    return parts_.partition_waits.begin(op, now);
-  }
-  const State& state = held.state;
-  op.write.phase = Phase::kSent;
-  op.write.outcome = Outcome{};
-  if (!holds_awaited(operation, state, now)) {
-    // The write may still be on its way to this replica.
-    if (now.mono_us <
-        op.started_us + 2 * core_.topology.partition_distance_us(op.key.partition())) {
-      op.keep(operation);
-      return parts_.request_router.delay(op, now);
-    }
-    return finish(op, Outcome{}, now);
-  }
-  if (state.never_written()) {
-    Outcome nothing_missing;
-    nothing_missing.integer = std::ssize(core_.topology.others_up(op.key.partition()));
-    return finish(op, std::move(nothing_missing), now);
-  }
-  op.write.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
-  if (held.large != nullptr) {
-    reconcile_for_wait(op, now);
-  } else {
-    send(op, core_.ports.encode(op.key.ref(), state), now);
-  }
-  evaluate_quorum(op, now);
-}
-
-/// Returns true if `state` includes or has replaced each write that a WAIT names. A write that was
-/// flushed, or that is old enough for tombstone cleanup, may have left no trace.
-bool Writes::holds_awaited(const Operation& operation, const State& state, Now now) const {
-  // Under a volatile policy, nothing shows whether a missing key had a TTL.
-  const bool may_be_evicted =
-      core_.metrics.evicted_keys != 0 && !core_.config.cache.is_volatile() &&
-      core::is_cached(core_.config, core_.topology.cluster().keyspaces, operation.key.key);
-  const uint64_t reaped_ms =
-      may_be_evicted ? stamp_unix_ms(core_.round_marks.rounds(operation.key.partition).committed)
-                     : 0;
-  return std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
-    // Reaping the write would also have removed an older state.
-    const bool is_older = !state.never_written() && state.highest_stamp() < dot.stamp;
-    return state.context.covers(dot) || dot.stamp <= core_.topology.dead().up_to(operation.key) ||
-           (!is_older && stamp_unix_ms(dot.stamp) + core::kEvictedGraceMs <= reaped_ms) ||
-           stamp_unix_ms(dot.stamp) + core_.config.tombstone_grace_ms < now.cluster_ms;
-  });
-}
-
-/// Returns true if a WAIT should go on. An unreachable site may return before the client's timeout.
-bool Writes::may_count_more(const Op& op) const {
-  const auto is_cut_off = [this](NodeId node) {
-    return !core_.topology.sites().is_local(node) && !core_.topology.is_up(node);
-  };
-  return !op.write.waiting.empty() || !op.write.refused.empty() ||
-         std::ranges::any_of(core_.topology.owners(op.key.partition()), is_cut_off);
-}
-
-/// Counts each replica once it has stored what it lacks of a paged collection.
-void Writes::reconcile_for_wait(Op& op, Now now) {
-  for (const NodeId node : core_.topology.write_targets(op.key.partition())) {
-    op.write.waiting.push_back(node);
-    const auto then = [this, node, id = op.id](const replica::CaughtUp& result, Now later) {
-      const AckStatus status = result.ok && result.counts ? AckStatus::kStored : AckStatus::kFailed;
-      on_ack(node, {.id = id, .status = status, .durability = core_.config.durability}, later);
-    };
-    parts_.key_sync.exchange(op.key.ref(), node, replica::KeySync::Await::kBothReplicas, now, then);
-  }
+  core::encode_later(core_, op.key.hash(), std::move(owned), parts_.requests.resume(op, send));
 }
 
 /// Merges a migrated key into its new location. Its versions keep their ids, so repeating the
@@ -836,12 +719,9 @@ void Writes::send_effect(Op& op, StoreStatus status, const types::StagedEffect& 
   write.hint_clean = core_.round_marks.rounds(op.key.partition()).clean;
   write.delta_locators = Value::copied(effect.locators);
   write.delta = {effect.through, effect.after, write.delta_locators.bytes()};
-  if (!track_store(op, status, now)) {
-    return;
+  if (track_store(op, status, now)) {
+    replicate(op, write.hint_record.bytes(), now);
   }
-  count_own_store(op);
-  send(op, write.hint_record.bytes(), now);
-  evaluate_quorum(op, now);
 }
 
 /// Records the local replica's current election term and newest version of the key, as a peer's
@@ -858,8 +738,8 @@ void Writes::note_own_term(Op& op, const State& state) {
 /// This node may no longer be a replica of the partition. In that case it still sends the write,
 /// but does not count towards the quorum.
 void Writes::send_to_new_replicas(Op& op, Now now) {
-  if (PartitionWaits::handles(op)) {
-    return parts_.request_router.delay(op, now);
+  if (ReplicaWaits::is_for_partition(op)) {
+    return parts_.router.delay(op, now);
   }
   // A fallback node cannot resend, because its hint may already have been delivered. It fails the
   // write unless the state is already being reloaded.
@@ -894,68 +774,50 @@ void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_commit
   op.write.phase = Phase::kSent;
   note_own_term(op, state);
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
-  const Durability durability = hints_.durability_of(op);
-  StoreStatus status = StoreStatus::kDone;
-  if (is_committed) {
-    status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
-  } else if (replica.state == core::ReplicaState::kBootstrapped &&
-             op.kind != OpKind::kWaitForReplicas) {
-    status = core_.store.commit(op.key.ref(), held.stats(), core::key_stats(state), record,
-                                durability, op.id, now);
+  const bool counts = replica.state == core::ReplicaState::kBootstrapped;
+  if (is_committed || !counts || op.kind == OpKind::kWaitForReplicas ||
+      track_store(op,
+                  core_.store.commit(op.key.ref(), held.stats(), core::key_stats(state), record,
+                                     durability_of(op), op.id, now),
+                  now)) {
+    replicate(op, record, now, counts);
   }
-  if (status == StoreStatus::kFailed) {
-    return fail_unknown(op, now);
-  }
-  if (status == StoreStatus::kPending) {
-    storing_[op.id] = op.key.partition();
-    op.write.waiting.push_back(core_.self);
-  } else if (replica.state == core::ReplicaState::kBootstrapped) {
-    op.write.acks.add(core_.topology.ack_of(core_.self, op.key.partition(), durability));
-  }
-  send(op, record, now);
-  evaluate_quorum(op, now);
 }
 
 void Writes::on_wait(Op& op, Now now) {
   if (op.write.phase != Phase::kSent) {
     return;
   }
-  if (PartitionWaits::handles(op)) {
-    return parts_.partition_waits.advance(op, now) ? complete(op, now) : void();
+  if (ReplicaWaits::is_for_partition(op)) {
+    return parts_.waits.advance(op, now) ? complete(op, now) : void();
   }
   if (op.write.refused.empty()) {
     return evaluate_quorum(op, now);
   }
-  if (op.fallback_for != 0 || op.write.is_change) {
-    return send_to_refused(op, op.write.hint_record.bytes(), now);
-  }
-  parts_.own.load_full(
-      op, now, [this](Op& loaded, LoadStatus status, const core::LocalKeyState& held, Now later) {
+  parts_.own.load_record(
+      op, now, [this](Op& loaded, std::optional<std::string_view> record, Now later) {
         if (loaded.write.phase != Phase::kSent) {
           return;
         }
-        if (status == LoadStatus::kLoaded) {
-          send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), held.state), later);
-        } else {
-          parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
-        }
+        record ? send_to_refused(loaded, *record, later)
+               : parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
       });
 }
 
 void Writes::send_to_refused(Op& op, std::string_view record, Now now) {
-  Replicate message = hints_.message(op, record);
+  Replicate resent = message(op, record);
   boost::container::small_vector<NodeId, 4> replicas;
   for (const NodeId node : op.write.refused) {
     op.write.waiting.push_back(node);
     if (const auto* assignment = op.write.hint_assignment(node)) {
-      message.key.hint_for = assignment->target;
-      core_.ports.send(node, message);
+      resent.key.hint_for = assignment->target;
+      core_.ports.send(node, resent);
     } else {
       replicas.push_back(node);
     }
   }
-  message.key.hint_for = 0;
-  core_.relay.send({replicas.data(), replicas.size()}, message, now);
+  resent.key.hint_for = 0;
+  core_.relay.send({replicas.data(), replicas.size()}, resent, now);
   op.write.refused.clear();
 }
 

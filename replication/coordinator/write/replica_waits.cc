@@ -1,0 +1,193 @@
+#include "replication/coordinator/write/replica_waits.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/coordinator/parts.h"
+#include "replication/core/tombstone_grace.h"
+
+namespace kindred::coordinator {
+
+namespace {
+
+// The results are polled, because the callback of an exchange must not start another exchange.
+constexpr uint64_t kRoundPollUs = 5'000;
+constexpr uint64_t kRoundRetryUs = 200'000;
+
+}  // namespace
+
+void ReplicaWaits::begin(CoordinatedOp& op, const Operation& operation,
+                         const core::LocalKeyState& held, Now now) {
+  op.write.phase = WriteState::Phase::kSent;
+  op.write.outcome = Outcome{};
+  if (is_for_partition(op)) {
+    op.keep(operation);
+    op.write.forget_answers();
+    op.write.hint_holders.clear();
+    for (const membership::Member& member : core_.topology.cluster().members) {
+      if ((op.flags & op_flag::kAwaitsHints) != 0 && member.id != core_.self) {
+        op.write.hint_holders.push_back(member.id);
+      }
+    }
+    return start_round(op, now);
+  }
+  const State& state = held.state;
+  if (!holds_awaited(operation, state, now)) {
+    // The write may still be on its way to this replica.
+    if (now.mono_us <
+        op.started_us + 2 * core_.topology.partition_distance_us(op.key.partition())) {
+      op.keep(operation);
+      return parts_.router.delay(op, now);
+    }
+    return parts_.writes.finish(op, Outcome{}, now);
+  }
+  if (state.never_written()) {
+    Outcome nothing_missing;
+    nothing_missing.integer = std::ssize(core_.topology.others_up(op.key.partition()));
+    return parts_.writes.finish(op, std::move(nothing_missing), now);
+  }
+  count(op, core_.self);
+  if (held.large == nullptr) {
+    return parts_.writes.replicate(op, core_.ports.encode(op.key.ref(), state), now);
+  }
+  reconcile(op, now);
+  parts_.writes.evaluate_quorum(op, now);
+}
+
+/// Returns true if `state` includes or has replaced each write that a WAIT names. A write that was
+/// flushed, or that is old enough for tombstone cleanup, may have left no trace.
+bool ReplicaWaits::holds_awaited(const Operation& operation, const State& state, Now now) const {
+  // Under a volatile policy, nothing shows whether a missing key had a TTL.
+  const bool may_be_evicted =
+      core_.metrics.evicted_keys != 0 && !core_.config.cache.is_volatile() &&
+      core::is_cached(core_.config, core_.topology.cluster().keyspaces, operation.key.key);
+  const uint64_t reaped_ms =
+      may_be_evicted ? stamp_unix_ms(core_.round_marks.rounds(operation.key.partition).committed)
+                     : 0;
+  return std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
+    // Reaping the write would also have removed an older state.
+    const bool is_older = !state.never_written() && state.highest_stamp() < dot.stamp;
+    return state.context.covers(dot) || dot.stamp <= core_.topology.dead().up_to(operation.key) ||
+           (!is_older && stamp_unix_ms(dot.stamp) + core::kEvictedGraceMs <= reaped_ms) ||
+           stamp_unix_ms(dot.stamp) + core_.config.tombstone_grace_ms < now.cluster_ms;
+  });
+}
+
+bool ReplicaWaits::may_count_more(const CoordinatedOp& op) const {
+  const auto is_cut_off = [this](NodeId node) {
+    return !core_.topology.sites().is_local(node) && !core_.topology.is_up(node);
+  };
+  return !op.write.waiting.empty() || !op.write.refused.empty() ||
+         std::ranges::any_of(core_.topology.owners(op.key.partition()), is_cut_off);
+}
+
+/// Counts each replica once it has stored what it lacks of a paged collection.
+void ReplicaWaits::reconcile(CoordinatedOp& op, Now now) {
+  for (const NodeId node : core_.topology.write_targets(op.key.partition())) {
+    op.write.waiting.push_back(node);
+    const auto then = [this, node, id = op.id](const replica::CaughtUp& result, Now later) {
+      const AckStatus status = result.ok && result.counts ? AckStatus::kStored : AckStatus::kFailed;
+      parts_.writes.on_ack(
+          node, {.id = id, .status = status, .durability = core_.config.durability}, later);
+    };
+    parts_.key_sync.exchange(op.key.ref(), node, replica::KeySync::Await::kBothReplicas, now, then);
+  }
+}
+
+bool ReplicaWaits::advance(CoordinatedOp& op, Now now) {
+  WriteState& write = op.write;
+  const size_t replicas = core_.topology.owners(op.key.partition()).size();
+  if (write.acks.size() >= std::min<size_t>(op.quorum.write.needed, replicas)) {
+    return true;
+  }
+  if (!write.waiting.empty()) {
+    wake_at(op, now.mono_us + kRoundPollUs);
+    return false;
+  }
+  const bool has_round_ended = std::exchange(write.is_exchanging, false);
+  const bool is_gathered =
+      has_round_ended && !write.acks.contains(core_.self) &&
+      std::ranges::none_of(write.hint_holders,
+                           [this](NodeId node) { return core_.topology.is_up(node); }) &&
+      has_gathered_all(op);
+  write.refused.clear();
+  if (is_gathered) {
+    count(op, core_.self);
+  }
+  if (has_round_ended && !is_gathered) {
+    wake_at(op, now.mono_us + kRoundRetryUs);
+  } else {
+    start_round(op, now);
+  }
+  return false;
+}
+
+void ReplicaWaits::start_round(CoordinatedOp& op, Now now) {
+  op.write.is_exchanging = true;
+  for (const NodeId node : op.write.hint_holders) {
+    if (core_.topology.is_up(node)) {
+      core_.ports.send(node, Fetch{.id = op.id, .key = op.key.ref(), .from_hints = true});
+    } else if (std::ranges::count(core_.topology.owners(op.key.partition()), node) == 0) {
+      op.write.refused.push_back(node);
+    }
+  }
+  for (const NodeId peer : core_.topology.owners(op.key.partition())) {
+    if (peer == core_.self || op.write.acks.contains(peer)) {
+      continue;
+    }
+    if (core_.topology.is_up(peer)) {
+      op.write.waiting.push_back(peer);
+      parts_.exchange(op.key.partition(), peer, now,
+                      [this, id = op.id, peer](bool ok) { on_exchanged(id, peer, ok); });
+    } else {
+      op.write.refused.push_back(peer);
+    }
+  }
+  wake_at(op, now.mono_us + kRoundPollUs);
+}
+
+bool ReplicaWaits::on_reply(NodeId from, const FetchReply& reply) {
+  CoordinatedOp* op = parts_.requests.find(reply.id);
+  if (op == nullptr || !is_for_partition(*op)) {
+    return false;
+  }
+  if (reply.has_no_hints()) {
+    remove_node(op->write.hint_holders, from);
+  }
+  return true;
+}
+
+void ReplicaWaits::on_exchanged(uint64_t id, NodeId peer, bool ok) {
+  CoordinatedOp* op = parts_.requests.find(id);
+  if (op == nullptr || !remove_node(op->write.waiting, peer)) {
+    return;
+  }
+  if (!ok) {
+    op->write.refused.push_back(peer);
+  } else if (op->write.acks.contains(core_.self)) {
+    count(*op, peer);
+  }
+}
+
+/// Returns true if the nodes that the round missed in the client's site are too few to form a
+/// write quorum. Another site's quorum is not known here, so none of its replicas may be missed.
+bool ReplicaWaits::has_gathered_all(const CoordinatedOp& op) {
+  const auto& sites = core_.topology.sites();
+  const NodeId client = op.origin.forwarded() ? op.origin.forwarding_node : core_.self;
+  const auto missed = std::ranges::count_if(
+      op.write.refused, [&](NodeId node) { return sites.of(node) == sites.of(client); });
+  const QuorumScope scope =
+      core_.topology.may_be_local(op.key.partition()) ? QuorumScope::kLocal : QuorumScope::kGlobal;
+  return missed == 0 || (sites.is_local(client) &&
+                         missed < parts_.quorums.of({}, op.key.ref(), scope).write.needed);
+}
+
+void ReplicaWaits::count(CoordinatedOp& op, NodeId replica) const {
+  op.write.acks.add(core_.topology.ack_of(replica, op.key.partition(), core_.config.durability));
+}
+
+void ReplicaWaits::wake_at(CoordinatedOp& op, uint64_t at_us) {
+  parts_.requests.wake_at(op, std::min(at_us, op.deadline_us));
+}
+
+}  // namespace kindred::coordinator
