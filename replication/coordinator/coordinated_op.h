@@ -49,19 +49,16 @@ struct Origin {
   bool forwarded() const { return forwarding_node != 0; }
 };
 
-/// The queued requests that were combined into one leaderless write (see LeaderlessQueues).
+/// The queued requests that were combined into one leaderless write (see LeaderlessWrites).
 struct LeaderlessBatch {
   struct Reply {
     uint64_t request = 0;
     Outcome outcome;  // The reply to send if the combined write succeeds.
   };
 
-  explicit LeaderlessBatch(std::function<void()> ended) : on_end(std::move(ended)) {}
-  LeaderlessBatch(const LeaderlessBatch&) = delete;
-  LeaderlessBatch& operator=(const LeaderlessBatch&) = delete;
-  ~LeaderlessBatch() { on_end(); }
-
-  const std::function<void()> on_end;
+  /// The requests up to this CoordinatedOp::queued_as were already waiting when the batch started,
+  /// so its quorum read is recent enough for them.
+  uint64_t last_waiting = 0;
   std::shared_ptr<BatchExecutor> executor;  // It is set while the requests are being executed.
   /// Once the result is final, the replies to all requests, beginning with the batch's owner.
   std::vector<Reply> replies;
@@ -336,7 +333,7 @@ struct CoordinatedOp {
     kHeld,       // The request is waiting for others on its connection. Its timeout is paused.
     kAtLeader,   // The Forwarder is sending the request to the leader and enforces its deadline.
     kBehindLog,  // The request is waiting for a log entry on its key to be applied or discarded.
-    kQueued,     // The request is waiting in LeaderlessQueues behind another leaderless write.
+    kQueued,     // The request is waiting in KeyQueues behind another leaderless write.
     kReading,
     kWriting,
   };
@@ -398,13 +395,14 @@ struct CoordinatedOp {
   /// What the request would need if its quorum were sloppy.
   types::LeaderlessMode mode = types::LeaderlessMode::kRefused;
 
-  /// The other requests that were combined with this one into a single leaderless write. Releasing
-  /// the pointer lets the key's next queued write start (see LeaderlessQueues).
-  std::shared_ptr<LeaderlessBatch> batch;
+  /// The other requests that were combined with this one into a single leaderless write. It is set
+  /// once this request has started as the first of its key's queue.
+  std::unique_ptr<LeaderlessBatch> batch;
+  uint64_t queued_as = 0;  // A sequence number that orders the leaderless writes.
 
   ReadState read;
   WriteState write;
-  Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
+  Hook key_queue_hook;  // The list hook for KeyQueues.
 
   /// Returns true if the request is running on this node, and has read or written the local state.
   bool has_loaded() const {
@@ -466,7 +464,6 @@ struct CoordinatedOp {
       write.delta = {};
       write.delta_locators = Value{};
     }
-    pending_register_hook.unlink();
     batch.reset();
     read.paged.reset();
     if (read.merged.siblings.capacity() > kKeptSiblingsMax) {

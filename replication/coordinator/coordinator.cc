@@ -129,7 +129,7 @@ void Coordinator::on_new_cluster(Now now) {
       parts_.router.adopt_epoch(*op, now);
     }
   }
-  parts_.leaderless.queues().route_again(now);
+  parts_.leaderless.route_again(now);
 }
 
 void Coordinator::on_peer_down(NodeId peer, Now now) {

@@ -36,7 +36,7 @@ class Coordinator {
   }
   void on_stored(uint64_t id, bool ok, Now now) { parts_.writes.on_stored(id, ok, now); }
   /// A leader may be available again, so queued leaderless writes are routed again.
-  void on_peer_up(Now now) { parts_.leaderless.queues().route_again(now); }
+  void on_peer_up(Now now) { parts_.leaderless.route_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Called after a cluster configuration change. Restarts the requests on the partitions that it
   /// affects.
@@ -51,7 +51,7 @@ class Coordinator {
     return parts_.leaderless.run(now) || any_routed;
   }
   void tick(Now now);
-  bool idle() const { return parts_.requests.size() == 0 && parts_.leaderless.idle(); }
+  bool idle() const { return parts_.requests.size() == 0; }
   size_t in_flight() const { return parts_.requests.size(); }
   const WriteHints& write_hints() const { return parts_.hints; }
   /// Returns the origin of the request with this id, or null if the request has ended. The pointer

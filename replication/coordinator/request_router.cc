@@ -172,6 +172,7 @@ bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId 
     op.held_us = now.mono_us;
     // Let the key's next queued write start. This request may be waiting for that very write.
     op.batch.reset();
+    parts_.requests.key_queues().leave(op);
   } else if (decision == PipelineQueues::Admission::kNever) {
     parts_.requests.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }

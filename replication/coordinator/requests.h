@@ -7,6 +7,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/key_queues.h"
 #include "replication/coordinator/pipeline_queues.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
@@ -39,10 +40,12 @@ class Requests {
   void free(CoordinatedOp& op) {
     KINDRED_ASSERT(op.has_replied, "Every request gets a reply before it is freed.");
     pipelines_.leave(op);
+    key_queues_.leave(op);
     table_.free(op);
   }
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
   PipelineQueues& pipelines() { return pipelines_; }
+  KeyQueues& key_queues() { return key_queues_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
   /// Returns the ids of all requests in arrival order, so that retries preserve that order.
@@ -89,6 +92,7 @@ class Requests {
   core::OpTable<CoordinatedOp> table_;
   core::Deadlines deadlines_;
   PipelineQueues pipelines_;
+  KeyQueues key_queues_;
   uint64_t arrivals_ = 0;
   InternalClient internal_client_;
 };

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
 #include <memory>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/coordinator/parts.h"
 #include "replication/coordinator/write/staged_write.h"
 #include "replication/ports/procedure.h"
@@ -178,27 +180,56 @@ size_t batch_limit(const core::LocalKeyState& held, Now now) {
 
 }  // namespace
 
-LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, Parts& parts)
-    : core_(core),
-      parts_(parts),
-      queues_(parts.requests, parts.router,
-              [this](CoordinatedOp& op, Now now) { start(op, now); }) {}
-
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
-  // A request that was routed here again keeps its place at the head of the queue.
-  return op.batch == nullptr ? queues_.add(op) : start(op, now);
+  if (op.batch != nullptr) {
+    return start(op,
+                 now);  // It was routed here again, and keeps its place at the head of the queue.
+  }
+  op.stage = CoordinatedOp::Stage::kQueued;
+  op.queued_as = ++last_queued_;
+  parts_.requests.key_queues().enter(op);
 }
 
-bool LeaderlessWrites::run_pending(Now now) {
+bool LeaderlessWrites::run(Now now) {
+  KeyQueues& queues = parts_.requests.key_queues();
+  if (!queues.has_woken() && suspended_.empty()) {
+    return false;
+  }
   const std::vector<uint64_t> resumed = std::exchange(suspended_, {});
   for (const uint64_t id : resumed) {
     if (CoordinatedOp* op = parts_.requests.find(id); op != nullptr) {
       execute(*op, now);
     }
   }
-  const bool has_progress = suspended_.size() < resumed.size() || queues_.has_ready();
-  queues_.start_ready(now);
+  const bool has_progress = suspended_.size() < resumed.size() || queues.has_woken();
+  for (const uint64_t id : queues.take_woken()) {
+    CoordinatedOp* op = parts_.requests.find(id);
+    if (op != nullptr && op->stage == CoordinatedOp::Stage::kQueued && queues.first(*op) == op) {
+      KINDRED_ASSERT(!op->written, "A batch answers its requests before the next one starts.");
+      op->batch = std::make_unique<LeaderlessBatch>();
+      op->batch->last_waiting = last_queued_;
+      start(*op, now);
+    }
+  }
   return has_progress;
+}
+
+/// Requests that still have no leader rejoin their queues in the original order.
+void LeaderlessWrites::route_again(Now now) {
+  std::map<uint64_t, uint64_t> waiting;  // The ids in the order of queueing.
+  for (const uint64_t id : parts_.requests.ids()) {
+    if (const CoordinatedOp& op = *parts_.requests.find(id);
+        op.stage == CoordinatedOp::Stage::kQueued && !op.written) {
+      waiting.emplace(op.queued_as, id);
+    }
+  }
+  for (const auto& [position, id] : waiting) {
+    if (CoordinatedOp* op = parts_.requests.find(id); op != nullptr) {
+      parts_.requests.key_queues().leave(*op);
+      op->is_local() && op->fallback_for == 0 ? begin(*op, now)
+                                              : parts_.router.route_again(*op, now);
+    }
+  }
 }
 
 void LeaderlessWrites::start(CoordinatedOp& op, Now now) {
@@ -253,7 +284,12 @@ void LeaderlessWrites::stage(CoordinatedOp& op, const core::LocalKeyState& held,
       parts_.requests.resume(op, computed));
   op.batch->executor->add(op);
   size_t bytes = op.operation.value.size();
-  for (const CoordinatedOp* next : queues_.behind(op, batch_limit(held, now))) {
+  CoordinatedOp* next = &op;
+  for (size_t left = batch_limit(held, now); left > 0; --left) {
+    next = parts_.requests.key_queues().next(*next);
+    if (next == nullptr || next->queued_as > op.batch->last_waiting) {
+      return;
+    }
     bytes += next->operation.value.size();
     if (bytes > kLeaderlessBatchBytesMax || !may_share_write(op, *next)) {
       return;

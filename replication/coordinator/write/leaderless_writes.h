@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/write/leaderless_queues.h"
 #include "replication/core/shard_core.h"
 
 namespace kindred::coordinator {
@@ -15,20 +14,22 @@ namespace kindred::coordinator {
 /// such as INCR and LPOP always need the leader. See docs/design/requests.md.
 class LeaderlessWrites {
  public:
-  LeaderlessWrites(core::ShardCore& core, Parts& parts);
+  LeaderlessWrites(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
+  /// Queues the request. Only one write of a key runs at a time, and the requests that wait are
+  /// combined into the next. CoordinatedOp::keep() must have been called.
   void begin(CoordinatedOp& op, Now now);
   /// Starts queued writes and resumes suspended transactions. Call it at the end of each event loop
   /// iteration. Returns true if there was progress.
-  bool run(Now now) { return (queues_.has_ready() || !suspended_.empty()) && run_pending(now); }
+  bool run(Now now);
   /// Applies the write after its quorum read has finished. The read may have been served from
   /// hints.
   void write_over_read(CoordinatedOp& op, Now now);
-  LeaderlessQueues& queues() { return queues_; }
-  bool idle() const { return queues_.idle(); }
+  /// Routes all waiting requests again. Call it when a leader may have become available, because
+  /// new requests would go to the leader and overtake those queued here.
+  void route_again(Now now);
 
  private:
-  bool run_pending(Now now);
   void start(CoordinatedOp& op, Now now);
   void on_loaded(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
   void stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
@@ -43,7 +44,7 @@ class LeaderlessWrites {
 
   core::ShardCore& core_;
   Parts& parts_;
-  LeaderlessQueues queues_;
+  uint64_t last_queued_ = 0;
   std::vector<uint64_t> suspended_;  // The first requests of the batches that have yielded.
 };
 

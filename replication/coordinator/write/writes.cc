@@ -31,7 +31,7 @@ void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.write.phase = Phase::kLoading;
   op.write.checks_key = false;
   core_.replicas.expect_change(op.key.ref());
-  pending_registers_.prefetch(op);
+  parts_.requests.key_queues().prefetch(op);
   if (op.kind == OpKind::kWaitForReplicas || parts_.quorums.writers_are_up(op, now)) {
     load(op, operation, now);
   }
@@ -169,7 +169,7 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   const NewVersion* version = write.has_version ? &write.version : nullptr;
   if (operation.kind == OpKind::kSet && !write.covers_read) {
     write.is_register = true;
-    pending_registers_.add(op);
+    parts_.requests.key_queues().enter(op);
     apply_register(state, write.dot, version);
     write.first_cover = state.context;
   } else {
@@ -291,7 +291,13 @@ void Writes::fail(Op& op, OutcomeCode code, size_t needed, size_t seen, Now now)
 }
 
 void Writes::finish(Op& op, Outcome&& outcome, Now now) {
-  pending_registers_.remove(op, outcome.applied);
+  KeyQueues& queues = parts_.requests.key_queues();
+  if (outcome.applied && op.kind == OpKind::kSet && op.key_queue_hook.is_linked()) {
+    for (Op* earlier = queues.first(op); earlier != &op; earlier = queues.next(*earlier)) {
+      earlier->write.is_replaced = true;
+    }
+  }
+  queues.leave(op);
   if (op.stage != Op::Stage::kWriting || op.write.phase != Phase::kSent ||
       op.kind == OpKind::kWaitForReplicas) {
     return parts_.requests.end(op, std::move(outcome), now);
@@ -626,7 +632,13 @@ void Writes::apply_again(Op& op, core::LocalKeyState& held, Now now) {
   KINDRED_ASSERT(stamp > write.dot.stamp, "A repeated write is newer than its previous attempt.");
   write.dot = Dot{stamp, actor};
   write.version.dot = write.dot;
-  pending_registers_.push_followers(op);
+  if (op.kind == OpKind::kSet) {
+    // The later SETs of the key must be repeated with still higher timestamps, to keep their order.
+    KeyQueues& queues = parts_.requests.key_queues();
+    for (Op* later = queues.next(op); later != nullptr; later = queues.next(*later)) {
+      later->write.highest = std::max(later->write.highest, write.dot);
+    }
+  }
   apply_restamp(state, write.first_cover, write.dot, write.has_version ? &write.version : nullptr);
   store(op, before, state, now);
 }

@@ -7,7 +7,6 @@
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/local_state_loader.h"
-#include "replication/coordinator/write/pending_register_writes.h"
 #include "replication/core/shard_core.h"
 #include "replication/types/execution/staged_key.h"
 
@@ -101,7 +100,6 @@ class Writes {
 
   core::ShardCore& core_;
   Parts& parts_;
-  PendingRegisterWrites pending_registers_;
   std::unordered_map<uint64_t, Storing> storing_;  // By request id.
 };
 
