@@ -34,7 +34,7 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       hint_reader(ports, hints, first_id(config.shard_index, IdKind::kHintRead)),
       hint_store({config, topology, storage, ports, metrics, hints, hint_reader}),
       store({config, topology, storage, ports, large, metrics, replicas, round_marks, key_changes,
-             awaited, expiries, field_expiries, hints, logs}) {}
+             expiries, field_expiries, hints, logs}) {}
 
 void ShardCore::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster) {
   topology.set_cluster(std::move(cluster));

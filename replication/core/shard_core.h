@@ -74,7 +74,6 @@ struct ShardCore {
   LargeWork large_work;
 
   CompletedProcedures completed_procedures;
-  AwaitedKeys awaited;
   WokenRetries woken_retries;
   ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};

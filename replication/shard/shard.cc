@@ -40,7 +40,7 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
       tree_responder_(core_),
       anti_entropy_(core_, key_sync_),
       reaper_(core_),
-      waits_(core_, core_.loads),
+      waits_(core_),
       expiry_(core_) {}
 
 void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,

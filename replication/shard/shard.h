@@ -179,7 +179,7 @@ class Shard {
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.
   bool wake_clients(Now now) {
-    if (core_.awaited.has_keys_to_check()) {
+    if (core_.key_changes.has_keys_to_check()) {
       waits_.wake(now);
     }
     return coordinator_.begin_woken(now);

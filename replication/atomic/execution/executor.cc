@@ -270,7 +270,7 @@ bool Executor::try_execute(Request& request, Now now) {
 /// Returns true if a new blocking pop must queue behind the clients that wait for its key. Across a
 /// WAN, queueing costs several round trips, so the pop may take an element that none of them needs.
 bool Executor::would_overtake_waiters(const Operation& operation) {
-  const size_t takers = term_.core.awaited.takers(operation.key.hash);
+  const size_t takers = term_.core.key_changes.takers(operation.key.hash);
   if (takers == 0 || term_.log.distance_us() == 0) {
     return takers != 0;
   }

@@ -251,7 +251,7 @@ void LogReplica::send_progress(Now now) {
   following_.received = std::min(following_.received, entries.last().index);
   const LogIndex stored = std::min(log_.stored(), following_.received);
   if (core.config.commit_notice_delay_us != 0 && entries.has_uncommitted() &&
-      (log_.has_waiters() || !core.awaited.empty())) {
+      (log_.has_waiters() || core.key_changes.blocked_clients() != 0)) {
     following_.owes_reply |= now.mono_us >= following_.awaits_commits_until_us;
     following_.awaits_commits_until_us = now.mono_us + kAwaitsCommitsUs;
   }

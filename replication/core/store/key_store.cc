@@ -103,14 +103,6 @@ void KeyStore::update_derived(const KeyRef& key, const KeyStats& before, const K
   }
 }
 
-void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
-                           StoreToken token, Now now) {
-  update_derived(key, before, after, now);
-  if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
-    parts_.logs->on_key_changed(key);
-  }
-}
-
 template <typename Store>
 StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
                                 const KeyStats& after, size_t bytes, StoreToken token, Now now,
@@ -122,7 +114,7 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
     // Nothing was written or lost, so the replica keeps its writer id (actor).
     return StoreStatus::kFailed;
   }
-  parts_.key_changes.note(key.hash);
+  parts_.key_changes.note(key.hash, after.live);
   cancel_rewrite(key.hash);
   const StoreStatus status = store(key);
   if (status == StoreStatus::kFailed) {
@@ -140,9 +132,9 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
   if (before.file != 0 && before.file != after.file) {
     parts_.ports.release_file(key, before.file);
   }
-  note_change(key, before, after, token, now);
-  if (after.live) {
-    parts_.awaited.note_written(key.hash);
+  update_derived(key, before, after, now);
+  if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
+    parts_.logs->on_key_changed(key);
   }
   return status;
 }

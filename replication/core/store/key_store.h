@@ -11,15 +11,26 @@
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/damaged_keys.h"
-#include "replication/core/store/key_observer.h"
 #include "replication/core/store/local_key_state.h"
-#include "replication/core/store/prepared_write.h"
 #include "replication/core/store/storage_health.h"
-#include "replication/core/waiting/awaited_keys.h"
 #include "replication/ports/key_holder.h"
+#include "replication/ports/key_usage.h"
 #include "replication/ports/large_ports.h"
 
 namespace kindred::core {
+
+/// Follows the keys of a shard for the purpose of eviction. The methods run on the shard's thread,
+/// and must not start requests or store keys.
+class KeyObserver {
+ public:
+  virtual void on_key_changed(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                              uint64_t now_ms) = 0;
+  /// Returns the usage of a key that was last written at the cluster time `written_ms`.
+  virtual KeyUsage usage_of(const KeyRef& key, uint64_t written_ms, uint64_t now_ms) const = 0;
+
+ protected:
+  ~KeyObserver() = default;
+};
 
 /// Loads and stores the keys of the local replicas. Each write also updates what is derived from
 /// the keys: counts, Merkle trees and the expiry index.
@@ -36,7 +47,6 @@ class KeyStore {
     LocalReplicas& replicas;
     RoundMarks& round_marks;
     KeyChanges& key_changes;
-    AwaitedKeys& awaited;
     ExpiryIndex& expiries;
     FieldExpiryQueue& field_expiries;
     HintTracker& hints;
@@ -152,8 +162,6 @@ class KeyStore {
   template <typename Store>
   StoreStatus commit_by(const KeyRef& requested, const KeyStats& before, const KeyStats& after,
                         size_t bytes, StoreToken token, Now now, Store store);
-  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
-                   StoreToken token, Now now);
 
   const Parts parts_;
   KeyObserver* observer_ = nullptr;

@@ -9,7 +9,6 @@
 
 #include "replication/core/store/key_loads.h"
 #include "replication/core/store/local_key_state.h"
-#include "replication/core/store/prepared_write.h"
 
 namespace kindred::core {
 

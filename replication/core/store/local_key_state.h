@@ -1,12 +1,14 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string_view>
 
 #include "replication/causal/state.h"
 #include "replication/core/replicas/live_count.h"
 #include "replication/ports/messages.h"
 #include "replication/types/collections/collection.h"
+#include "replication/types/collections/stored_collection.h"
 
 namespace kindred::core {
 
@@ -53,5 +55,23 @@ struct LocalKeyState {
 /// exists.
 void strip_for_scan(const RangeEntry& entry, State* state);
 [[nodiscard]] State merge_scanned(const State& a, const State& b);
+
+/// A key's new state in the form in which it will be stored. Any thread may create it.
+struct PreparedWrite {
+  /// What the shard's thread has to provide; see KeyStore::write_context().
+  struct Context {
+    types::PagingLimits limits;
+    pages::PageCache* cache = nullptr;
+    pages::FileId new_file = 0;
+  };
+
+  /// Packs or pages `after`, depending on its size. May throw pages::PageFault.
+  PreparedWrite(LocalKeyState after, const Context& context);
+
+  std::optional<types::StoredCollection> paged;
+  State packed;  // The state to store unless `paged` is set.
+  KeyStats stats;
+  size_t bytes = 0;  // The approximate size of the changed pages.
+};
 
 }  // namespace kindred::core

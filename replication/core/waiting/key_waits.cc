@@ -44,6 +44,73 @@ std::vector<Stamp> live_elements(const LocalKeyState& held, uint8_t type, uint64
 
 }  // namespace
 
+bool WaitQueue::add_or_renew(const Waiter& waiter, Stamp seen, uint64_t writes, uint64_t now_us) {
+  const auto woken = woken_.extract(waiter);
+  if (!woken.empty() && woken.mapped().writes == writes) {
+    last_wake_found_nothing_ = true;
+    writes_then_ = writes;
+  }
+  const auto [found, is_new] = waiting_.try_emplace(waiter);
+  found->second = {.seen = seen, .heard_us = now_us};
+  const bool is_due_again = !is_new && now_us - checked_us_ >= kRecheckUs;
+  if (is_due_again) {
+    last_wake_found_nothing_ = false;
+  }
+  return is_due_again || (is_new && !(last_wake_found_nothing_ && writes_then_ == writes));
+}
+
+bool WaitQueue::end(const Waiter& waiter) {
+  return waiting_.erase(waiter) == 0 && woken_.erase(waiter) > 0 && !waiting_.empty();
+}
+
+std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, uint64_t writes,
+                                               uint64_t now_us) {
+  std::vector<Waiter> due;
+  checked_us_ = now_us;
+  if (last_wake_found_nothing_ && writes_then_ == writes) {
+    return due;
+  }
+  last_wake_found_nothing_ = false;
+  for (auto found = waiting_.begin(); found != waiting_.end();) {
+    const auto newer = living.end() - std::ranges::upper_bound(living, found->second.seen);
+    if (static_cast<size_t>(newer) <= (takes_ ? woken_.size() : 0)) {
+      if (takes_) {
+        break;  // Later clients must not overtake this one.
+      }
+      ++found;
+      continue;
+    }
+    due.push_back(found->first);
+    auto woken = waiting_.extract(found++);
+    woken.mapped().woken_us = now_us;
+    woken.mapped().writes = writes;
+    woken_.insert(std::move(woken));
+  }
+  return due;
+}
+
+bool WaitQueue::drop_node(NodeId node) {
+  const auto is_on_node = [node](const auto& found) { return found.first.node == node; };
+  std::erase_if(waiting_, is_on_node);
+  return std::erase_if(woken_, is_on_node) > 0 && !waiting_.empty();
+}
+
+void WaitQueue::drop_unresponsive(uint64_t now_us) {
+  std::erase_if(waiting_, [now_us](const auto& found) {
+    return found.second.heard_us + kRenewalTimeoutUs <= now_us;
+  });
+}
+
+void WaitQueue::drop_all() {
+  waiting_.clear();
+  woken_.clear();
+}
+
+size_t WaitQueue::drop_woken_until(uint64_t woken_us) {
+  return std::erase_if(woken_,
+                       [woken_us](const auto& found) { return found.second.woken_us <= woken_us; });
+}
+
 /// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
 /// replica would work, but the first responsive one usually sees new elements first.
 NodeId KeyWaits::queue_node(const Await& wait) const {
@@ -90,20 +157,20 @@ void KeyWaits::submit(const Await& wait, Now now) {
   }
 }
 
-/// Applies `change` to a queue and removes the queue if it becomes empty. Returns the next queue.
+/// Applies `change` to a queue and removes the queue if it becomes empty. If `change` returns true,
+/// the key is checked again. Returns the next queue.
 template <typename Change>
 KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change change) {
   WaitQueue& waiters = queue->second.waiters;
   const size_t before = waiters.size();
-  change(waiters);
-  waiters_ = waiters_ - before + waiters.size();
-  if (queue->first.takes) {
-    core_.awaited.resize_takers(queue->first.hash, before, waiters.size());
+  if (change(waiters)) {
+    core_.key_changes.schedule_check(queue->first.hash);
   }
+  core_.key_changes.resize_queue(queue->first.hash, queue->first.takes, before, waiters.size());
   if (waiters.size() > 0) {
     return std::next(queue);
   }
-  core_.awaited.remove(queue->first.hash);
+  core_.key_changes.unwatch(queue->first.hash);
   return queues_.erase(queue);
 }
 
@@ -122,29 +189,24 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   }
   if (wait.part == AwaitStatus::kEnd) {
     if (queue != queues_.end()) {
-      change(queue, [&](WaitQueue& waiters) {
-        if (waiters.end(waiter)) {
-          core_.awaited.schedule_check(hash);
-        }
-      });
+      change(queue, [&](WaitQueue& waiters) { return waiters.end(waiter); });
     }
     return;
   }
-  if (waiters_ >= kWaitersMax && (queue == queues_.end() || !queue->second.waiters.has(waiter))) {
+  if (core_.key_changes.blocked_clients() >= kWaitersMax &&
+      (queue == queues_.end() || !queue->second.waiters.has(waiter))) {
     if (wait.part == AwaitStatus::kRenew) {
       answer(waiter);
     }
     return;
   }
   if (queue == queues_.end()) {
-    core_.awaited.add(hash);
-    queue = queues_.try_emplace(std::move(name), Queue{{}, WaitQueue(wait.takes)}).first;
-    queue->second.key.assign(wait.key);
+    core_.key_changes.watch(hash);
+    queue = queues_.try_emplace(std::move(name), Queue{KeyHolder(wait.key), WaitQueue(wait.takes)})
+                .first;
   }
   change(queue, [&](WaitQueue& waiters) {
-    if (waiters.add_or_renew(waiter, wait.seen, core_.awaited.writes(hash), now.mono_us)) {
-      core_.awaited.schedule_check(hash);
-    }
+    return waiters.add_or_renew(waiter, wait.seen, core_.key_changes.count(hash), now.mono_us);
   });
 }
 
@@ -153,32 +215,27 @@ KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
 }
 
 void KeyWaits::wake(Now now) {
-  for (const uint64_t hash : core_.awaited.take_keys_to_check()) {
+  for (const uint64_t hash : core_.key_changes.take_keys_to_check()) {
     // Advance the iterator first, in case serving the last waiter removes the queue.
     for (auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash;) {
-      check_key(queue++, now);
+      const auto then = [this, name = queue->first](bool ok, const KeyRef&,
+                                                    const LocalKeyState& held, Now later) {
+        if (ok) {
+          serve(name, held, later);
+        }
+      };
+      core_.loads.load_one(queue++->second.key.ref(), now, then);
     }
   }
 }
 
-void KeyWaits::check_key(Queues::iterator queue, Now now) {
-  const KeyRef key = queue->second.key.ref();
-  loads_.load({&key, 1}, now,
-              [this, name = queue->first](LoadStatus status, KeyLoads::Keys,
-                                          std::span<LocalKeyState> held, Now then) {
-                if (status == LoadStatus::kLoaded) {
-                  serve(name, held.front(), then);
-                }
-              });
-}
-
-void KeyWaits::serve(const Name& name, LocalKeyState& held, Now now) {
+void KeyWaits::serve(const Name& name, const LocalKeyState& held, Now now) {
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) {
     return;
   }
   const std::vector<Stamp> living = live_elements(held, name.type, now.cluster_ms);
-  const uint64_t writes = core_.awaited.writes(name.hash);
+  const uint64_t writes = core_.key_changes.count(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
     core_.woken_retries.expect(name.hash, waiter.since,
@@ -203,29 +260,24 @@ void KeyWaits::tick(Now now) {
     woken_.pop_front();
     for (auto queue = first_of(woken.key_hash);
          queue != queues_.end() && queue->first.hash == woken.key_hash;) {
-      queue = change(queue, [&](WaitQueue& waiters) {
-        if (waiters.drop_woken_until(woken.at_us) > 0) {
-          core_.awaited.schedule_check(woken.key_hash);
-        }
-      });
+      queue = change(queue,
+                     [&](WaitQueue& waiters) { return waiters.drop_woken_until(woken.at_us) > 0; });
     }
   }
 }
 
 void KeyWaits::drop_unresponsive(Now now) {
   for (auto queue = queues_.begin(); queue != queues_.end();) {
-    queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_unresponsive(now.mono_us); });
+    queue = change(queue, [now](WaitQueue& waiters) {
+      waiters.drop_unresponsive(now.mono_us);
+      return false;
+    });
   }
 }
 
 void KeyWaits::on_peer_down(NodeId peer) {
   for (auto queue = queues_.begin(); queue != queues_.end();) {
-    const uint64_t hash = queue->first.hash;
-    queue = change(queue, [&](WaitQueue& waiters) {
-      if (waiters.drop_node(peer)) {
-        core_.awaited.schedule_check(hash);
-      }
-    });
+    queue = change(queue, [peer](WaitQueue& waiters) { return waiters.drop_node(peer); });
   }
 }
 
@@ -240,6 +292,7 @@ void KeyWaits::on_new_cluster() {
       if (!is_held) {
         waiters.drop_all();
       }
+      return false;
     });
   }
 }

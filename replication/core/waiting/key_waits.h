@@ -5,14 +5,80 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/core/store/key_loads.h"
-#include "replication/core/waiting/wait_queue.h"
 #include "replication/ports/key_holder.h"
 
 namespace kindred::core {
+
+/// The clients that are blocked on one key and data type, in arrival order. A woken client keeps
+/// its position until it reports that it was served or times out. Times are microseconds on the
+/// caller's clock.
+class WaitQueue {
+ public:
+  struct Waiter {
+    uint64_t since = 0;  // When the client blocked (see Await::since).
+    NodeId node = 0;
+    MessageId id = 0;
+    friend auto operator<=>(const Waiter&, const Waiter&) = default;
+  };
+
+  /// A woken client that does not respond within this time is skipped.
+  static constexpr uint64_t kTimeoutUs = 100'000;
+  /// Nodes renew each client's wait about once a second. A wait that is not renewed for this long
+  /// is dropped.
+  static constexpr uint64_t kRenewalTimeoutUs = 5'000'000;
+  /// While clients wait, the key is checked at this interval even if it was not written.
+  static constexpr uint64_t kRecheckUs = 1'000'000;
+
+  /// If `takes` is true, each element serves only one client. Otherwise it serves all of them.
+  explicit WaitQueue(bool takes) : takes_(takes) {}
+
+  size_t size() const { return waiting_.size() + woken_.size(); }
+  bool has(const Waiter& waiter) const {
+    return waiting_.contains(waiter) || woken_.contains(waiter);
+  }
+
+  /// Adds or renews a client that waits for elements newer than `seen`. `writes` is the key's
+  /// current write count. Returns true if the key should be checked for elements.
+  [[nodiscard]] bool add_or_renew(const Waiter& waiter, Stamp seen, uint64_t writes,
+                                  uint64_t now_us);
+  /// Removes a client. Returns true if other clients may now be served.
+  [[nodiscard]] bool end(const Waiter& waiter);
+
+  /// Returns the clients to wake, given the ascending timestamps of the key's live elements.
+  [[nodiscard]] std::vector<Waiter> wake(std::span<const Stamp> living, uint64_t writes,
+                                         uint64_t now_us);
+
+  // Removes all clients of a node. Returns true if other clients may now be served.
+  [[nodiscard]] bool drop_node(NodeId node);
+  void drop_unresponsive(uint64_t now_us);
+  void drop_all();
+  /// Removes the clients that were woken at or before `woken_us` and have not responded. Returns
+  /// how many were removed.
+  size_t drop_woken_until(uint64_t woken_us);
+
+ private:
+  struct WaiterState {
+    Stamp seen = 0;
+    uint64_t heard_us = 0;
+    uint64_t woken_us = 0;
+    uint64_t writes = 0;  // The key's write count when the client was woken.
+  };
+  using Waiters = std::map<Waiter, WaiterState>;
+
+  bool takes_;
+  Waiters waiting_;
+  Waiters woken_;
+  uint64_t checked_us_ = 0;
+  /// True if a woken client found nothing, so that waking another is pointless until the key is
+  /// written.
+  bool last_wake_found_nothing_ = false;
+  uint64_t writes_then_ = 0;
+};
 
 /// Manages clients that are blocked on keys, for example by BLPOP (docs/design/types.md). It
 /// registers local clients with the key's first reachable replica. On that replica, it queues the
@@ -20,7 +86,7 @@ namespace kindred::core {
 /// spurious wake-up is harmless.
 class KeyWaits {
  public:
-  KeyWaits(ShardCore& core, KeyLoads& loads) : core_(core), loads_(loads) {}
+  explicit KeyWaits(ShardCore& core) : core_(core) {}
   KeyWaits(const KeyWaits&) = delete;
   KeyWaits& operator=(const KeyWaits&) = delete;
 
@@ -65,16 +131,13 @@ class KeyWaits {
 
   NodeId queue_node(const Await& wait) const;
   Queues::iterator first_of(uint64_t key_hash);
-  void check_key(Queues::iterator queue, Now now);
   void answer(const WaitQueue::Waiter& waiter);
-  void serve(const Name& name, LocalKeyState& held, Now now);
+  void serve(const Name& name, const LocalKeyState& held, Now now);
   template <typename Change>
   Queues::iterator change(Queues::iterator queue, Change change);
 
   ShardCore& core_;
-  KeyLoads& loads_;
   Queues queues_;  // The wait queues. A queue is removed when it becomes empty.
-  size_t waiters_ = 0;
   /// Recent wake-ups, oldest first. Some of the clients may already have responded.
   std::deque<Woken> woken_;
 };

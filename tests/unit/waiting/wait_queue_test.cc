@@ -1,4 +1,4 @@
-#include "replication/core/waiting/wait_queue.h"
+#include "replication/core/waiting/key_waits.h"
 
 #include <gtest/gtest.h>
 
