@@ -176,12 +176,12 @@ void Coordinator::on_due(uint64_t id, Now now) {
     return;
   }
   if (now.mono_us < op->deadline_us) {
-    return on_wait(*op, now);
+    return on_timer(*op, /*is_due=*/false, now);
   }
   if (const uint64_t due_us = busy_deadline_us(*op); now.mono_us < due_us) {
     op->deadline_us = due_us;
     parts_.requests.wake_at(*op, due_us);
-    return on_wait(*op, now);  // This timer may also have been set for a retry.
+    return on_timer(*op, /*is_due=*/false, now);  // This timer may also have been set for a retry.
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;
   const uint64_t key_until_us =
@@ -202,37 +202,25 @@ void Coordinator::on_due(uint64_t id, Now now) {
       return parts_.requests.wake_at(*op, due_us);
     }
   }
-  switch (op->stage) {
-    case Stage::kForwarded:
-    case Stage::kDelayed:
-    case Stage::kBehindLog:
-      return parts_.router.on_due(*op, now);
-    case Stage::kReading:
-      return parts_.reads.on_due(*op, now);
-    case Stage::kWriting:
-      return parts_.writes.on_due(*op, now);
-    case Stage::kQueued:
-      return parts_.requests.fail(*op, OutcomeCode::kOverloaded, 0, 0, now);
-    case Stage::kAtLeader:
-    case Stage::kHeld:
-      return;
-  }
+  on_timer(*op, /*is_due=*/true, now);
 }
 
-/// Handles a timer that fires before the request's deadline.
-void Coordinator::on_wait(CoordinatedOp& op, Now now) {
+/// `is_due` is false for a timer that fires before the request's deadline.
+void Coordinator::on_timer(CoordinatedOp& op, bool is_due, Now now) {
   switch (op.stage) {
     case Stage::kForwarded:
-      return parts_.router.on_peer_slow(op, now);
+      return is_due ? parts_.router.on_due(op, now) : parts_.router.on_peer_slow(op, now);
     case Stage::kDelayed:
-      return parts_.router.route(op, op.operation, now);
-    case Stage::kReading:
-      return parts_.reads.on_wait(op, now);
-    case Stage::kWriting:
-      return parts_.writes.on_wait(op, now);
-    case Stage::kAtLeader:
+      return is_due ? parts_.router.on_due(op, now) : parts_.router.route(op, op.operation, now);
     case Stage::kBehindLog:
+      return is_due ? parts_.router.on_due(op, now) : void();
     case Stage::kQueued:
+      return is_due ? parts_.requests.fail(op, OutcomeCode::kOverloaded, 0, 0, now) : void();
+    case Stage::kReading:
+      return is_due ? parts_.reads.on_due(op, now) : parts_.reads.on_wait(op, now);
+    case Stage::kWriting:
+      return is_due ? parts_.writes.on_due(op, now) : parts_.writes.on_wait(op, now);
+    case Stage::kAtLeader:
     case Stage::kHeld:
       return;
   }

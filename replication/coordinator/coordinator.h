@@ -70,7 +70,7 @@ class Coordinator {
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
   uint64_t busy_deadline_us(const CoordinatedOp& op) const;
   void on_due(uint64_t id, Now now);
-  void on_wait(CoordinatedOp& op, Now now);
+  void on_timer(CoordinatedOp& op, bool is_due, Now now);
 
   core::ShardCore& core_;
   Parts parts_;

@@ -7,8 +7,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/key_queues.h"
-#include "replication/coordinator/pipeline_queues.h"
+#include "replication/coordinator/request_order.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"

@@ -6,8 +6,6 @@
 
 #include "replication/atomic/commit/participant.h"
 
-#include "replication/core/store/scanned_records.h"
-
 namespace kindred::shard {
 namespace {
 
@@ -351,7 +349,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
   if (core::TableId::kind_of(token) == core::IdKind::kScanner) {
     return core_.scanner_reads.on_range_read(core_, token, ok, entries, done, now);
   }
-  core::ScannedRecords::convert(
+  core::convert_scanned(
       core_, entries, /*passes_corrupt=*/false, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         pass_range(token, ok && are_readable, converted, done, later);

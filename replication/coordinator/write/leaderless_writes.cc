@@ -4,16 +4,233 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/causal/field_ttl.h"
 #include "replication/coordinator/parts.h"
-#include "replication/coordinator/write/staged_write.h"
 #include "replication/ports/procedure.h"
 #include "replication/types/data_type.h"
+#include "replication/types/execution/staged_key.h"
 #include "replication/types/items.h"
 
 namespace kindred::coordinator {
+
+namespace {
+
+constexpr size_t kLeaderlessBatchBytesMax = size_t{1} << 20;
+
+/// If no replica is reachable, an insert needs no read. The new elements are merged with the
+/// existing ones when the hint is delivered.
+bool skips_read(const CoordinatedOp& op) {
+  return op.fallback_for != 0 && op.mode == types::LeaderlessMode::kAdds;
+}
+
+/// Returns true if the quorum read and the quorum write of `first` also satisfy `next`.
+bool may_share_write(const CoordinatedOp& first, const CoordinatedOp& next) {
+  return first.spec.as_configured() && next.spec.as_configured() && first.scope == next.scope &&
+         first.is_versioned == next.is_versioned && first.fallback_for == next.fallback_for &&
+         (!skips_read(first) || skips_read(next));
+}
+
+/// Returns how many requests may join a batch. Each one scans all elements of a packed collection,
+/// and of a paged one that has expired elements.
+size_t batch_limit(const core::LocalKeyState& held, Now now) {
+  constexpr size_t kRequestsMax = 512;
+  constexpr size_t kScannedMax = 65'536;
+  const bool has_expired = held.large != nullptr && held.large->has_passed_expiry(now.cluster_ms);
+  const size_t scanned = has_expired ? held.large->size() : held.state.siblings.size();
+  return std::min(kRequestsMax, kScannedMax / (scanned + 1));
+}
+
+types::OtherSites other_sites_of(const core::Topology& topology, const CoordinatedOp& op) {
+  if (!op.is_local()) {
+    return types::OtherSites::kNone;
+  }
+  const auto is_reachable = [&](NodeId node) {
+    return topology.sites().is_local(node) || topology.is_up(node);
+  };
+  return std::ranges::all_of(topology.owners(op.key.partition()), is_reachable)
+             ? types::OtherSites::kReachable
+             : types::OtherSites::kUnreachable;
+}
+
+/// Adds to a delta the versions by other writers of the hash fields whose TTLs it sets. A replica
+/// that held only the TTL record could remove it with HDEL, and the field would then never expire.
+void add_fields_of_ttls(const types::StagedKey& key, ActorId actor, State* delta) {
+  std::set<std::string_view> fields;
+  for (const Sibling& record : delta->siblings) {
+    if (is_ttl_record(record)) {
+      fields.insert(field_name_of(record));
+    }
+  }
+  if (fields.empty()) {
+    return;
+  }
+  std::vector<Sibling> versions;
+  const auto take = [&](const Sibling& version) {
+    if (version.type == kTypeHash && version.dot.actor != actor && !is_ttl_record(version) &&
+        fields.contains(field_name_of(version))) {
+      versions.push_back(version);
+    }
+  };
+  if (key.is_large()) {
+    for (const std::string_view name : fields) {
+      key.collection()->visit_versions(name, take);
+    }
+  } else {
+    std::ranges::for_each(key.head().siblings, take);
+  }
+  std::vector<Dot> dots(delta->context.dots().begin(), delta->context.dots().end());
+  for (Sibling& version : versions) {
+    dots.push_back(delta->siblings.emplace_back(std::move(version)).dot);
+  }
+  types::sort_by_dot({delta->siblings.data(), delta->siblings.size()});
+  std::ranges::sort(dots);  // Adding them in any other order would take quadratic time.
+  delta->context = {};
+  for (const Dot& dot : dots) {
+    delta->context.add_dot(dot);
+  }
+}
+
+}  // namespace
+
+/// Computes a batch of leaderless writes on a snapshot of their key. It owns its inputs, so open(),
+/// run(), close() and applied_to() can run as PageWork. They may throw pages::PageFault, and can
+/// then be called again.
+class StagedWrite {
+ public:
+  /// `op` is the batch's first request, whose quorum read has finished. New versions get ids above
+  /// `above`, with the same actor.
+  StagedWrite(core::ShardCore& core, const CoordinatedOp& op, core::LocalKeyState held,
+              const Dot& above, Now now)
+      : snapshot_(std::move(held)),
+        read_(op.read.merged),
+        resolve_(types::resolve_by(core.ports)),
+        is_hint_(op.fallback_for != 0),
+        crosses_wan_(core.topology.sites().has_remote()) {
+    snapshot_.state.own();
+    if (const Keyspace* keyspace = core.topology.keyspace_of(op.key.ref().key);
+        keyspace != nullptr) {
+      staging_.keyspace = &keyspace_.emplace(*keyspace);
+    }
+    staging_.time = now.cluster_ms;
+    staging_.limits = {.value_bytes_max = core.config.value_bytes_max,
+                       .siblings_max = core.config.siblings_max,
+                       .other_sites = other_sites_of(core.topology, op),
+                       .is_hint = is_hint_};
+    staging_.resolve = &resolve_;
+    staging_.interpreter = core.config.interpreter;
+    staging_.paging = core.config.paging;
+    staging_.actor = above.actor;
+    staging_.stamp_above = above.stamp;
+    staging_.merges = true;
+    staging_.coverage = types::ReadCoverage::kPart;
+  }
+
+  StagedWrite(const StagedWrite&) = delete;
+  StagedWrite& operator=(const StagedWrite&) = delete;
+
+  /// Merges the result of the quorum read into the snapshot. It must be called first.
+  void open() {
+    core::LocalKeyState merged = with_read(snapshot_);
+    base_ = merged.large == nullptr                      ? types::StagedKey(std::move(merged.state))
+            : merged.large->should_pack(staging_.paging) ? types::StagedKey(merged.full_state())
+                                                         : types::StagedKey(merged.large);
+    key_ = base_;
+  }
+
+  void run(const Operation& operation) { outcome_ = key_.run(operation, staging_); }
+  /// Returns the outcome of the last run().
+  Outcome take_outcome() { return std::move(outcome_); }
+  void set_savepoint() { savepoint_ = key_; }
+  void roll_back() { key_ = savepoint_; }
+
+  /// Computes effect() after the last operation.
+  void close() {
+    if (!dot().is_zero()) {
+      effect_ = prefers_delta() ? key_.effect_since(base_, staging_.actor)
+                                : types::StagedEffect{key_.full_state(), {}};
+      if (!effect_.through.is_zero()) {
+        add_fields_of_ttls(key_, staging_.actor, &effect_.state);
+      }
+    }
+  }
+
+  const core::LocalKeyState& snapshot() const { return snapshot_; }
+  const types::StagedKey& key() const { return key_; }
+  uint64_t now_ms() const { return staging_.time.now_ms; }
+
+  /// Returns the id of the last write, or zero if nothing has changed.
+  Dot dot() const {
+    const Stamp last = key_.head().context.stamp_of(staging_.actor);
+    return last != base_.head().context.stamp_of(staging_.actor) ? Dot{last, staging_.actor}
+                                                                 : Dot{};
+  }
+
+  /// Returns the delta or full state to send to the other nodes.
+  const types::StagedEffect& effect() const { return effect_; }
+
+  /// Returns false if the same actor has written the key since the snapshot. The result of this
+  /// write would claim to have seen that one.
+  bool applies_to(const core::LocalKeyState& current) const {
+    return current.state.context.stamp_of(staging_.actor) ==
+           snapshot_.state.context.stamp_of(staging_.actor);
+  }
+
+  /// Returns the state to store, which includes what other nodes have written since the snapshot.
+  core::LocalKeyState applied_to(const core::LocalKeyState& current) const {
+    const bool has_same_pages = current.large != nullptr && snapshot_.large != nullptr
+                                    ? current.large->has_same_origin(*snapshot_.large)
+                                    : current.large == snapshot_.large;
+    if (has_same_pages && current.digest() == snapshot_.digest()) {
+      return {key_.head(), key_.shared_collection()};
+    }
+    return with_read(current).merged_with(effect_.state, effect_.locators, effect_.through);
+  }
+
+ private:
+  core::LocalKeyState with_read(const core::LocalKeyState& held) const {
+    // Hints usually hold only this node's own earlier deltas, and merging those would search the
+    // collection for the elements that they removed.
+    const bool is_known =
+        types::Collection::is_change(read_) && includes_context(held.state.context, read_.context);
+    return is_known || held.digest() == digest(read_) ? held : held.merged_with(read_);
+  }
+
+  /// A full state depends on no earlier message, so it is sent unless a delta saves much.
+  bool prefers_delta() const {
+    constexpr size_t kFewElements = 4;
+    constexpr size_t kFewBytes = 128;
+    if (is_hint_) {
+      return false;  // A replica that lacks the delta's predecessor could not fetch it from here.
+    }
+    if (key_.is_large()) {
+      // The full state replaces the deltas that fallback nodes have accumulated, once they are
+      // larger.
+      return read_.context.dots().size() <= key_.collection()->size();
+    }
+    return crosses_wan_ &&
+           (key_.head().siblings.size() > kFewElements || key_.value_bytes() > kFewBytes);
+  }
+
+  core::LocalKeyState snapshot_;
+  const State read_;
+  const types::Resolve resolve_;
+  const bool is_hint_;
+  const bool crosses_wan_;
+  std::optional<Keyspace> keyspace_;
+  types::StagingContext staging_;
+  types::StagedKey base_;
+  types::StagedKey savepoint_;
+  types::StagedKey key_;
+  Outcome outcome_;
+  types::StagedEffect effect_;
+};
 
 /// Executes the requests of a leaderless batch in order on a StagedWrite. A request is either one
 /// operation or a transaction on the batch's key. Destroying the object discards the results.
@@ -151,39 +368,10 @@ class BatchExecutor final : private ProcedureKeys,
   std::unique_ptr<Procedure> procedure_;
 };
 
-namespace {
-
-constexpr size_t kLeaderlessBatchBytesMax = size_t{1} << 20;
-
-/// If no replica is reachable, an insert needs no read. The new elements are merged with the
-/// existing ones when the hint is delivered.
-bool skips_read(const CoordinatedOp& op) {
-  return op.fallback_for != 0 && op.mode == types::LeaderlessMode::kAdds;
-}
-
-/// Returns true if the quorum read and the quorum write of `first` also satisfy `next`.
-bool may_share_write(const CoordinatedOp& first, const CoordinatedOp& next) {
-  return first.spec.as_configured() && next.spec.as_configured() && first.scope == next.scope &&
-         first.is_versioned == next.is_versioned && first.fallback_for == next.fallback_for &&
-         (!skips_read(first) || skips_read(next));
-}
-
-/// Returns how many requests may join a batch. Each one scans all elements of a packed collection,
-/// and of a paged one that has expired elements.
-size_t batch_limit(const core::LocalKeyState& held, Now now) {
-  constexpr size_t kRequestsMax = 512;
-  constexpr size_t kScannedMax = 65'536;
-  const bool has_expired = held.large != nullptr && held.large->has_passed_expiry(now.cluster_ms);
-  const size_t scanned = has_expired ? held.large->size() : held.state.siblings.size();
-  return std::min(kRequestsMax, kScannedMax / (scanned + 1));
-}
-
-}  // namespace
-
 void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
   if (op.batch != nullptr) {
-    return start(op,
-                 now);  // It was routed here again, and keeps its place at the head of the queue.
+    // It was routed here again, and keeps its place at the head of the queue.
+    return start(op, now);
   }
   op.stage = CoordinatedOp::Stage::kQueued;
   op.queued_as = ++last_queued_;
@@ -264,8 +452,8 @@ void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
   }
   stage(op, held, now);
   if (op.is_local() && op.fallback_for == 0 && held.purgeable_expiry_ms(now.cluster_ms) != 0) {
-    core_.field_expiries.schedule(op.key.ref(),
-                                  now.cluster_ms);  // This write only hides expired elements.
+    // This write only hides the expired elements, so have them purged.
+    core_.field_expiries.schedule(op.key.ref(), now.cluster_ms);
   }
   execute(op, now);
 }

@@ -787,13 +787,14 @@ void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_commit
   note_own_term(op, state);
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
   const bool counts = replica.state == core::ReplicaState::kBootstrapped;
-  if (is_committed || !counts || op.kind == OpKind::kWaitForReplicas ||
-      track_store(op,
-                  core_.store.commit(op.key.ref(), held.stats(), core::key_stats(state), record,
-                                     durability_of(op), op.id, now),
-                  now)) {
-    replicate(op, record, now, counts);
+  if (!is_committed && counts && op.kind != OpKind::kWaitForReplicas) {
+    const StoreStatus status = core_.store.commit(
+        op.key.ref(), held.stats(), core::key_stats(state), record, durability_of(op), op.id, now);
+    if (!track_store(op, status, now)) {
+      return;
+    }
   }
+  replicate(op, record, now, counts);
 }
 
 void Writes::on_wait(Op& op, Now now) {

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include "replication/core/expiry/expiry_index.h"
-#include "replication/core/expiry/field_expiry_queue.h"
 #include "replication/core/group_logs.h"
 #include "replication/core/hints/hint_tracker.h"
 #include "replication/core/replicas/round_marks.h"

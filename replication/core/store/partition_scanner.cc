@@ -1,12 +1,104 @@
 #include "replication/core/store/partition_scanner.h"
 
 #include <utility>
+#include <vector>
 
 #include "replication/base/assert.h"
 #include "replication/core/shard_core.h"
-#include "replication/core/store/scanned_records.h"
 
 namespace kindred::core {
+
+namespace {
+
+/// The state of convert_scanned().
+class ScannedRecords : public std::enable_shared_from_this<ScannedRecords> {
+ public:
+  ScannedRecords(ShardCore& core, std::span<const RangeEntry> stored, ConvertedRange then)
+      : core_(core), entries_(stored.begin(), stored.end()), then_(std::move(then)) {}
+
+  void convert(bool passes_corrupt, Now now) {
+    bool are_readable = true;
+    for (size_t i = 0; i < entries_.size(); ++i) {
+      if (!open(i)) {
+        core_.store.quarantine(entries_[i].key);
+        are_readable = false;
+      }
+    }
+    if (!are_readable && !passes_corrupt) {
+      return then_(/*ok=*/false, {}, now);
+    }
+    if (!unloaded_.empty()) {
+      for (RangeEntry& entry : entries_) {
+        entry.key.key = kept_.emplace_back(Value::kept(entry.key.key)).bytes();
+        entry.record = kept_.emplace_back(Value::kept(entry.record)).bytes();
+        entry.head = kept_.emplace_back(Value::kept(entry.head)).bytes();
+      }
+    }
+    load_remaining(now);
+  }
+
+ private:
+  /// Returns false if the entry's record is corrupt.
+  bool open(size_t index) {
+    RangeEntry& entry = entries_[index];
+    LocalKeyState held;
+    if (!core_.ports.decode_stored(entry.key, entry.record, &held.state)) {
+      return false;
+    }
+    if (!types::StoredCollection::is_head(held.state)) {
+      return true;
+    }
+    const LoadStatus status = core_.store.open(entry.key, &held);
+    if (status == LoadStatus::kPending) {
+      unloaded_.push_back(index);
+    } else if (status == LoadStatus::kLoaded) {
+      summarize(entry, held);
+    }
+    return status != LoadStatus::kCorrupt;
+  }
+
+  void summarize(RangeEntry& entry, const LocalKeyState& held) {
+    const State shown = held.large != nullptr ? held.large->summary() : held.state;
+    entry.head = held.large != nullptr ? entry.record : std::string_view();
+    entry.record = kept_.emplace_back(core_.store.encode_owned(entry.key, shown)).bytes();
+    entry.file = held.file;
+    if (held.large != nullptr) {
+      entry.full_digest = held.stats().digest;
+      entry.full_size = held.large->key_size();
+    }
+  }
+
+  void load_remaining(Now now) {
+    if (unloaded_.empty()) {
+      return then_(/*ok=*/true, entries_, now);
+    }
+    const auto then = [this, self = shared_from_this(),
+                       version = core_.topology.cluster_config_version()](
+                          bool ok, const KeyRef&, const LocalKeyState& held, Now later) {
+      // Another flush or a split of the partition would invalidate the other entries.
+      if (!ok || version != core_.topology.cluster_config_version()) {
+        return then_(/*ok=*/false, {}, later);
+      }
+      summarize(entries_[unloaded_.back()], held);
+      unloaded_.pop_back();
+      load_remaining(later);
+    };
+    core_.loads.load_one(entries_[unloaded_.back()].key, now, then);
+  }
+
+  ShardCore& core_;
+  std::vector<RangeEntry> entries_;
+  ConvertedRange then_;
+  std::vector<Value> kept_;       // Owns bytes that the entries point to.
+  std::vector<size_t> unloaded_;  // The indexes of the entries that still have to be loaded.
+};
+
+}  // namespace
+
+void convert_scanned(ShardCore& core, std::span<const RangeEntry> stored, bool passes_corrupt,
+                     Now now, ConvertedRange then) {
+  std::make_shared<ScannedRecords>(core, stored, std::move(then))->convert(passes_corrupt, now);
+}
 
 void PartitionScanner::start(ShardCore& core, uint16_t partition, KeyCursor from, NodeId hint_for) {
   core_ = &core;
@@ -78,7 +170,7 @@ void ScannerReads::on_range_read(ShardCore& core, StoreToken token, bool ok,
     }
   };
   const bool skips_corrupt = found.mapped().lock()->options.skips_corrupt;
-  ScannedRecords::convert(core, entries, skips_corrupt, now, deliver);
+  convert_scanned(core, entries, skips_corrupt, now, deliver);
 }
 
 }  // namespace kindred::core

@@ -16,6 +16,18 @@ namespace kindred::core {
 
 struct ShardCore;
 
+/// Receives the entries, or none if `ok` is false.
+using ConvertedRange = std::function<void(bool ok, std::span<const RangeEntry> entries, Now now)>;
+
+/// Prepares the result of a range read for the components of a shard, which never see the head of
+/// a paged collection. They get a summary instead; see RangeEntry::full_digest.
+///
+/// Calls `then` during this call, unless a flush has deleted part of a collection, which then has
+/// to be loaded. Corrupt records are quarantined and make the result fail. With `passes_corrupt`,
+/// they are passed on instead.
+void convert_scanned(ShardCore& core, std::span<const RangeEntry> stored, bool passes_corrupt,
+                     Now now, ConvertedRange then);
+
 struct ScanOptions {
   /// The background work that pays for the page. Without it, the scan is not rate-limited. The
   /// values are not charged, because most visitors do not use them.

@@ -218,13 +218,14 @@ void KeyWaits::wake(Now now) {
   for (const uint64_t hash : core_.key_changes.take_keys_to_check()) {
     // Advance the iterator first, in case serving the last waiter removes the queue.
     for (auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash;) {
-      const auto then = [this, name = queue->first](bool ok, const KeyRef&,
-                                                    const LocalKeyState& held, Now later) {
+      const auto& [name, checked] = *queue++;
+      const auto then = [this, served = name](bool ok, const KeyRef&, const LocalKeyState& held,
+                                              Now later) {
         if (ok) {
-          serve(name, held, later);
+          serve(served, held, later);
         }
       };
-      core_.loads.load_one(queue++->second.key.ref(), now, then);
+      core_.loads.load_one(checked.key.ref(), now, then);
     }
   }
 }

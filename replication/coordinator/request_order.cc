@@ -1,4 +1,4 @@
-#include "replication/coordinator/pipeline_queues.h"
+#include "replication/coordinator/request_order.h"
 
 #include "replication/base/assert.h"
 
