@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
@@ -12,14 +13,21 @@ namespace kindred::io {
 /// Runs jobs in order on a dedicated thread. The destructor waits for all queued jobs.
 class BackgroundThread {
  public:
+  using Clock = std::chrono::steady_clock;
+
   BackgroundThread() : thread_([this] { run(); }) {}
-  ~BackgroundThread() {
+  ~BackgroundThread() { stop(); }
+
+  /// Waits for all queued jobs and ends the thread.
+  void stop() {
     {
       const std::lock_guard lock(mutex_);
       stopping_ = true;
     }
     ready_.notify_one();
-    thread_.join();
+    if (thread_.joinable()) {
+      thread_.join();
+    }
   }
 
   /// Queues a job. May be called from any thread.
@@ -30,6 +38,17 @@ class BackgroundThread {
     }
     ready_.notify_one();
   }
+  /// Sets the one job that is queued at `time`, unless the thread stops before. May be called from
+  /// any thread.
+  void post_at(Clock::time_point time, std::function<void()> job) {
+    {
+      const std::lock_guard lock(mutex_);
+      timed_job_ = std::move(job);
+      due_at_ = time;
+    }
+    ready_.notify_one();
+  }
+  std::thread::native_handle_type native_handle() { return thread_.native_handle(); }
 
  private:
   void run() {
@@ -37,7 +56,19 @@ class BackgroundThread {
     while (true) {
       {
         std::unique_lock lock(mutex_);
-        ready_.wait(lock, [this] { return stopping_ || !jobs_.empty(); });
+        while (!stopping_) {
+          if (timed_job_ && Clock::now() >= due_at_) {
+            jobs_.push_back(std::exchange(timed_job_, nullptr));
+          }
+          if (!jobs_.empty()) {
+            break;
+          }
+          if (const Clock::time_point due_at = due_at_; timed_job_) {
+            ready_.wait_until(lock, due_at);
+          } else {
+            ready_.wait(lock);
+          }
+        }
         if (jobs_.empty()) {
           return;
         }
@@ -53,6 +84,8 @@ class BackgroundThread {
   std::mutex mutex_;
   std::condition_variable ready_;
   std::vector<std::function<void()>> jobs_;
+  std::function<void()> timed_job_;
+  Clock::time_point due_at_;
   bool stopping_ = false;
   std::thread thread_;
 };

@@ -29,12 +29,12 @@ void ThreadPool::stop() {
 }
 
 void ThreadPool::call_idle_thread() {
-  if (is_stopping_ || jobs_.empty() || (is_watched_ && busy_ >= kUsualThreads)) {
+  if (is_stopping_ || jobs_.empty() || (is_watched_ && busy_ >= usual_threads_)) {
     return;
   }
   if (busy_ < threads_.size()) {
     ready_.notify_one();
-  } else if (threads_.size() < kThreadsMax) {
+  } else if (threads_.size() < threads_max_) {
     threads_.emplace_back([this] { run(); });
   }
 }
@@ -43,7 +43,7 @@ void ThreadPool::run() {
   std::unique_lock lock(mutex_);
   while (!is_stopping_) {
     const Clock::time_point stalled_at = last_start_ + kStall;
-    if (!jobs_.empty() && (busy_ < kUsualThreads || Clock::now() >= stalled_at)) {
+    if (!jobs_.empty() && (busy_ < usual_threads_ || Clock::now() >= stalled_at)) {
       run_queued(lock);
     } else if (jobs_.empty() || is_watched_) {
       ready_.wait(lock);

@@ -15,6 +15,8 @@ namespace kindred::io {
 /// joins them. Only the owning thread may call the methods.
 class ThreadPool {
  public:
+  explicit ThreadPool(size_t usual_threads = 4, size_t threads_max = 64)
+      : usual_threads_(usual_threads), threads_max_(threads_max) {}
   ~ThreadPool() { stop(); }
 
   /// Queues a job for the next flush(), so that one wakeup covers many jobs.
@@ -25,8 +27,6 @@ class ThreadPool {
 
  private:
   using Clock = std::chrono::steady_clock;
-  static constexpr size_t kUsualThreads = 4;
-  static constexpr size_t kThreadsMax = 64;
   static constexpr std::chrono::milliseconds kStall{2};
 
   void run();
@@ -34,6 +34,8 @@ class ThreadPool {
   void run_queued(std::unique_lock<std::mutex>& lock);
   void call_idle_thread();
 
+  const size_t usual_threads_;
+  const size_t threads_max_;
   std::vector<std::function<void()>> added_;
   std::mutex mutex_;  // Guards the members below.
   std::condition_variable ready_;

@@ -10,7 +10,7 @@
 #include "plugins/api/registry.h"
 #include "protocol/record/key.h"
 #include "server/restore/parts.h"
-#include "server/storage/paged/offline_collections.h"
+#include "server/storage/paged/engine_page_reader.h"
 
 namespace kindred::restore {
 

@@ -62,7 +62,7 @@ class RangeRead {
   /// be called again.
   [[nodiscard]] bool advance(plugins::Engine& engine, const KeyPartitions& partitions);
   /// Returns the result once the read has finished.
-  RangeContent take_content() { return std::move(content_); }
+  RangeContent& content() { return content_; }
 
  private:
   void add(std::string_view stored_key, std::string_view record, const KeyPartitions& partitions);

@@ -4,30 +4,13 @@
 #include <variant>
 
 #include "server/io/random_number.h"
-#include "server/storage/direct_store.h"
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 #include "server/worker/settings.h"
 
 namespace kindred::worker {
 namespace {
 
-constexpr unsigned kReadersPerWorker = 2;
 constexpr uint64_t kIdleCheckMs = 1000;
-
-/// Creates the worker's store. The store may recover from a storage error by itself only if every
-/// write is synced to disk before it is acknowledged. Otherwise the error may have lost
-/// acknowledged writes, so the node must restart and copy its data from other replicas.
-std::unique_ptr<storage::StateStore> make_store(
-    plugins::Engine& engine, const config::Config& config, storage::HeldWrites* held,
-    std::function<void()> wake, storage::DirectStore::RunInBackground run_in_background) {
-  const plugins::Capabilities capabilities = engine.capabilities();
-  if (capabilities.nonblocking) {
-    return std::make_unique<storage::DirectStore>(engine, std::move(wake),
-                                                  std::move(run_in_background));
-  }
-  return std::make_unique<storage::ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
-                                                  syncs_all(config, capabilities), held);
-}
 
 }  // namespace
 
@@ -36,9 +19,12 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop
     : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
       mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
       engine_(setup.engine),
-      store_(make_store(
-          engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
-          std::bind_front(&ShardHost::run_in_background, &shard_host_))),
+      // The store may recover from a storage error by itself only if every write is synced to disk
+      // before it is acknowledged. Otherwise the error may have lost acknowledged writes, so the
+      // node must restart and copy its data from other replicas.
+      store_(std::make_unique<storage::StateStore>(
+          engine_, [this] { mail_.wake(); }, syncs_all(*setup.config, engine_.capabilities()),
+          setup.held_writes)),
       settings_(session_settings(*setup.config, engine_.capabilities(), worker_count)),
       hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(

@@ -1,6 +1,7 @@
 #include "server/storage/paged/engine_page_reader.h"
 
 #include "protocol/record/page_record.h"
+#include "replication/types/collections/stored_collection.h"
 
 namespace kindred::storage {
 namespace {
@@ -71,6 +72,28 @@ plugins::Status EnginePageReader::timed_get(std::string_view key, Value* row) {
 bool EnginePageReader::has_waited(std::chrono::milliseconds time) const {
   const std::lock_guard lock(mutex_);
   return !read_starts_.empty() && Clock::now() - read_starts_.front() >= time;
+}
+
+bool OfflineCollections::verify(const State& stored) {
+  if (!types::StoredCollection::is_head(stored)) {
+    return true;
+  }
+  const auto collection = types::StoredCollection::open(stored, *cache_);
+  const auto read_all = [&collection] {
+    for (const pages::ElementTree* tree : {&collection->primary(), &collection->secondary()}) {
+      tree->visit(0, [](const Sibling&) { return true; });
+    }
+  };
+  return collection && pages::run_blocking(read_all) == pages::PageStatus::kOk;
+}
+
+bool OfflineCollections::expand(State* state) {
+  if (!types::StoredCollection::is_head(*state)) {
+    return true;
+  }
+  const auto collection = types::StoredCollection::open(*state, *cache_);
+  const auto read_all = [&] { *state = collection->full_state(); };
+  return collection && pages::run_blocking(read_all) == pages::PageStatus::kOk;
 }
 
 }  // namespace kindred::storage

@@ -1,6 +1,7 @@
 #include "server/storage/paged/page_batches.h"
 
-#include <algorithm>
+#include <string>
+#include <utility>
 
 #include "protocol/record/page_record.h"
 #include "replication/pages/page.h"
@@ -16,27 +17,17 @@ size_t page_bytes(const pages::PageWrites& writes) {
   return bytes;
 }
 
-std::vector<Value> encode_page_rows(const pages::PageWrites& writes) {
-  std::vector<Value> rows;
-  rows.reserve(writes.pages.size());
-  for (const pages::PageWrites::Write& page : writes.pages) {
-    std::string row;
-    if (page.page != nullptr) {
-      record::encode_page_row(record::page_key(writes.file, page.number),
-                              page.page->encode().bytes(), &row);
-    }
-    rows.push_back(Value::taken(std::move(row)));
-  }
-  return rows;
-}
-
 size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
                  plugins::WriteBatch* batch, size_t first, size_t bytes_max,
-                 std::span<const Value> rows) {
+                 std::vector<Value>* large_rows) {
   std::string row;
   const auto put = [&](const std::string& key, std::string_view content) {
     record::encode_page_row(key, content, &row);
-    batch->put(key, row);
+    if (large_rows == nullptr || row.size() < kLargeValueBytes) {
+      return batch->put(key, row);
+    }
+    large_rows->push_back(Value::adopted(std::exchange(row, {})));
+    batch->put_borrowed(key, large_rows->back().bytes());
   };
   if (writes.is_new_file && first == 0) {
     put(record::page_owner_key(writes.file), stored_key);
@@ -48,35 +39,15 @@ size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
     const std::string key = record::page_key(writes.file, page.number);
     if (page.page == nullptr) {
       batch->remove(key);
-    } else if (rows.empty()) {
-      put(key, page.page->encode().bytes());
     } else {
-      batch->put_borrowed(key, rows[next].bytes());
+      put(key, page.page->encode().bytes());
     }
   }
   return next;
 }
 
-plugins::Status write_paged(plugins::Engine& engine, std::string_view stored_key,
-                            std::string_view head, const pages::PageWrites& writes,
-                            plugins::Durability durability) {
-  const size_t bytes_max = writes.is_new_file ? kPageBatchBytes : SIZE_MAX;
-  plugins::WriteBatch batch;
-  size_t next = add_pages(stored_key, writes, &batch, 0, bytes_max);
-  while (next < writes.pages.size()) {
-    plugins::Status status = engine.apply(batch, plugins::Durability::kAsync);
-    batch.clear();
-    next = add_pages(stored_key, writes, &batch, next, bytes_max);
-    if (status.ok() && next == writes.pages.size()) {
-      // The head must not reach the disk before the earlier batches.
-      status = sync_if_possible(engine);
-    }
-    if (!status.ok()) {
-      return status;
-    }
-  }
-  batch.put(stored_key, head);
-  return engine.apply(batch, std::max(durability, plugins::Durability::kAsync));
+plugins::Durability strongest_durability(const plugins::Engine& engine) {
+  return engine.capabilities().can_sync ? plugins::Durability::kGroup : plugins::Durability::kAsync;
 }
 
 plugins::Status sync_if_possible(plugins::Engine& engine) {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstddef>
-#include <span>
 #include <string_view>
 #include <vector>
 
@@ -19,21 +18,15 @@ inline constexpr size_t kPageBatchBytes = size_t{1} << 20;
 /// Returns the approximate size of the rows that a save writes.
 [[nodiscard]] size_t page_bytes(const pages::PageWrites& writes);
 
-/// Returns the engine value of each page, or an empty value if the page is erased.
-[[nodiscard]] std::vector<Value> encode_page_rows(const pages::PageWrites& writes);
-
 /// Adds pages to `batch`, starting at the index `first`, until it has `bytes_max` bytes. Returns
 /// the index of the next page. The first page of a new file comes with the row that names its
-/// owner. `rows` is empty or the result of encode_page_rows(), which the batch then borrows.
+/// owner. Unless `large_rows` is null, it receives the large rows, which the batch only borrows.
 size_t add_pages(std::string_view stored_key, const pages::PageWrites& writes,
                  plugins::WriteBatch* batch, size_t first = 0, size_t bytes_max = SIZE_MAX,
-                 std::span<const Value> rows = {});
+                 std::vector<Value>* large_rows = nullptr);
 
-/// Writes the pages and the head record, such that a crash leaves the key with either its old or
-/// its new contents. This call blocks.
-[[nodiscard]] plugins::Status write_paged(plugins::Engine& engine, std::string_view stored_key,
-                                          std::string_view head, const pages::PageWrites& writes,
-                                          plugins::Durability durability);
+/// Returns kGroup if the engine can sync, and otherwise kAsync.
+plugins::Durability strongest_durability(const plugins::Engine& engine);
 
 /// Makes all earlier logged writes durable, if the engine can sync. This call blocks.
 [[nodiscard]] plugins::Status sync_if_possible(plugins::Engine& engine);

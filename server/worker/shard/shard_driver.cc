@@ -7,9 +7,9 @@
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 #include "server/io/random_number.h"
 #include "server/storage/paged/page_batches.h"
-#include "server/storage/threaded/large_writes.h"
 
 namespace kindred::worker {
 

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "replication/core/op_table.h"
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 #include "tests/unit/storage/slow_engine.h"
 #include "tests/unit/storage/store_fixture.h"
 
@@ -49,7 +49,7 @@ class DeferredWritesTest : public testing::Test {
   SlowEngine engine_;
   WakeCounter wakes_;
   RecordingClient client_;
-  storage::ThreadedStore store_{engine_, 1, [this] { wakes_.wake(); }};
+  storage::StateStore store_{engine_, [this] { wakes_.wake(); }};
 };
 
 TEST_F(DeferredWritesTest, AKeyReachesTheEngineOnceForEachCheckpoint) {

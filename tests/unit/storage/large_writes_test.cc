@@ -1,4 +1,4 @@
-#include "server/storage/threaded/large_writes.h"
+#include "server/storage/writes/large_writes.h"
 
 #include <gtest/gtest.h>
 
@@ -94,17 +94,6 @@ TEST_F(LargeWritesTest, ARangeReadWaitsOnlyForEarlierWrites) {
   EXPECT_EQ(advance(), Keys());
   ASSERT_EQ(group_.ranges.size(), 1U);
   EXPECT_EQ(group_.ranges[0].token, 7U);
-}
-
-TEST_F(LargeWritesTest, PendingWritesDrainInOrder) {
-  write("a", kLargeBytes);
-  EXPECT_EQ(advance(), Keys{"a"});
-  write("a", 10);
-  write("b", kLargeBytes);
-  writes_.move_unsubmitted_to(&group_);
-  EXPECT_EQ(grouped(), (Keys{"a", "b"}));
-  finish_first();
-  EXPECT_TRUE(writes_.empty());
 }
 
 }  // namespace

@@ -3,9 +3,8 @@
 #include "protocol/record/page_record.h"
 #include "replication/base/bytes.h"
 #include "replication/core/op_table.h"
-#include "server/storage/direct_store.h"
 #include "server/storage/paged/page_batches.h"
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 #include "tests/decorators/fault_engine.h"
 #include "tests/unit/storage/slow_engine.h"
 #include "tests/unit/storage/store_fixture.h"
@@ -22,8 +21,7 @@ pages::SharedPage leaf_of(std::string_view bytes) {
 
 using plugins::EngineCall;
 
-/// Stores pages with arbitrary contents. The parameter selects the ThreadedStore or the
-/// DirectStore.
+/// Stores pages with arbitrary contents. The parameter says whether the engine may block.
 class PagedStoreTest : public testing::TestWithParam<bool> {
  protected:
   static constexpr size_t kManyPages = 3000;  // These need several batches.
@@ -32,12 +30,9 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
   ~PagedStoreTest() override { store_->stop(); }
 
   void open() {
-    const auto wake = [this] { wakes_.wake(); };
-    if (GetParam()) {
-      store_ = std::make_unique<ThreadedStore>(engine_, 1, wake, /*probes=*/false);
-    } else {
-      store_ = std::make_unique<DirectStore>(engine_, wake);
-    }
+    slow_.is_nonblocking = !GetParam();
+    store_ = std::make_unique<StateStore>(
+        engine_, [this] { wakes_.wake(); }, /*probes=*/false);
     store_->set_partitions(kTestPartitions);
     store_->collector().start([this](std::string_view) { return owns_; });
   }
@@ -121,7 +116,7 @@ class PagedStoreTest : public testing::TestWithParam<bool> {
   std::unique_ptr<StateStore> store_;
 };
 
-INSTANTIATE_TEST_SUITE_P(BothStores, PagedStoreTest, testing::Bool());
+INSTANTIATE_TEST_SUITE_P(BothExecutors, PagedStoreTest, testing::Bool());
 
 TEST_P(PagedStoreTest, AChangeWaitsForTheBatchesOfANewFile) {
   save(1, true, kManyPages, 'a');
@@ -133,13 +128,15 @@ TEST_P(PagedStoreTest, AChangeWaitsForTheBatchesOfANewFile) {
   EXPECT_GE(slow_.applied().size(), 4U);
 }
 
-TEST(PageBatchesTest, RowsThatWereEncodedEarlierAreBorrowed) {
-  const pages::PageWrites writes{1, false, {{1, leaf_of("page")}, {2, nullptr}}, nullptr};
-  const std::vector<Value> rows = encode_page_rows(writes);
+TEST(PageBatchesTest, LargeRowsAreBorrowed) {
+  const std::string large(kLargeValueBytes, 'l');
+  const pages::PageWrites writes{1, false, {{1, leaf_of(large)}, {2, nullptr}}, nullptr};
+  std::vector<Value> rows;
   plugins::WriteBatch copied;
   plugins::WriteBatch borrowed;
   add_pages("key", writes, &copied);
-  add_pages("key", writes, &borrowed, 0, SIZE_MAX, rows);
+  add_pages("key", writes, &borrowed, 0, SIZE_MAX, &rows);
+  ASSERT_EQ(rows.size(), 1U);
   ASSERT_EQ(borrowed.size(), 2U);
   EXPECT_TRUE(rows[0].contains(borrowed[0].value));
   EXPECT_EQ(borrowed[0].value, copied[0].value);
@@ -167,7 +164,7 @@ TEST_P(PagedStoreTest, AFailedCheckpointFailsEveryWriteInIt) {
   save(1, true, 3, 'a');
   settle();
   if (!GetParam()) {
-    GTEST_SKIP() << "this store has no dirty pages";
+    GTEST_SKIP() << "a non-blocking engine has no dirty pages";
   }
   save(1, false, 3, 'b', kApply);
   save(1, false, 2, 'c', kApply);

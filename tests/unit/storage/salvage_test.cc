@@ -12,7 +12,7 @@
 #include "replication/ring/slot.h"
 #include "replication/types/collections/stored_collection.h"
 #include "server/storage/layout.h"
-#include "server/storage/paged/offline_collections.h"
+#include "server/storage/paged/engine_page_reader.h"
 #include "server/storage/paged/page_batches.h"
 #include "tests/unit/storage/store_fixture.h"
 
@@ -51,8 +51,10 @@ plugins::Status write_large_set(plugins::Engine& engine, const KeyRef& key, page
   types::StoredCollection stored(types::Collection(set_state(1000)), *cache, file);
   std::string bytes;
   record::encode_record(key, stored.head(), &bytes);
-  return storage::write_paged(engine, stored_name(key), bytes, stored.publish(),
-                              plugins::Durability::kAsync);
+  plugins::WriteBatch batch;
+  storage::add_pages(stored_name(key), stored.publish(), &batch);
+  batch.put(stored_name(key), bytes);
+  return engine.apply(batch, plugins::Durability::kAsync);
 }
 
 // Salvage must keep every kind of record. A replica without its reaping round mark would look

@@ -16,7 +16,7 @@ namespace kindred {
 class SlowEngine final : public plugins::Engine {
  public:
   plugins::Capabilities capabilities() const override {
-    return {.persistent = true, .can_sync = true};
+    return {.nonblocking = is_nonblocking, .persistent = true, .can_sync = true};
   }
   plugins::Status get(std::string_view key, std::string* value) override {
     std::unique_lock lock(mutex_);
@@ -54,6 +54,7 @@ class SlowEngine final : public plugins::Engine {
   plugins::Status erase(std::string_view, std::string_view) override { return {}; }
   plugins::EngineStats stats() override { return {}; }
 
+  bool is_nonblocking = false;  // Makes a store that is created afterwards call it inline.
   plugins::TryGet tried = plugins::TryGet::kWouldBlock;
   std::function<void()> after_get = [] {};
 

@@ -121,6 +121,10 @@ class WakeCounter {
     ++wakes_;
     changed_.notify_all();
   }
+  uint64_t count() {
+    const std::lock_guard lock(mutex_);
+    return wakes_;
+  }
   /// Runs worker loop iterations until `done()` is true, waiting for a wake-up between them.
   template <typename Done>
   void deliver_until(storage::StateStore& store, storage::StoreClient& client, Done done) {

@@ -1,4 +1,4 @@
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 
 #include <gtest/gtest.h>
 
@@ -15,13 +15,14 @@ namespace {
 
 using plugins::EngineCall;
 
+/// Tests a store whose engine may block.
 class ThreadedStoreTest : public testing::Test {
  protected:
   ThreadedStoreTest() {
     auto slow = std::make_unique<SlowEngine>();
     slow_ = slow.get();
     engine_ = std::make_unique<plugins::FaultEngine>(std::move(slow), plan_);
-    store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
+    store_ = std::make_unique<storage::StateStore>(*engine_, [this] { wakes_.wake(); });
     store_->set_partitions(kTestPartitions);
   }
   ~ThreadedStoreTest() override {
@@ -56,7 +57,7 @@ class ThreadedStoreTest : public testing::Test {
   std::unique_ptr<plugins::Engine> engine_;
   WakeCounter wakes_;
   RecordingClient client_;
-  std::unique_ptr<storage::ThreadedStore> store_;
+  std::unique_ptr<storage::StateStore> store_;
 };
 
 TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
@@ -228,7 +229,7 @@ TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
               StoreStatus::kPending);
   }
   store_->stop();
-  store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
+  store_ = std::make_unique<storage::StateStore>(*engine_, [this] { wakes_.wake(); });
   std::string stored_key;
   std::string record;
   record::encode_stored_key(key("k"), &stored_key);
@@ -361,6 +362,7 @@ TEST_F(ThreadedStoreTest, AHintInFlightIsNotTheReplica) {
   EXPECT_EQ(value_in(state), "hint");
   deliver_stores(2);
   store_->load(hint, 3);
+  deliver_loads(1);
   store_->load(key("k"), 4);
   deliver_loads(2);
   EXPECT_EQ(client_.loads[0].value, "hint");
@@ -449,8 +451,8 @@ TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
     return is_writable ? plugins::Status() : plugins::Status(plugins::StatusCode::kReadOnly);
   });
   store_->stop();
-  store_ = std::make_unique<storage::ThreadedStore>(
-      *engine_, 1, [this] { wakes_.wake(); }, false, &held);
+  store_ = std::make_unique<storage::StateStore>(
+      *engine_, [this] { wakes_.wake(); }, false, &held);
   store_->set_partitions(kTestPartitions);
   wakes_.deliver_until(*store_, client_, [&] { return !client_.troubles.empty(); });
   EXPECT_EQ(client_.troubles, std::vector<StorageFault>{StorageFault::kReadOnly})

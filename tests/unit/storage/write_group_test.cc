@@ -1,4 +1,4 @@
-#include "server/storage/threaded/write_group.h"
+#include "server/storage/writes/write_group.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,10 @@
-#include "server/storage/direct_store.h"
+#include "server/storage/state_store.h"
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <set>
+#include <thread>
 
 #include "plugins/memory/memory_engine.h"
 #include "replication/causal/write.h"
@@ -15,12 +17,13 @@ using namespace storage;
 
 namespace {
 
-class DirectStoreTest : public testing::Test {
+/// Tests a store whose engine never blocks.
+class InlineStoreTest : public testing::Test {
  protected:
-  DirectStoreTest() {
+  InlineStoreTest() {
     plugins::OpenedEngine opened = plugins::memory::open_memory_engine({});
     engine_ = std::make_unique<plugins::FaultEngine>(std::move(opened.engine), plan_);
-    store_ = std::make_unique<DirectStore>(*engine_, [this] { ++wakes_; });
+    store_ = std::make_unique<StateStore>(*engine_, [this] { wakes_.wake(); });
     store_->set_partitions(kTestPartitions);
   }
 
@@ -36,11 +39,11 @@ class DirectStoreTest : public testing::Test {
 
   std::shared_ptr<plugins::FaultPlan> plan_ = std::make_shared<plugins::FaultPlan>();
   std::unique_ptr<plugins::Engine> engine_;
-  std::unique_ptr<DirectStore> store_;
-  int wakes_ = 0;
+  WakeCounter wakes_;
+  std::unique_ptr<StateStore> store_;
 };
 
-TEST_F(DirectStoreTest, LoadsWhatWasStored) {
+TEST_F(InlineStoreTest, LoadsWhatWasStored) {
   EXPECT_EQ(load("k"), "(none)");
   EXPECT_EQ(store("k", "one", 1), StoreStatus::kDone);
   EXPECT_EQ(load("k"), "one");
@@ -48,7 +51,7 @@ TEST_F(DirectStoreTest, LoadsWhatWasStored) {
   EXPECT_EQ(load("k"), "two");
 }
 
-TEST_F(DirectStoreTest, ReportsARefusedWrite) {
+TEST_F(InlineStoreTest, ReportsARefusedWrite) {
   plan_->fail_next(plugins::EngineCall::kApply, 1,
                    {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", "one", 1), StoreStatus::kFailed);
@@ -56,7 +59,54 @@ TEST_F(DirectStoreTest, ReportsARefusedWrite) {
   EXPECT_EQ(load("k"), "(none)");
 }
 
-TEST_F(DirectStoreTest, QuarantinesACorruptRecord) {
+TEST_F(InlineStoreTest, OnlyTheKeyOfALargeWriteWaitsForIt) {
+  const KeyRef key = record::make_key("k", kTestPartitions);
+  const State large = state_of(std::string(kLargeValueBytes, 'l'), 1);
+  const auto thread = std::this_thread::get_id();
+  plan_->set_hook([thread](plugins::EngineCall) { EXPECT_EQ(std::this_thread::get_id(), thread); });
+  EXPECT_EQ(store_->store_unencoded(key, large, Durability::kMemory, 7), StoreStatus::kPending);
+  EXPECT_EQ(load("k"), "(status)");
+  EXPECT_EQ(store("other", "v", 1), StoreStatus::kDone);
+  EXPECT_EQ(store("k", "after it", 2), StoreStatus::kPending);
+  store_->read_range(
+      {.partition = key.partition, .after_key = {}, .entries_max = 9, .bytes_max = 1 << 20}, 8);
+  RecordingClient client;
+  wakes_.deliver_until(*store_, client, [&] { return !client.ranges.empty(); });
+  EXPECT_EQ(client.stores, (std::vector<RecordingClient::Stored>{{7, true}, {1, true}}));
+  EXPECT_EQ(std::ranges::count(client.ranges[0].values, "after it"), 1);
+  EXPECT_EQ(store("k", "at once", 3), StoreStatus::kDone);
+}
+
+TEST_F(InlineStoreTest, ALoadSeesWritesFromThePreviousCallback) {
+  const KeyRef key = record::make_key("k", kTestPartitions);
+  const State large = state_of(std::string(kLargeValueBytes, 'l'), 1);
+  EXPECT_EQ(store_->store_unencoded(key, large, Durability::kMemory, 1), StoreStatus::kPending);
+  RecordingClient client;
+  client.on_loaded = [this](StoreToken) { EXPECT_EQ(store("k", "new", 2), StoreStatus::kDone); };
+  store_->load(key, 2);
+  store_->load(key, 3);
+  wakes_.deliver_until(*store_, client, [&] { return client.loads.size() == 2; });
+  EXPECT_TRUE(client.loads[0].value == value_in(large));
+  EXPECT_EQ(client.loads[1].value, "new");
+}
+
+// A node whose storage is reported as failing would also refuse the deletions that free space.
+TEST_F(InlineStoreTest, ARefusedLargeWriteIsNotAFailureOfTheEngine) {
+  ASSERT_EQ(store("k", "old", 1), StoreStatus::kDone);
+  plan_->fail_next(plugins::EngineCall::kApply, 1,
+                   {plugins::Status(plugins::StatusCode::kNoSpace)});
+  EXPECT_EQ(store("k", std::string(kBackgroundBytesMin, 'l'), 2), StoreStatus::kPending);
+  RecordingClient client;
+  wakes_.deliver_until(*store_, client, [&] { return !client.stores.empty(); });
+  EXPECT_FALSE(client.stores[0].ok);
+  ASSERT_EQ(client.losses.size(), 1U);
+  EXPECT_FALSE(client.losses[0].was_promised);
+  EXPECT_EQ(client.losses[0].shown, "old");
+  EXPECT_TRUE(client.troubles.empty());
+  EXPECT_EQ(load("k"), "old");
+}
+
+TEST_F(InlineStoreTest, QuarantinesACorruptRecord) {
   const KeyRef key = record::make_key("k", kTestPartitions);
   std::string record = record_of(key, "one", 1);
   record.back() ^= 1;
@@ -72,7 +122,7 @@ TEST_F(DirectStoreTest, QuarantinesACorruptRecord) {
   EXPECT_EQ(aside, record);
 }
 
-TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
+TEST_F(InlineStoreTest, ReadsAPartitionPageByPage) {
   for (int i = 0; i < 20; ++i) {
     ASSERT_EQ(store("{t}" + std::to_string(i), "v" + std::to_string(i), 1), StoreStatus::kDone);
   }
@@ -109,7 +159,7 @@ TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
   EXPECT_FALSE(store_->deliver(client));
 }
 
-TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
+TEST_F(InlineStoreTest, ASparseLayerIsReadInSeveralIterations) {
   const std::vector<std::string> layers = {"few:*"};
   const KeyPartitions partitions(kTestPartitions, layers);
   store_->set_partitions(partitions);
@@ -130,11 +180,11 @@ TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
   RecordingClient client;
   store_->read_range(range, 1);
   for (int turn = 0; turn < 2; ++turn) {
+    const uint64_t before = wakes_.count();
     EXPECT_FALSE(store_->deliver(client)) << "what else the turn has to do comes first";
-    EXPECT_EQ(wakes_, turn + 1);
+    EXPECT_EQ(wakes_.count(), before + 1);
   }
   EXPECT_TRUE(store_->deliver(client));
-  EXPECT_EQ(wakes_, 2);
   ASSERT_EQ(client.ranges.size(), 1U);
   const RecordingClient::Range& page = client.ranges.front();
   EXPECT_TRUE(page.ok && page.done);
@@ -142,7 +192,7 @@ TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
   EXPECT_EQ(page.keys.size(), few.size());
 }
 
-TEST_F(DirectStoreTest, LeavesValuesOutIfAsked) {
+TEST_F(InlineStoreTest, LeavesValuesOutIfAsked) {
   ASSERT_EQ(store("k", "long value", 1), StoreStatus::kDone);
   const KeyRef key = record::make_key("k", kTestPartitions);
   FetchRange range;
@@ -159,7 +209,7 @@ TEST_F(DirectStoreTest, LeavesValuesOutIfAsked) {
   EXPECT_EQ(client.ranges[0].values, std::vector<std::string>{""});
 }
 
-TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
+TEST_F(InlineStoreTest, AHintAndTheReplicaAreTwoKeys) {
   KeyRef hint = record::make_key("k", kTestPartitions);
   hint.hint_for = 9;
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
@@ -203,7 +253,7 @@ TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
   EXPECT_EQ(load("k"), "copy");
 }
 
-TEST_F(DirectStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNotEmpty) {
+TEST_F(InlineStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNotEmpty) {
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
   const uint32_t moved_away = record::make_key("k", kTestPartitions).partition;
   const uint32_t assigned = moved_away ^ 1;
@@ -218,7 +268,7 @@ TEST_F(DirectStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNot
   EXPECT_EQ(skipped, (std::set{moved_away, assigned}));
 }
 
-TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
+TEST_F(InlineStoreTest, InventoryFindsTheLogOfASavedReplica) {
   const KeyRef log = KeyRef::log_record(3, kTestPartitions, (uint64_t{1} << 32) | 2);
   ASSERT_EQ(store_->store(log, record_of(log, "entry", 1), Durability::kMemory, 1),
             StoreStatus::kDone);
@@ -230,7 +280,7 @@ TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
   EXPECT_EQ(found, std::vector<uint64_t>{log.hash});
 }
 
-TEST_F(DirectStoreTest, InventoryFindsSoundAndDamagedRecords) {
+TEST_F(InlineStoreTest, InventoryFindsSoundAndDamagedRecords) {
   ASSERT_EQ(store("good", "v", 1), StoreStatus::kDone);
   const KeyRef bad = record::make_key("bad", kTestPartitions);
   ASSERT_EQ(store_->store(bad, "nonsense", Durability::kMemory, 1), StoreStatus::kDone);

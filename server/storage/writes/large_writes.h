@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "replication/ports/large_ports.h"
-#include "server/storage/threaded/write_group.h"
+#include "server/storage/writes/write_group.h"
 
 namespace kindred::storage {
 
@@ -38,8 +38,6 @@ class LargeWrites {
   /// key has to wait for it.
   std::vector<const GroupedWrite*> advance(const std::function<bool(std::string_view)>& is_grouped,
                                            WriteGroup* group);
-  /// Moves all unsubmitted entries to `group`, in order.
-  void move_unsubmitted_to(WriteGroup* group);
 
   struct Entry {
     std::string stored_key;
@@ -52,8 +50,6 @@ class LargeWrites {
   std::list<Entry> take(const GroupedWrite* write);
 
  private:
-  static void move_to(Entry& entry, WriteGroup* group);
-
   std::list<Entry> entries_;  // Ordered oldest first.
 };
 

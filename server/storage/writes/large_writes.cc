@@ -1,4 +1,4 @@
-#include "server/storage/threaded/large_writes.h"
+#include "server/storage/writes/large_writes.h"
 
 #include <algorithm>
 #include <set>
@@ -26,7 +26,7 @@ void LargeWrites::add(const GroupedWrite& write) {
   entry.write = write;
   entry.write.stored_key = entry.stored_key;
   entry.write.record.own();
-  // The write may replace a paged collection; see ThreadedStore::release_file().
+  // The write may replace a paged collection; see StateStore::release_file().
   entry.write.durability = std::max(write.durability, Durability::kLogged);
   if (write.unencoded != nullptr) {
     entry.unencoded = *write.unencoded;
@@ -68,7 +68,11 @@ std::vector<const GroupedWrite*> LargeWrites::advance(
                              ? next == entries_.begin()
                              : !entry.is_submitted && !waited_for.contains(entry.stored_key);
     if (is_next && (entry.range || !is_large(entry.write))) {
-      move_to(entry, group);
+      if (entry.range) {
+        group->ranges.push_back(std::move(*entry.range));
+      } else {
+        group->add(entry.write);
+      }
       next = entries_.erase(next);
       continue;
     }
@@ -80,27 +84,6 @@ std::vector<const GroupedWrite*> LargeWrites::advance(
     ++next;
   }
   return large;
-}
-
-void LargeWrites::move_unsubmitted_to(WriteGroup* group) {
-  for (auto next = entries_.begin(); next != entries_.end();) {
-    if (next->is_submitted) {
-      ++next;
-    } else {
-      move_to(*next, group);
-      next = entries_.erase(next);
-    }
-  }
-}
-
-void LargeWrites::move_to(Entry& entry, WriteGroup* group) {
-  if (entry.range) {
-    group->ranges.push_back(std::move(*entry.range));
-  } else {
-    entry.write.record = entry.write.encoded();
-    entry.write.unencoded = nullptr;
-    group->add(entry.write);
-  }
 }
 
 std::list<LargeWrites::Entry> LargeWrites::take(const GroupedWrite* write) {

@@ -9,7 +9,7 @@
 #include <unordered_map>
 
 #include "replication/pages/page.h"
-#include "server/storage/threaded/write_group.h"
+#include "server/storage/writes/write_group.h"
 
 namespace kindred::storage {
 

@@ -1,4 +1,4 @@
-#include "server/storage/threaded/dirty_records.h"
+#include "server/storage/writes/dirty_records.h"
 
 #include <algorithm>
 #include <memory>

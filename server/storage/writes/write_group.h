@@ -85,7 +85,7 @@ class WriteGroup {
   void settle(size_t count) { settled_ = count; }
   void clear();
 
-  /// Range reads that the writer thread takes and starts after the writes.
+  /// The range reads that start after the writes.
   std::vector<PendingRangeRead> ranges;
   /// True if the group must go through the engine's log even if no write asks for that.
   bool needs_log = false;
