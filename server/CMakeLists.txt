@@ -1,5 +1,5 @@
 # Each library and each module is listed after those that it depends on.
-kindred_library(storage MODULES io report backup storage restore
+kindred_library(storage MODULES io report storage backup restore
   DEPENDS kindred_api kindred_protocol PkgConfig::LIBUV fmt::fmt nlohmann_json::nlohmann_json)
 kindred_library(session MODULES access load scripting session
   DEPENDS kindred_command kindred_storage Boost::context PkgConfig::LUA)

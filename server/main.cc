@@ -16,7 +16,7 @@
 #include "plugins/redis/redis_engine.h"
 #include "plugins/resolvers/builtin.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
-#include "server/backup/verify_command.h"
+#include "server/backup/reader.h"
 #include "server/config/config_reader.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"

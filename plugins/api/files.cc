@@ -1,6 +1,8 @@
 #include "plugins/api/files.h"
 
 #include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,13 +12,26 @@
 
 namespace kindred::plugins {
 
+Status file_status(std::string_view action, const std::string& path, int error,
+                   std::string_view prefix) {
+  if (error == 0) {
+    return Status();
+  }
+  return Status(status_code_of_errno(error), std::string(prefix) + "can't " + std::string(action) +
+                                                 " '" + path + "': " + std::strerror(error));
+}
+
 File::File(const std::string& path, int flags, unsigned mode)
-    : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, mode)) {}
+    : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, mode)), error_(is_open() ? 0 : errno) {}
 
 File::~File() {
   if (is_open()) {
     ::close(descriptor_);
   }
+}
+
+int File::lock() const {
+  return error_ != 0 ? error_ : ::flock(descriptor_, LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
 }
 
 int write_all(const File& file, std::string_view bytes) {
@@ -41,6 +56,15 @@ int sync_path(const std::string& path) {
   return file.is_open() && ::fsync(file.get()) == 0 ? 0 : errno;
 }
 
+int sync_parent(const std::string& path) {
+  const std::filesystem::path directory = std::filesystem::path(path).parent_path();
+  return sync_path(directory.empty() ? "." : directory);
+}
+
+int make_synced_directory(const std::string& dir, unsigned mode) {
+  return ::mkdir(dir.c_str(), mode) == 0 ? sync_parent(dir) : errno == EEXIST ? 0 : errno;
+}
+
 int replace_synced(const std::string& path, std::string_view content, unsigned mode,
                    std::string_view suffix) {
   const std::string temporary = path + std::string(suffix);
@@ -52,8 +76,7 @@ int replace_synced(const std::string& path, std::string_view content, unsigned m
     ::unlink(temporary.c_str());
     return error;
   }
-  const std::filesystem::path directory = std::filesystem::path(path).parent_path();
-  return sync_path(directory.empty() ? "." : directory);
+  return sync_parent(path);
 }
 
 std::uint64_t file_number(std::string_view path, std::string_view suffix) {

@@ -24,7 +24,12 @@ constexpr StatusCode status_code_of_errno(int error) {
   }
 }
 
-// Opens a file descriptor and closes it on destruction. If opening fails, errno holds the reason.
+// Converts an errno value, which may be 0. The message is "can't ACTION 'PATH': REASON", after the
+// `prefix`.
+Status file_status(std::string_view action, const std::string& path, int error,
+                   std::string_view prefix = "");
+
+// Opens a file descriptor and closes it on destruction.
 class File {
  public:
   File(const std::string& path, int flags, unsigned mode = 0600);
@@ -33,10 +38,16 @@ class File {
   File& operator=(const File&) = delete;
 
   bool is_open() const { return descriptor_ >= 0; }
+  // Returns 0, or the errno value with which opening failed.
+  int error() const { return error_; }
   int get() const { return descriptor_; }
+  // Locks the file exclusively until it is closed. Returns 0 or an errno value, which is
+  // EWOULDBLOCK if the file is locked already.
+  int lock() const;
 
  private:
   const int descriptor_;
+  const int error_;
 };
 
 // Writes all of `bytes` to the file. Returns 0 or an errno value.
@@ -45,6 +56,10 @@ int write_all(const File& file, std::string_view bytes);
 int write_synced(const std::string& path, std::string_view content, unsigned mode = 0600);
 // Syncs a file or directory to disk. Returns 0 or an errno value.
 int sync_path(const std::string& path);
+// Syncs the directory that contains `path`. Returns 0 or an errno value.
+int sync_parent(const std::string& path);
+// Creates a directory durably, unless it already exists. Returns 0 or an errno value.
+int make_synced_directory(const std::string& dir, unsigned mode);
 // Replaces a file atomically and durably, through a temporary file whose name ends in `suffix`.
 // Returns 0 or an errno value.
 int replace_synced(const std::string& path, std::string_view content, unsigned mode = 0600,

@@ -1,11 +1,24 @@
+// The contents of a backup directory (docs/design/formats.md), and the operations on them that its
+// reader and writer share. The operations block.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "server/storage/files.h"
+
 namespace kindred::backup {
+
+using storage::Path;
+
+inline constexpr char kFilesDirectory[] = "files";
+inline constexpr char kManifestSuffix[] = ".manifest";
+inline constexpr char kConfirmedSuffix[] = ".confirmed";
+/// Operators exclude files with this suffix when they copy a backup directory.
+inline constexpr char kUnfinishedSuffix[] = ".part";
 
 /// One file of a node's checkpoint.
 struct StoredFile {
@@ -41,11 +54,23 @@ struct Manifest {
   friend bool operator==(const Manifest&, const Manifest&) = default;
 };
 
-/// Returns the contents of a manifest file: JSON, followed by a line with its checksum.
-std::string encode_manifest(const Manifest& manifest);
+/// Returns the path of a node's manifest or confirmation in the directory of one backup.
+Path node_file(const Path& backup, uint64_t node, std::string_view suffix);
+/// Returns the directory under `parent` that holds the file contents of one node.
+Path pool_of(const Path& parent, const std::string& cluster, uint64_t node);
 
-/// Returns false if `text` is damaged, has an unknown format version, or names a file outside the
+/// Writes a manifest file into the directory of a backup: JSON, and a line with its checksum.
+Result<> write_manifest(const Path& backup, const Manifest& manifest);
+/// Fails if the file is damaged, has an unknown format version, or names a file outside the
 /// checkpoint.
-[[nodiscard]] bool decode_manifest(std::string_view text, Manifest* manifest);
+Result<Manifest> read_manifest(const Path& path);
+
+/// Sets the size and checksum of `*file` from `source`. Unless `copy` is empty, it also writes and
+/// syncs a copy there. It fails as soon as `*cancelled` is set.
+Result<> digest_file(const Path& source, const Path& copy, StoredFile* file,
+                     const std::atomic<bool>* cancelled = nullptr);
+/// Like digest_file(), but fails unless the size and checksum are those of `expected`.
+Result<> check_file(const Path& source, const Path& copy, const StoredFile& expected,
+                    const std::atomic<bool>* cancelled = nullptr);
 
 }  // namespace kindred::backup

@@ -1,14 +1,16 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
+#include <span>
 #include <string>
 
-#include "server/backup/files.h"
+#include "server/backup/manifest.h"
 
 namespace kindred::backup {
 
-/// Writes one node's part of one backup. The methods block, and return an error message or an empty
-/// string. Only cancel() may be called while another method runs.
+/// Writes one node's part of one backup. The methods block, and only cancel() may be called while
+/// another one runs. Other nodes and other clusters may be using the same root directory.
 class PartWriter {
  public:
   enum class Layout : uint8_t {
@@ -20,26 +22,31 @@ class PartWriter {
   PartWriter(Path root, std::string name, Layout layout, Manifest manifest);
 
   /// Checks that the name is valid and unused, and that `root` is writable.
-  [[nodiscard]] std::string prepare();
+  Result<> prepare();
   /// Stores the files under `checkpoint`, and then the manifest.
-  [[nodiscard]] std::string store(const Path& checkpoint);
+  Result<> store(const Path& checkpoint);
   /// Records that all nodes have stored their parts.
-  [[nodiscard]] std::string confirm();
+  Result<> confirm();
+  /// Call this after confirm(). It removes this cluster's automatic backups that are older than the
+  /// latest `keep` confirmed ones, unless `keep` is 0. It then removes the unused files of this
+  /// node and of nodes that are no longer `members`.
+  Result<> apply_retention(uint32_t keep, std::span<const uint64_t> members) const;
   /// Removes what store() has written, except for files that other backups use.
-  [[nodiscard]] std::string discard();
+  Result<> discard();
   /// Makes store() fail soon.
   void cancel() { is_cancelled_ = true; }
   bool is_cancelled() const { return is_cancelled_; }
 
-  const Path& root() const { return root_; }
   Path path() const { return root_ / name_; }
   const Manifest& manifest() const { return manifest_; }
   /// Returns the size of the files that store() did not find in an earlier backup.
   uint64_t added_bytes() const { return added_bytes_; }
 
  private:
-  std::string store_directory(const Path& checkpoint, const Path& relative);
-  std::string store_file(const Path& source, StoredFile* file);
+  Result<> store_directory(const Path& checkpoint, const Path& relative);
+  Result<> store_file(const Path& source, StoredFile* file);
+  Result<> remove_expired(uint32_t keep) const;
+  Result<> remove_unused_files(const Path& pool) const;
 
   const Path root_;
   const std::string name_;

@@ -1,9 +1,7 @@
 #include "server/backup/reader.h"
 
 #include <algorithm>
-#include <set>
-
-#include "server/backup/files.h"
+#include <utility>
 
 namespace kindred::backup {
 namespace {
@@ -14,114 +12,115 @@ bool is_manifest(const Path& path) {
   return path.extension() == kManifestSuffix;
 }
 
-/// A backup either holds the contents of its files, or shares them with the backups beside it.
-Path find_pool(const Path& backup, const Manifest& part) {
-  std::error_code code;
-  const Path own = pool_of(backup, part.cluster, part.node.id);
-  return std::filesystem::exists(own, code) ? own
-                                            : pool_of(backup / "..", part.cluster, part.node.id);
+Result<> read_stored_file(const Path& pool, const StoredFile& file, const Path& target) {
+  const Path copy = target.empty() ? Path() : target / file.path;
+  KINDRED_TRY(storage::make_directories(copy.parent_path()));
+  return check_file(pool / file.sha256, copy, file);
 }
 
-std::string describe_file_error(const Path& pool, const Manifest& part, const StoredFile& file,
-                                const std::string& error) {
-  if (std::error_code code; !std::filesystem::exists(pool, code) && !code) {
-    return "the backup is incomplete: '" + pool.string() +
-           "' is missing; copy the whole backup-dir of node " + part.node.name +
-           ", including 'files'";
-  }
-  return "file '" + file.path + "' of node " + part.node.name + ": " + error +
-         "; remove the cause, or use another backup";
-}
-
-}  // namespace
-
-bool has_manifests(const std::string& path) {
-  std::vector<Path> entries;
-  return list_directory(path, &entries).empty() && std::ranges::any_of(entries, is_manifest);
-}
-
-std::string read_parts(const std::string& path, std::vector<Manifest>* parts) {
-  parts->clear();
-  std::vector<Path> entries;
-  if (std::string error = list_directory(path, &entries); !error.empty()) {
-    return error;
-  }
-  for (const Path& entry : entries) {
-    if (!is_manifest(entry)) {
-      continue;
-    }
-    if (const std::string error = read_manifest(entry, &parts->emplace_back()); !error.empty()) {
-      return error + kRemedy;
-    }
-    if (parts->back().backup_id != parts->front().backup_id) {
-      return "'" + path + "' mixes the parts of different backups" + kRemedy;
-    }
-  }
-  std::ranges::sort(*parts, {}, [](const Manifest& part) { return part.node.name; });
-  return parts->empty()
-             ? "'" + path + "' holds no backup manifest; name a directory that RING BACKUP reported"
-             : "";
-}
-
-std::string check_complete(const std::string& path, const std::vector<Manifest>& parts) {
+/// Checks that `parts`, a result of read_parts(), includes every node that took part.
+Result<> check_participants(const std::string& path, const std::vector<Manifest>& parts) {
   std::string missing;
   for (const Participant& node : parts.front().participants) {
     if (std::ranges::count(parts, node, &Manifest::node) == 0) {
       missing += (missing.empty() ? "" : ", ") + node.name;
     }
   }
-  return missing.empty()
-             ? ""
-             : "'" + path + "' is incomplete: it lacks the parts of " + missing +
-                   "; copy the backup directories of all nodes into one, or use another backup";
+  if (!missing.empty()) {
+    return make_error("'" + path + "' is incomplete: it lacks the parts of " + missing +
+                      "; copy the backup directories of all nodes into one, or use another backup");
+  }
+  return {};
 }
 
-bool is_confirmed(const std::string& path, const Manifest& part) {
-  std::error_code code;
-  return std::filesystem::exists(node_file(path, part.node.id, kConfirmedSuffix), code);
+}  // namespace
+
+bool has_manifests(const std::string& path) {
+  const auto entries = storage::list_directory(path);
+  return entries && std::ranges::any_of(*entries, is_manifest);
 }
 
-std::string verify_part(const std::string& path, const Manifest& part) {
-  const Path pool = find_pool(path, part);
+Result<std::vector<Manifest>> read_parts(const std::string& path) {
+  const auto entries = storage::list_directory(path);
+  KINDRED_TRY(entries);
+  std::vector<Manifest> parts;
+  for (const Path& entry : *entries) {
+    if (!is_manifest(entry)) {
+      continue;
+    }
+    Result<Manifest> part = read_manifest(entry);
+    if (!part) {
+      return make_error(part.error() + kRemedy);
+    }
+    parts.push_back(std::move(*part));
+    if (parts.back().backup_id != parts.front().backup_id) {
+      return make_error("'" + path + "' mixes the parts of different backups" + kRemedy);
+    }
+  }
+  if (parts.empty()) {
+    return make_error("'" + path +
+                      "' holds no backup manifest; name a directory that RING BACKUP reported");
+  }
+  std::ranges::sort(parts, {}, [](const Manifest& part) { return part.node.name; });
+  return parts;
+}
+
+Result<> read_files(const std::string& path, const Manifest& part, const Path& target) {
+  // A backup either holds the contents of its files, or shares them with the backups beside it.
+  const Path own = pool_of(path, part.cluster, part.node.id);
+  const Path pool =
+      storage::is_present(own) ? own : pool_of(Path(path) / "..", part.cluster, part.node.id);
   for (const StoredFile& file : part.files) {
-    if (const std::string error = check_file(pool / file.sha256, {}, file); !error.empty()) {
-      return describe_file_error(pool, part, file, error);
+    const Result<> read = read_stored_file(pool, file, target);
+    if (!read && storage::is_missing(pool)) {
+      return make_error("the backup is incomplete: '" + pool.string() +
+                        "' is missing; copy the whole backup-dir of node " + part.node.name +
+                        ", including 'files'");
+    }
+    if (!read) {
+      return make_error("file '" + file.path + "' of node " + part.node.name + ": " + read.error() +
+                        "; remove the cause, or use another backup");
     }
   }
-  return "";
+  return {};
 }
 
-std::string verify_backup(const std::string& path, std::vector<Manifest>* parts) {
-  std::string error = read_parts(path, parts);
-  if (error.empty()) {
-    error = check_complete(path, *parts);
+std::vector<std::string> backups_to_verify(const std::string& path) {
+  auto backups = storage::list_directory(path).value_or(std::vector<Path>());
+  std::erase_if(backups, [](const Path& entry) { return !has_manifests(entry); });
+  if (backups.empty() || has_manifests(path)) {
+    return {path};
   }
-  for (size_t i = 0; i < parts->size() && error.empty(); ++i) {
-    error = verify_part(path, (*parts)[i]);
-  }
-  return error;
+  return {backups.begin(), backups.end()};
 }
 
-std::string extract_part(const std::string& path, const Manifest& part, const std::string& target) {
-  const Path pool = find_pool(path, part);
-  std::set<Path> directories;
-  for (const StoredFile& file : part.files) {
-    const Path copy = Path(target) / file.path;
-    directories.insert(copy.parent_path());
-    std::string error = make_directories(copy.parent_path());
-    if (error.empty()) {
-      error = check_file(pool / file.sha256, copy, file);
-    }
-    if (!error.empty()) {
-      return describe_file_error(pool, part, file, error);
-    }
-  }
-  for (const Path& directory : directories) {
-    if (std::string error = sync_directory(directory); !error.empty()) {
-      return error;
+Result<std::string> verify_backup(const std::string& path) {
+  const auto parts = read_parts(path);
+  KINDRED_TRY(parts);
+  KINDRED_TRY(check_participants(path, *parts));
+  uint64_t bytes = 0;
+  std::string nodes;
+  for (const Manifest& part : *parts) {
+    KINDRED_TRY(read_files(path, part, {}));
+    nodes += (nodes.empty() ? "" : ", ") + part.node.name;
+    for (const StoredFile& file : part.files) {
+      bytes += file.bytes;
     }
   }
-  return "";
+  const Manifest& first = parts->front();
+  return std::to_string(bytes) + " bytes from " + nodes + " of cluster " + first.cluster +
+         (first.is_partial ? "; it is partial, because a data centre was unreachable" : "");
+}
+
+bool verify_and_report(const std::string& path, std::ostream& out) {
+  bool all_are_good = true;
+  for (const std::string& one : backups_to_verify(path)) {
+    const Result<std::string> verdict = verify_backup(one);
+    out << (verdict ? "OK " : "FAILED ") << one << ": " << (verdict ? *verdict : verdict.error())
+        << std::endl;
+    all_are_good &= verdict.has_value();
+  }
+  return all_are_good;
 }
 
 }  // namespace kindred::backup

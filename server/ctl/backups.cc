@@ -7,7 +7,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "server/backup/verify_command.h"
+#include "server/backup/reader.h"
 #include "server/report/wording.h"
 #include "server/terminal/progress_bar.h"
 
@@ -38,9 +38,9 @@ std::optional<Json> take_backup(NodeClient& node, const std::string& name) {
                       : node.call_slow({"RING", "BACKUP", name}, show);
 }
 
-backup::Verdict verify_with_progress(const std::string& path) {
+Result<std::string> verify_with_progress(const std::string& path) {
   Stopwatch stopwatch;
-  auto verdict = std::async(std::launch::async, backup::verify_and_describe, path);
+  auto verdict = std::async(std::launch::async, backup::verify_backup, path);
   while (verdict.wait_for(std::chrono::milliseconds(200)) != std::future_status::ready) {
     stopwatch.show("verifying " + path);
   }
@@ -74,11 +74,11 @@ ExitCode run_verify(Output& out, const std::string& path) {
   Json backups = Json::array();
   bool all_are_good = true;
   for (const std::string& one : backup::backups_to_verify(path)) {
-    const backup::Verdict verdict = verify_with_progress(one);
-    out.paragraph(one + ": " + verdict.description, verdict.is_good ? "OK " : "FAILED ");
-    backups.push_back(
-        {{"path", one}, {"ok", verdict.is_good}, {"description", verdict.description}});
-    all_are_good &= verdict.is_good;
+    const Result<std::string> verdict = verify_with_progress(one);
+    const std::string& description = verdict ? *verdict : verdict.error();
+    out.paragraph(one + ": " + description, verdict ? "OK " : "FAILED ");
+    backups.push_back({{"path", one}, {"ok", verdict.has_value()}, {"description", description}});
+    all_are_good &= verdict.has_value();
   }
   return out.finish({{"backups", backups}}, all_are_good ? ExitCode::kSuccess : ExitCode::kFailed);
 }

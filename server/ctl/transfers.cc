@@ -9,12 +9,12 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "plugins/api/files.h"
 #include "plugins/api/loader.h"
 #include "plugins/buffer/buffered_engine.h"
 #include "plugins/large/large_values.h"
 #include "plugins/lmdb/lmdb_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
-#include "server/backup/files.h"
 #include "server/ctl/node_client.h"
 #include "server/transfer/copying.h"
 
@@ -28,8 +28,7 @@ struct CloseFile {
 using File = std::unique_ptr<std::FILE, CloseFile>;
 
 Failure file_failure(std::string_view action, const std::string& path) {
-  const std::error_code code(errno, std::generic_category());
-  return {ExitCode::kFailed, backup::file_error(action, path, code)};
+  return {ExitCode::kFailed, plugins::file_status(action, path, errno).message};
 }
 
 /// Prints the result of a transfer, which has failed unless `error` is empty.

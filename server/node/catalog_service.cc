@@ -5,7 +5,6 @@
 
 #include "protocol/scripts/catalog_bytes.h"
 #include "server/io/loop.h"
-#include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
 
@@ -27,13 +26,12 @@ std::string catalog_noun(catalog::CatalogKind kind) {
 
 void CatalogService::load() {
   for (const catalog::CatalogKind kind : catalog::kCatalogKinds) {
-    std::string error;
-    const std::optional<std::string> file = directory_.read(catalog_file(kind), &error);
-    if (!error.empty()) {
-      log_.warning("Could not load the " + catalog_noun(kind) + ": " + error);
+    const auto file = directory_.read(catalog_file(kind));
+    if (!file) {
+      log_.warning("Could not load the " + catalog_noun(kind) + ": " + file.error());
     }
     catalog::CatalogUpdate contents{kind};
-    if (file && !scripts::decode_catalog_file(*file, &contents)) {
+    if (file && *file && !scripts::decode_catalog_file(**file, &contents)) {
       log_.warning("'" + directory_.path_of(catalog_file(kind)) +
                    "' is damaged: its contents will be fetched from other nodes; if there are "
                    "none, load the " +
@@ -64,7 +62,8 @@ void CatalogService::save(catalog::CatalogKind kind, Done done) {
     const uint64_t current = version(kind);
     std::string error;
     if (current != saved_versions_[kind]) {
-      error = directory_.write(catalog_file(kind), file_contents(kind));
+      const Result<> written = directory_.write(catalog_file(kind), file_contents(kind));
+      error = written ? "" : written.error();
     }
     if (error.empty()) {
       saved_versions_[kind] = current;

@@ -15,7 +15,6 @@
 #include "server/config/resources.h"
 #include "server/log/crash_report.h"
 #include "server/node/daemon.h"
-#include "server/node/disk/backup_files.h"
 #include "server/node/service_manager.h"
 #include "server/storage/saved_replicas.h"
 
@@ -91,8 +90,10 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
   *error = node->users_.load();
   if (error->empty()) {
-    *error = node->storage_.open(std::bind_front(&Node::start_users, node.get()),
-                                 std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
+    const Result<> opened =
+        node->storage_.open(std::bind_front(&Node::start_users, node.get()),
+                            std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
+    *error = opened ? "" : opened.error();
   }
   if (error->empty()) {
     logging::set_reported_users(node->users_.current()->names());
@@ -117,9 +118,9 @@ int Node::run() {
   checkpoints_->stop_thread();
   background_.reset();
   const bool may_have_lost_writes = next_run_ && next_run_->replicas_bootstrapping;
-  const std::string error = storage_.close(!state_.has_failed && !may_have_lost_writes);
-  if (!error.empty() && !may_have_lost_writes) {
-    log_.warning(error);
+  const Result<> closed = storage_.close(!state_.has_failed && !may_have_lost_writes);
+  if (!closed && !may_have_lost_writes) {
+    log_.warning(closed.error());
     state_.has_failed = true;
   }
   if (!config_->pidfile.empty()) {
@@ -132,15 +133,16 @@ int Node::run() {
 }
 
 /// Applies the stored users. Returns an error if the node may not connect to the other members.
-std::string Node::start_users(const membership::NodeRecord& record) {
+Result<> Node::start_users(const membership::NodeRecord& record) {
   users_.start(record.cluster_config.get());
   if (!has_other_members(record)) {
-    return "";
+    return {};
   }
   const bool is_exposed =
       users_.current()->is_restricted() && config_->cluster_secret.value.empty();
-  return std::string(is_exposed ? config::kUsersNeedSecret
-                                : config::why_peer_port_is_closed(*config_));
+  const std::string why(is_exposed ? config::kUsersNeedSecret
+                                   : config::why_peer_port_is_closed(*config_));
+  return why.empty() ? Result<>() : make_error(why);
 }
 
 // Creates the components that need the open data directory.
@@ -364,13 +366,13 @@ void Node::restart_node(const NextRun& next, const std::string& why) {
   if (next_run_ || state_.is_stopping || state_.has_failed) {
     return;
   }
-  if (const std::string why_not = storage_.why_not_salvage(channel_.cluster_config().get());
-      next.salvages && !why_not.empty()) {
+  if (const Result<> allowed = storage_.check_may_salvage(channel_.cluster_config().get());
+      next.salvages && !allowed) {
     // A running node continues, because only the reads of the damaged parts fail.
     if (scans_missing_ != 0) {
-      fatal(why + "; " + why_not);
+      fatal(why + "; " + allowed.error());
     } else if (!std::exchange(has_logged_damage_, true)) {
-      log_.warning(why + "; " + why_not);
+      log_.warning(why + "; " + allowed.error());
     }
     return;
   }

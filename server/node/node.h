@@ -66,7 +66,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   explicit Node(Setup setup);
 
   // Startup, in order.
-  std::string start_users(const membership::NodeRecord& record);
+  Result<> start_users(const membership::NodeRecord& record);
   void make_components();
   void make_workers();
   std::string listen();

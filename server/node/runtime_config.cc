@@ -18,7 +18,6 @@
 #include "server/config/resources.h"
 #include "server/config/rewrite.h"
 #include "server/config/secrets.h"
-#include "server/node/disk/backup_files.h"
 #include "server/worker/settings.h"
 
 namespace kindred::node {
@@ -37,8 +36,9 @@ std::string rewrite_file(const config::Config& config) {
   }
   std::string rewritten;
   const std::string wrong = config::rewrite_config(path, text.str(), config, &rewritten);
-  const std::string error = wrong.empty() ? replace_file(path, rewritten) : wrong;
-  return error.empty() ? "" : std::string(kFailed) + error;
+  const Result<> written =
+      wrong.empty() ? storage::replace_file(path, rewritten) : make_error(wrong);
+  return written ? "" : std::string(kFailed) + written.error();
 }
 
 constexpr char kRequirepassOverridden[] =
@@ -268,15 +268,15 @@ void RuntimeConfig::record_durability(worker::Requester requester, Settings sett
                                       Durability durability) {
   context_.tasks.run_in_background([this, requester, wanted = std::move(settings), durability,
                                     record = parts_.storage.prepare_durability(durability)] {
-    const std::string error = parts_.storage.directory().write(kBootFile, record);
-    context_.tasks.run_on_main([this, requester, wanted, durability, error] {
-      if (error.empty()) {
+    const Result<> written = parts_.storage.directory().write(kBootFile, record);
+    context_.tasks.run_on_main([this, requester, wanted, durability, written] {
+      if (written) {
         parts_.storage.commit_durability(durability);
         parts_.monitor.schedule_reopen_if_unsynced();
         set(requester, wanted);
         return;
       }
-      context_.workers.reply_status(requester, set_failure("durability", error));
+      context_.workers.reply_status(requester, set_failure("durability", written.error()));
     });
   });
 }

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/config/listening.h"
-#include "server/node/disk/node_directory.h"
+#include "server/storage/files.h"
 
 namespace kindred::node {
 
@@ -170,13 +170,13 @@ void UserDirectory::load_users_for_all(const Done& answer) {
 void UserDirectory::save_acl_file(const Done& answer) {
   tasks_.run_in_background(
       [this, answer, path = config_->aclfile, text = access::file_text(*users_)] {
-        const std::string error = replace_file(path, text);
-        tasks_.run_on_main([this, answer, error] {
-          if (error.empty()) {
+        const Result<> written = storage::replace_file(path, text);
+        tasks_.run_on_main([this, answer, written] {
+          if (written) {
             answer("", 0);
             return;
           }
-          log_.warning("Could not save the ACL file: " + error);
+          log_.warning("Could not save the ACL file: " + written.error());
           answer(
               "ERR There was an error trying to save the ACLs. Please check the server logs for "
               "more information",

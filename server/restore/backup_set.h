@@ -1,14 +1,38 @@
+// Finds and unpacks a backup. This hides the difference between a backup with manifests and the
+// plain checkpoint directories that SAVE writes. The functions block.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "plugins/api/files.h"
+#include "server/backup/manifest.h"
 #include "server/restore/checkpoint.h"
-#include "server/restore/scratch_directory.h"
 
 namespace kindred::restore {
+
+/// One node's part of a backup.
+struct Part {
+  std::string path = {};
+  std::string cluster = {};  // The hexadecimal id of the cluster that was backed up.
+  std::string node_name = {};
+  std::string engine = {};
+  std::optional<backup::Manifest> manifest = {};  // A plain checkpoint has none.
+
+  uint64_t backup_id() const { return manifest ? manifest->backup_id : 0; }
+};
+
+/// Returns the parts in these directories, each of which is a backup, a plain checkpoint or a
+/// directory of plain checkpoints. Fails if the parts do not all belong to one backup.
+Result<std::vector<Part>> find_parts(const std::vector<std::string>& paths);
+
+/// Creates the directory `target` with a writable checkpoint of the part, and reads its metadata.
+/// After a failure, the caller must remove the directory.
+Result<backup::CheckpointMetadata> unpack_part(const Part& part, const std::string& target);
 
 /// The checkpoints of all nodes of one backup, unpacked and verified.
 class BackupSet {
@@ -19,11 +43,12 @@ class BackupSet {
     std::function<void(const std::string&)> report = {};  // Receives lines of progress.
   };
 
-  /// Unpacks a result of find_parts(). This call blocks. It returns null and sets `error` if the
-  /// backup is damaged or incomplete.
-  static std::unique_ptr<BackupSet> open(const std::vector<Part>& parts,
-                                         const plugins::Registry& engines, const Options& options,
-                                         std::string* error);
+  /// Unpacks a result of find_parts() into a private directory, which is removed with this object.
+  /// Fails if the backup is damaged or incomplete.
+  static Result<std::unique_ptr<BackupSet>> open(const std::vector<Part>& parts,
+                                                 const plugins::Registry& engines,
+                                                 const Options& options);
+  ~BackupSet();
 
   const Checkpoints& checkpoints() const { return checkpoints_; }
   /// Returns the newest cluster configuration of any node.
@@ -33,10 +58,13 @@ class BackupSet {
 
  private:
   BackupSet() = default;
-  std::string add(const Part& part, const std::string& directory, const plugins::Registry& engines);
-  std::string check_complete(const Part& any_part) const;
+  Result<> make_scratch_directory(const std::string& parent);
+  Result<> add(const Part& part, const std::string& directory, const plugins::Registry& engines);
+  Result<> check_complete(const Part& any_part) const;
 
-  std::unique_ptr<ScratchDirectory> scratch_;  // It must outlive the checkpoints.
+  std::string scratch_;
+  std::optional<plugins::File>
+      scratch_lock_;  // Shows other processes that the directory is in use.
   Checkpoints checkpoints_;
 };
 

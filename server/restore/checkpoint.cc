@@ -5,54 +5,59 @@
 
 namespace kindred::restore {
 
-std::unique_ptr<Checkpoint> Checkpoint::open(const std::string& directory,
-                                             CheckpointMetadata metadata,
-                                             const plugins::Registry& engines,
-                                             const EngineSettings& settings, std::string* error) {
-  plugins::OpenedEngine opened = storage::open_current_layout(
-      engines, metadata.engine,
-      {.dir = directory + "/data-" + metadata.engine, .settings = settings});
+Result<std::unique_ptr<Checkpoint>> Checkpoint::open(const std::string& directory,
+                                                     backup::CheckpointMetadata metadata,
+                                                     const plugins::Registry& engines) {
+  plugins::OpenOptions options{.dir = backup::engine_directory(directory, metadata.engine)};
+  if (metadata.engine == "rocksdb") {
+    // Each record is read once, and many engines are open together, so their caches are kept small.
+    options.settings = {
+        {"block-cache-bytes", "8388608"}, {"read-cache-bytes", "0"}, {"open-files-max", "64"}};
+  }
+  plugins::OpenedEngine opened = storage::open_current_layout(engines, metadata.engine, options);
   std::unique_ptr<Checkpoint> checkpoint(new Checkpoint(std::move(metadata)));
   if (!opened.status.ok()) {
-    *error = checkpoint->unreadable(opened.status.text());
-    return nullptr;
+    return make_error(checkpoint->unreadable(opened.status.text()).error());
   }
   checkpoint->engine_ = std::move(opened.engine);
   checkpoint->collections_.emplace(*checkpoint->engine_);
   return checkpoint;
 }
 
-std::string Checkpoint::for_each(const record::StoredKeyRange& range,
-                                 const std::function<void(const KeyRef&, const State&)>& visit) {
+Result<> Checkpoint::scan(std::string_view begin, std::string_view end,
+                          plugins::ScanVisitor visitor) {
+  const plugins::Status status = engine_->scan(begin, end, visitor);
+  return status.ok() ? Result<>() : unreadable(status.text());
+}
+
+Result<> Checkpoint::for_each(const record::StoredKeyRange& range,
+                              const std::function<void(const KeyRef&, const State&)>& visit) {
   const KeyPartitions partitions = config().partitions();
   bool is_intact = true;
-  const plugins::Status status =
-      engine_->scan(range.begin, range.end, [&](std::string_view stored, std::string_view bytes) {
-        KeyRef key;
-        State state;
-        is_intact = record::decode_stored_key(stored, partitions, &key) &&
-                    record::decode_record(key, bytes, &state) && collections_->verify(state);
-        if (is_intact) {
-          visit(key, state);
-        }
-        return is_intact;
-      });
-  if (!status.ok()) {
-    return unreadable(status.text());
-  }
-  return is_intact ? "" : unreadable("a record has a wrong checksum");
+  const auto decode = [&](std::string_view stored, std::string_view bytes) {
+    KeyRef key;
+    State state;
+    is_intact = record::decode_stored_key(stored, partitions, &key) &&
+                record::decode_record(key, bytes, &state) && collections_->verify(state);
+    if (is_intact) {
+      visit(key, state);
+    }
+    return is_intact;
+  };
+  KINDRED_TRY(scan(range.begin, range.end, decode));
+  return is_intact ? Result<>() : unreadable("a record has a wrong checksum");
 }
 
-std::string Checkpoint::verify() {
+Result<> Checkpoint::verify() {
   const auto ignore = [](const KeyRef&, const State&) {};
   // The keys and the hints sort before the round marks.
-  const std::string error = for_each({"", record::all_round_marks_range().end}, ignore);
-  return error.empty() ? for_each(record::all_log_records_range(), ignore) : error;
+  KINDRED_TRY(for_each({"", record::all_round_marks_range().end}, ignore));
+  return for_each(record::all_log_records_range(), ignore);
 }
 
-std::string Checkpoint::unreadable(const std::string& why) const {
-  return "the backup of " + metadata_.record.name + " is damaged or unreadable (" + why +
-         "): restore another backup";
+Result<> Checkpoint::unreadable(const std::string& why) const {
+  return make_error("the backup of " + metadata_.record.name + " is damaged or unreadable (" + why +
+                    "): restore another backup");
 }
 
 }  // namespace kindred::restore

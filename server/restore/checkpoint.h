@@ -4,29 +4,26 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "plugins/api/registry.h"
 #include "protocol/record/key.h"
-#include "server/restore/parts.h"
+#include "server/backup/checkpoint_files.h"
 #include "server/storage/paged/engine_page_reader.h"
 
 namespace kindred::restore {
 
-/// Reads the unpacked checkpoint of one node. The methods block, and return an error message, or an
-/// empty string on success. The class is not thread-safe.
+/// Reads the unpacked checkpoint of one node. The methods block, and are not thread-safe.
 class Checkpoint {
  public:
-  using EngineSettings = std::vector<std::pair<std::string, std::string>>;
+  /// Opens a result of unpack_part(), which the engine may modify.
+  static Result<std::unique_ptr<Checkpoint>> open(const std::string& directory,
+                                                  backup::CheckpointMetadata metadata,
+                                                  const plugins::Registry& engines);
 
-  /// Opens a result of unpack_part(), which the engine may modify. Returns null and sets `error` on
-  /// failure.
-  static std::unique_ptr<Checkpoint> open(const std::string& directory, CheckpointMetadata metadata,
-                                          const plugins::Registry& engines,
-                                          const EngineSettings& settings, std::string* error);
-
-  const CheckpointMetadata& metadata() const { return metadata_; }
+  const backup::CheckpointMetadata& metadata() const { return metadata_; }
   NodeId node() const { return metadata_.record.node_id; }
   const membership::ClusterConfig& config() const { return *metadata_.record.cluster_config; }
   plugins::Engine& engine() { return *engine_; }
@@ -34,17 +31,19 @@ class Checkpoint {
 
   /// Calls `visit` with each record in `range`, and fails at the first damaged one. The arguments
   /// are valid only during the call.
-  [[nodiscard]] std::string for_each(const record::StoredKeyRange& range,
-                                     const std::function<void(const KeyRef&, const State&)>& visit);
+  Result<> for_each(const record::StoredKeyRange& range,
+                    const std::function<void(const KeyRef&, const State&)>& visit);
   /// Verifies the checksum of every record and page.
-  [[nodiscard]] std::string verify();
-  /// Returns the error message for a failed read of this checkpoint.
-  std::string unreadable(const std::string& why) const;
+  Result<> verify();
+  /// Returns the error for a failed read of this checkpoint.
+  Result<> unreadable(const std::string& why) const;
+  /// Like Engine::scan(), with the error of unreadable().
+  Result<> scan(std::string_view begin, std::string_view end, plugins::ScanVisitor visitor);
 
  private:
-  explicit Checkpoint(CheckpointMetadata metadata) : metadata_(std::move(metadata)) {}
+  explicit Checkpoint(backup::CheckpointMetadata metadata) : metadata_(std::move(metadata)) {}
 
-  CheckpointMetadata metadata_;
+  backup::CheckpointMetadata metadata_;
   std::unique_ptr<plugins::Engine> engine_;
   std::optional<storage::OfflineCollections> collections_;
 };

@@ -79,13 +79,13 @@ void append_effects(const std::map<PartitionIndex, std::vector<atomic::Replicate
 
 }  // namespace
 
-std::string read_logged_effects(const Checkpoints& checkpoints, const LogFilter& is_usable,
-                                std::vector<KeyEffect>* effects) {
+Result<std::vector<KeyEffect>> read_logged_effects(const Checkpoints& checkpoints,
+                                                   const LogFilter& is_usable) {
   std::map<PartitionIndex, std::vector<atomic::ReplicatedLog>> logs;
   for (const auto& checkpoint : checkpoints) {
     std::map<PartitionIndex, std::vector<atomic::LogRecord>> stored;
     const KeyPartitions partitions = checkpoint->config().partitions();
-    std::string error = checkpoint->for_each(
+    const Result<> read = checkpoint->for_each(
         record::all_log_records_range(), [&](const KeyRef& key, const State& state) {
           if (auto record = atomic::decode_log_record(state)) {
             const auto layer = static_cast<uint32_t>(key.hash >> 32);
@@ -96,17 +96,16 @@ std::string read_logged_effects(const Checkpoints& checkpoints, const LogFilter&
             }
           }
         });
-    if (!error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(read);
     for (auto& [partition, records] : stored) {
       if (is_usable(checkpoint->node(), partition)) {
         logs[partition].push_back(assemble_log(std::move(records)));
       }
     }
   }
-  append_effects(logs, effects);
-  return "";
+  std::vector<KeyEffect> effects;
+  append_effects(logs, &effects);
+  return effects;
 }
 
 }  // namespace kindred::restore

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <functional>
-#include <string>
 #include <vector>
 
 #include "replication/ports/log_entry.h"
@@ -12,11 +11,9 @@ namespace kindred::restore {
 /// Says whether to use a node's log of a partition.
 using LogFilter = std::function<bool(NodeId, PartitionIndex)>;
 
-/// Appends to `*effects` the writes that new leaders would recover from the checkpoints' logs,
-/// including those of prepared transactions whose commit was decided. Returns an error message, or
-/// an empty string on success.
-[[nodiscard]] std::string read_logged_effects(const Checkpoints& checkpoints,
-                                              const LogFilter& is_usable,
-                                              std::vector<KeyEffect>* effects);
+/// Returns the writes that new leaders would recover from the checkpoints' logs, including those of
+/// prepared transactions whose commit was decided.
+Result<std::vector<KeyEffect>> read_logged_effects(const Checkpoints& checkpoints,
+                                                   const LogFilter& is_usable);
 
 }  // namespace kindred::restore

@@ -15,24 +15,44 @@ constexpr char kOwnRecords = static_cast<char>(record::StoredKind::kRecord);
 
 }  // namespace
 
-std::string MergedKeys::open_sources() {
+Result<> MergedKeys::Cursor::advance() {
+  constexpr size_t kPageBytes = size_t{1} << 20;
+  if (!page.empty()) {
+    page.pop_front();
+  }
+  if (!page.empty()) {
+    return {};
+  }
+  size_t size = 0;
+  const auto add = [&](std::string_view key, std::string_view value) {
+    page.emplace_back(key, value);
+    size += sizeof(page.back()) + key.size() + value.size();
+    return size < kPageBytes;
+  };
+  // A slot number follows the prefix, and its first byte is never 0xff.
+  KINDRED_TRY(checkpoint.scan(unread_from, prefix + '\xff', add));
+  if (!page.empty()) {
+    unread_from = page.back().first + '\0';
+  }
+  return {};
+}
+
+Result<> MergedKeys::open_sources() {
   for (const auto& checkpoint : checkpoints_) {
-    if (std::string error = add_source(*checkpoint); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(add_source(*checkpoint));
   }
   for (PartitionIndex partition = 0; partition < partitions_.count(); ++partition) {
     enforced_rounds_.push_back(enforced_round(partition));
   }
-  std::vector<KeyEffect> logged;
-  std::string error =
-      read_logged_effects(checkpoints_, std::bind_front(&MergedKeys::is_clean, this), &logged);
-  for (const KeyEffect& effect : logged) {
+  const auto logged =
+      read_logged_effects(checkpoints_, std::bind_front(&MergedKeys::is_clean, this));
+  KINDRED_TRY(logged);
+  for (const KeyEffect& effect : *logged) {
     std::string stored;
     record::encode_stored_key(effect.key.ref(), &stored);
     logged_.emplace(stored.substr(1), effect);
   }
-  return error;
+  return {};
 }
 
 /// Returns false if the node may hold a deleted value whose tombstone no longer exists.
@@ -43,21 +63,17 @@ bool MergedKeys::is_clean(NodeId node, PartitionIndex partition) const {
 
 /// Opens a cursor for the checkpoint's records and one for each node for which it holds hints, and
 /// reads its progress in tombstone cleanup.
-std::string MergedKeys::add_source(Checkpoint& checkpoint) {
+Result<> MergedKeys::add_source(Checkpoint& checkpoint) {
   record::StoredKeyRange hints = record::all_hints_range();
   for (std::string prefix(1, kOwnRecords); !prefix.empty(); hints.begin = prefix + '\xff') {
-    if (std::string error = cursors_.emplace_back(checkpoint, prefix).advance(); !error.empty()) {
-      return error;
-    }
+    cursors_.push_back({checkpoint, prefix});
+    KINDRED_TRY(cursors_.back().advance());
     prefix.clear();
-    const plugins::Status status = checkpoint.engine().scan(
-        hints.begin, hints.end, [&prefix](std::string_view key, std::string_view) {
-          prefix = key.substr(0, 1 + record::kHintTargetBytes);
-          return false;
-        });
-    if (!status.ok()) {
-      return checkpoint.unreadable(status.text());
-    }
+    const auto take_prefix = [&prefix](std::string_view key, std::string_view) {
+      prefix = key.substr(0, 1 + record::kHintTargetBytes);
+      return false;
+    };
+    KINDRED_TRY(checkpoint.scan(hints.begin, hints.end, take_prefix));
   }
   std::vector<core::RoundMark>& marks = marks_[checkpoint.node()];
   marks.resize(partitions_.count());
@@ -89,48 +105,46 @@ Round MergedKeys::enforced_round(PartitionIndex partition) const {
 /// Returns the lowest position that has not been merged, or an empty string at the end.
 std::string MergedKeys::next_position() const {
   std::string_view lowest = logged_.empty() ? std::string_view() : logged_.begin()->first;
-  for (const RecordCursor& cursor : cursors_) {
-    if (!cursor.at_end() && (lowest.empty() || cursor.position() < lowest)) {
+  for (const Cursor& cursor : cursors_) {
+    if (!cursor.page.empty() && (lowest.empty() || cursor.position() < lowest)) {
       lowest = cursor.position();
     }
   }
   return std::string(lowest);
 }
 
-std::string MergedKeys::merge_stored(const std::string& position, State* merged) {
-  for (RecordCursor& cursor : cursors_) {
-    if (cursor.at_end() || cursor.position() != position) {
+Result<> MergedKeys::merge_stored(const std::string& position, State* merged) {
+  for (Cursor& cursor : cursors_) {
+    if (cursor.page.empty() || cursor.position() != position) {
       continue;
     }
     KeyRef key;
     State state;
-    if (!record::decode_stored_key(cursor.stored_key(), partitions_, &key) ||
-        !record::decode_record(key, cursor.bytes(), &state) ||
-        !cursor.checkpoint().collections().expand(&state)) {
-      return cursor.checkpoint().unreadable("a record has a wrong checksum");
+    if (!record::decode_stored_key(cursor.page.front().first, partitions_, &key) ||
+        !record::decode_record(key, cursor.page.front().second, &state) ||
+        !cursor.checkpoint.collections().expand(&state)) {
+      return cursor.checkpoint.unreadable("a record has a wrong checksum");
     }
     const Round enforced = enforced_rounds_[key.partition];
     const bool is_current = key.hint_for != 0 ? state.round >= enforced
-                                              : is_clean(cursor.checkpoint().node(), key.partition);
+                                              : is_clean(cursor.checkpoint.node(), key.partition);
     if (is_current || state.is_newer_than(enforced)) {
       *merged = merge(*merged, state);
       merged->own();
     }
-    if (std::string error = cursor.advance(); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(cursor.advance());
   }
-  return "";
+  return {};
 }
 
-std::string MergedKeys::merge_logged(const std::string& position, State* merged) {
+Result<> MergedKeys::merge_logged(const std::string& position, State* merged) {
   const auto [first, end] = logged_.equal_range(position);
   std::deque<State> states;
   for (auto logged = first; logged != end; ++logged) {
     const KeyEffect& effect = logged->second;
     if (effect.record.size() == 0 ||
         !record::decode_record(effect.key.ref(), effect.record.bytes(), &states.emplace_back())) {
-      return "a log entry is damaged: restore another backup";
+      return make_error("a log entry is damaged: restore another backup");
     }
   }
   // A merge copies both states, and a log may hold thousands of changes to one large collection.
@@ -143,31 +157,27 @@ std::string MergedKeys::merge_logged(const std::string& position, State* merged)
     merged->own();
   }
   logged_.erase(first, end);
-  return "";
+  return {};
 }
 
-std::string MergedKeys::for_each(const Visit& visit) {
-  if (std::string error = open_sources(); !error.empty()) {
-    return error;
-  }
+Result<> MergedKeys::for_each(const Visit& visit) {
+  KINDRED_TRY(open_sources());
   const core::DeadRecords dead(config_);
   for (std::string position = next_position(); !position.empty(); position = next_position()) {
     const std::string stored = kOwnRecords + position;
     KeyRef key;
     State merged;
-    std::string error = record::decode_stored_key(stored, partitions_, &key)
-                            ? merge_stored(position, &merged)
-                            : "the name of a key is damaged: restore another backup";
-    error = error.empty() ? merge_logged(position, &merged) : error;
-    if (!error.empty()) {
-      return error;
+    if (!record::decode_stored_key(stored, partitions_, &key)) {
+      return make_error("the name of a key is damaged: restore another backup");
     }
+    KINDRED_TRY(merge_stored(position, &merged));
+    KINDRED_TRY(merge_logged(position, &merged));
     apply_flush(merged, dead.up_to(key));
     if (!visit(key, merged)) {
       break;
     }
   }
-  return "";
+  return {};
 }
 
 }  // namespace kindred::restore

@@ -1,14 +1,17 @@
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <list>
 #include <map>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "replication/core/replicas/local_replicas.h"
 #include "replication/ports/log_entry.h"
-#include "server/restore/record_cursor.h"
+#include "server/restore/checkpoint.h"
 
 namespace kindred::restore {
 
@@ -24,24 +27,40 @@ class MergedKeys {
   MergedKeys(const Checkpoints& checkpoints, const membership::ClusterConfig& config)
       : checkpoints_(checkpoints), config_(config), partitions_(config.partitions()) {}
 
-  /// Visits all keys in slot order. Call this only once. It blocks, and returns an error message,
-  /// or an empty string on success.
-  [[nodiscard]] std::string for_each(const Visit& visit);
+  /// Visits all keys in slot order. Call this only once. It blocks.
+  Result<> for_each(const Visit& visit);
 
  private:
-  std::string open_sources();
+  /// Steps through a checkpoint's own records, or through its hints for one node. It buffers about
+  /// a megabyte, plus one record.
+  struct Cursor {
+    /// Moves to the first or next record.
+    Result<> advance();
+    /// Returns the engine key without the prefix. It is the same for a key's record and its hints.
+    std::string_view position() const {
+      return std::string_view(page.front().first).substr(prefix.size());
+    }
+
+    Checkpoint& checkpoint;
+    std::string prefix;  // The cursor covers the engine keys that begin with this.
+    std::string unread_from = prefix;
+    /// The engine keys and records, starting with the current one. It is empty at the end.
+    std::deque<std::pair<std::string, std::string>> page = {};
+  };
+
+  Result<> open_sources();
   bool is_clean(NodeId node, PartitionIndex partition) const;
-  std::string add_source(Checkpoint& checkpoint);
+  Result<> add_source(Checkpoint& checkpoint);
   Round enforced_round(PartitionIndex partition) const;
   std::string next_position() const;
-  std::string merge_stored(const std::string& position, State* merged);
-  std::string merge_logged(const std::string& position, State* merged);
+  Result<> merge_stored(const std::string& position, State* merged);
+  Result<> merge_logged(const std::string& position, State* merged);
 
   const Checkpoints& checkpoints_;
   const membership::ClusterConfig& config_;
   const KeyPartitions partitions_;
-  std::list<RecordCursor> cursors_;
-  std::multimap<std::string, KeyEffect> logged_;          // Keyed as RecordCursor::position() is.
+  std::list<Cursor> cursors_;
+  std::multimap<std::string, KeyEffect> logged_;          // Keyed as Cursor::position() is.
   std::map<NodeId, std::vector<core::RoundMark>> marks_;  // The vectors are indexed by partition.
   std::vector<Round> enforced_rounds_;
 };

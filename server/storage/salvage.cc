@@ -1,22 +1,20 @@
 #include "server/storage/salvage.h"
 
 #include <ctime>
-#include <filesystem>
-#include <system_error>
 
 #include "protocol/record/key.h"
 #include "protocol/record/page_record.h"
 #include "protocol/record/record.h"
 #include "replication/ring/slot.h"
 #include "replication/types/collections/stored_collection.h"
+#include "server/storage/files.h"
 #include "server/storage/layout.h"
 #include "server/storage/paged/engine_page_reader.h"
+#include "server/storage/paged/page_batches.h"
 
 namespace kindred::storage {
 
 namespace {
-
-namespace fs = std::filesystem;
 
 constexpr size_t kBatchBytesMax = 1 << 20;
 
@@ -24,18 +22,11 @@ std::string salvaged_dir(const std::string& dir) {
   return dir + ".salvaged";
 }
 
-std::string rename_dir(const std::string& from, const std::string& to) {
-  std::error_code failure;
-  fs::rename(from, to, failure);
-  return failure ? "can't rename '" + from + "': " + failure.message() : "";
-}
-
 /// Returns an unused directory name for the corrupt files.
 std::string unused_quarantine_dir(const std::string& dir) {
   const std::string wanted = dir + ".damaged-" + std::to_string(std::time(nullptr));
   std::string candidate = wanted;
-  std::error_code failure;
-  for (int number = 2; fs::exists(candidate, failure); ++number) {
+  for (int number = 2; is_present(candidate); ++number) {
     candidate = wanted + "-" + std::to_string(number);
   }
   return candidate;
@@ -44,28 +35,34 @@ std::string unused_quarantine_dir(const std::string& dir) {
 /// Copies records from one engine to another, range by range.
 class EngineCopier final : public pages::PageReader {
  public:
-  EngineCopier(plugins::Engine& from, plugins::Engine& to, Salvage* salvage)
-      : from_(from), to_(to), salvage_(*salvage) {}
+  EngineCopier(plugins::Engine& from, plugins::Engine& to) : from_(from), to_(to) {}
 
-  void copy(const record::StoredKeyRange& range) {
+  Result<Salvage> copy_everything() {
+    for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
+      KINDRED_TRY(copy(record::partition_range(slot, kSlotCount)));
+    }
+    KINDRED_TRY(copy(record::all_hints_range()));
+    KINDRED_TRY(copy(record::all_round_marks_range()));
+    KINDRED_TRY(copy(record::all_log_records_range()));
+    write();
+    KINDRED_TRY(written_);
+    KINDRED_TRY(engine_result(sync_if_possible(to_)));
+    return salvage_;
+  }
+
+ private:
+  Result<> copy(const record::StoredKeyRange& range) {
     const plugins::Status status = from_.scan(
         range.begin, range.end, [this](std::string_view stored_key, std::string_view record) {
           copy_pages(stored_key, record);
           put(stored_key, record);
           ++salvage_.records;
-          return salvage_.error.empty();
+          return written_.has_value();
         });
     salvage_.ranges_lost += status.ok() ? 0 : 1;
+    return written_;
   }
 
-  void finish() {
-    write(plugins::Durability::kAsync);
-    if (to_.capabilities().can_sync) {
-      write(plugins::Durability::kGroup);
-    }
-  }
-
- private:
   /// Copies the readable pages that a record refers to, if any. The node later finds that the
   /// others are missing, and fetches them from its peers.
   void copy_pages(std::string_view stored_key, std::string_view bytes) {
@@ -102,95 +99,69 @@ class EngineCopier final : public pages::PageReader {
   void put(std::string_view key, std::string_view value) {
     batch_.put(key, value);
     if (batch_.payload_bytes() > kBatchBytesMax) {
-      write(plugins::Durability::kAsync);
+      write();
     }
   }
 
-  void write(plugins::Durability durability) {
-    const plugins::Status status = to_.apply(batch_, durability);
-    if (!status.ok() && salvage_.error.empty()) {
-      salvage_.error = status.text();
+  void write() {
+    const plugins::Status status = to_.apply(batch_, plugins::Durability::kAsync);
+    if (written_) {
+      written_ = engine_result(status);
     }
     batch_.clear();
   }
 
   plugins::Engine& from_;
   plugins::Engine& to_;
-  Salvage& salvage_;
+  Salvage salvage_;
+  Result<> written_;  // Holds the first error of `to_`.
   EnginePageReader reader_{from_};
   const std::shared_ptr<pages::PageCache> cache_ = std::make_shared<pages::PageCache>(*this, 0);
   plugins::WriteBatch batch_;
 };
 
-void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvage) {
-  EngineCopier copier(from, to, salvage);
-  for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
-    copier.copy(record::partition_range(slot, kSlotCount));
+Result<Salvage> copy_readable(const plugins::EngineFactory& factory, plugins::OpenOptions source,
+                              plugins::Engine& to) {
+  source.host_layout = kHostLayout;
+  source.salvages = true;
+  // Bypass Registry::open(), because the ENGINE identity file may itself be corrupt.
+  const plugins::OpenedEngine from = factory.open(source);
+  if (!from.status.ok()) {
+    return Salvage{.ranges_lost = 1};
   }
-  for (const record::StoredKeyRange& range :
-       {record::all_hints_range(), record::all_round_marks_range(),
-        record::all_log_records_range()}) {
-    if (salvage->error.empty()) {
-      copier.copy(range);
-    }
-  }
-  copier.finish();
+  Result<Salvage> salvage = EngineCopier(*from.engine, to).copy_everything();
+  // Ignore errors from closing the source, which is already known to be corrupt.
+  static_cast<void>(from.engine->close());
+  return salvage;
 }
 
 }  // namespace
 
-Salvage salvage_engine(const plugins::Registry& registry, const std::string& engine,
-                       const plugins::OpenOptions& options) {
-  Salvage salvage;
+Result<Salvage> salvage_engine(const plugins::Registry& registry, const std::string& engine,
+                               const plugins::OpenOptions& options) {
   plugins::OpenOptions target = options;
   target.host_layout = kHostLayout;
   target.dir = salvaged_dir(options.dir);
-  std::error_code failure;
-  fs::remove_all(target.dir, failure);
+  KINDRED_TRY(remove_tree(target.dir));
   plugins::OpenedEngine to = registry.open(engine, target);
-  if (!to.status.ok()) {
-    salvage.error = to.status.text();
-    return salvage;
-  }
-  plugins::OpenOptions source = options;
-  source.host_layout = kHostLayout;
-  source.salvages = true;
-  // Bypass Registry::open(), because the ENGINE identity file may itself be corrupt.
-  plugins::OpenedEngine from = registry.find(engine)->open(source);
-  if (from.status.ok()) {
-    copy_everything(*from.engine, *to.engine, &salvage);
-    // Ignore errors from closing the source, which is already known to be corrupt.
-    static_cast<void>(from.engine->close());
-    from.engine.reset();
-  } else {
-    ++salvage.ranges_lost;
-  }
-  const plugins::Status closed = to.engine->close();
+  KINDRED_TRY(engine_result(to.status));
+  Result<Salvage> salvage = copy_readable(*registry.find(engine), options, *to.engine);
+  KINDRED_TRY(salvage);
+  KINDRED_TRY(engine_result(to.engine->close()));
   to.engine.reset();
-  if (salvage.error.empty() && !closed.ok()) {
-    salvage.error = closed.text();
-  }
-  if (salvage.error.empty()) {
-    salvage.quarantine_dir = unused_quarantine_dir(options.dir);
-    salvage.error = rename_dir(options.dir, salvage.quarantine_dir);
-  }
-  if (salvage.error.empty()) {
-    salvage.error = rename_dir(target.dir, options.dir);
-  }
+  salvage->quarantine_dir = unused_quarantine_dir(options.dir);
+  KINDRED_TRY(rename_path(options.dir, salvage->quarantine_dir));
+  KINDRED_TRY(rename_path(target.dir, options.dir));
   return salvage;
 }
 
-std::string finish_salvage(const std::string& dir) {
-  std::error_code failure;
+Result<> finish_salvage(const std::string& dir) {
   const std::string salvaged = salvaged_dir(dir);
-  if (!fs::exists(salvaged, failure)) {
-    return "";
+  if (!is_present(salvaged)) {
+    return {};
   }
-  if (!fs::exists(dir, failure)) {
-    return rename_dir(salvaged, dir);
-  }
-  fs::remove_all(salvaged, failure);
-  return failure ? "can't remove '" + salvaged + "': " + failure.message() : "";
+  // The copy is complete if the corrupt files have already been moved away.
+  return is_present(dir) ? remove_tree(salvaged) : rename_path(salvaged, dir);
 }
 
 }  // namespace kindred::storage

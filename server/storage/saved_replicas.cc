@@ -4,17 +4,6 @@
 
 namespace kindred::storage {
 
-namespace {
-
-plugins::Status put_saved(plugins::Engine& engine, const std::string& key,
-                          const std::string& value) {
-  plugins::WriteBatch batch;
-  batch.put(key, value);
-  return engine.apply(batch, plugins::Durability::kAsync);
-}
-
-}  // namespace
-
 bool can_save_replicas(const plugins::Capabilities& engine) {
   return engine.persistent && engine.can_sync && !engine.thread_bound;
 }
@@ -28,12 +17,12 @@ plugins::Status save_replicas(
     const auto partition = static_cast<uint16_t>(p);
     if (const std::optional<entropy::SavedReplica> replica = saved(partition); replica) {
       record::encode_saved_replica(mark.id, partition, *replica, &bytes);
-      status = put_saved(engine, record::saved_replica_key(partition), bytes);
+      status = engine.put(record::saved_replica_key(partition), bytes, plugins::Durability::kAsync);
     }
   }
   if (status.ok()) {
     record::encode_shutdown_marker(mark, &bytes);
-    status = put_saved(engine, record::shutdown_marker_key(), bytes);
+    status = engine.put(record::shutdown_marker_key(), bytes, plugins::Durability::kAsync);
   }
   return status;
 }

@@ -72,16 +72,21 @@ class BackupRestore {
 
   /// Checks the target and the backup without writing to either.
   std::string prepare(const plugins::Registry& engines) {
-    std::string error;
-    for (const std::string& path : options_.paths) {
-      error = error.empty() ? restore::find_parts(path, &parts_) : error;
+    auto parts = restore::find_parts(options_.paths);
+    if (!parts) {
+      return parts.error();
     }
-    error = error.empty() ? check_target() : error;
-    if (error.empty()) {
-      backup_ = restore::BackupSet::open(
-          parts_, engines, {options_.work_directory, options_.is_unchecked, report_step}, &error);
+    parts_ = std::move(*parts);
+    if (std::string error = check_target(); !error.empty()) {
+      return error;
     }
-    return error;
+    auto opened = restore::BackupSet::open(
+        parts_, engines, {options_.work_directory, options_.is_unchecked, report_step});
+    if (!opened) {
+      return opened.error();
+    }
+    backup_ = std::move(*opened);
+    return "";
   }
 
   std::string write(Progress& progress) {
@@ -138,7 +143,7 @@ class BackupRestore {
     DatabaseSenders senders(endpoint_, progress);
     uint64_t sent = 0;
     restore::MergedKeys keys(backup_->checkpoints(), config);
-    std::string error = keys.for_each([&](const KeyRef& key, const State& state) {
+    const Result<> merged = keys.for_each([&](const KeyRef& key, const State& state) {
       const uint64_t database = config.database(database_of(key.key)).number;
       const std::string_view name = key_name(key.key);
       if (database != wanted.database.value_or(database) ||
@@ -155,7 +160,7 @@ class BackupRestore {
       progress.expect(++sent * kSlotCount / (key.slot + 1U));
       return senders.send(wanted.to_database.value_or(database), std::move(command));
     });
-    error = error.empty() ? senders.finish() : error;
+    const std::string error = merged ? senders.finish() : merged.error();
     progress.finish();
     return error.empty() && progress.failures() != 0 ? "the target refused some keys" : error;
   }

@@ -6,14 +6,12 @@
 
 #include "replication/snapshot/backup_coordinator.h"
 #include "server/backup/part_writer.h"
-#include "server/backup/retention.h"
-#include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
 namespace {
 
-/// Checkpoints are made inside the data directory, where the engines can use hard links.
-constexpr char kBackupStagingDirectory[] = "backup-staging";
+constexpr char kCleaningUp[] = "remove unneeded backup files";
+constexpr char kDiskAdvice[] = "; check that disk and retry";
 
 }  // namespace
 
@@ -24,7 +22,7 @@ struct BackupSteps::Job {
   backup::PartWriter writer;
   std::string checkpoint;
   // Only the main thread uses the fields below.
-  std::optional<std::string> checkpoint_error;  // Unset until the checkpoint has been written.
+  std::optional<Result<>> checkpointed;  // Unset until the checkpoint has been written.
   uint64_t paused_us = 0;
 };
 
@@ -82,9 +80,9 @@ std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& pl
 }
 
 void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
-  if (const std::string error = checkpoints_.why_unsupported(); !error.empty()) {
-    return done(
-        snapshot::StepResult::from_error(error + "; export the data with kindred-ctl export"));
+  if (const Result<> supported = checkpoints_.check_supported(); !supported) {
+    return done(snapshot::StepResult::from_error(supported.error() +
+                                                 "; export the data with kindred-ctl export"));
   }
   if (!context_.state.is_ready || context_.state.is_stopping) {
     return done(snapshot::StepResult::from_error("it is starting or stopping; retry afterwards"));
@@ -92,10 +90,11 @@ void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
   job_ = make_job(plan);
   const auto task = [job = job_, &engine = *storage_.engines().front()] {
     const plugins::Status status = engine.prepare_checkpoint();
-    return status.ok() ? job->writer.prepare() : status.text() + "; check its disk and retry";
+    return status.ok() ? job->writer.prepare()
+                       : make_error(status.text() + "; check its disk and retry");
   };
-  checkpoints_.run(task, [this, done](const std::string& error) {
-    auto result = snapshot::StepResult::from_error(error);
+  checkpoints_.run(task, [this, done](const Result<>& prepared) {
+    auto result = snapshot::StepResult::from_error(prepared ? "" : prepared.error());
     result.is_bootstrapping = !context_.workers.all_replicas_bootstrapped();
     done(result);
   });
@@ -115,10 +114,10 @@ void BackupSteps::poll_shards(const std::function<bool(shard::Shard&)>& conditio
 }
 
 void BackupSteps::capture(const Done& done) {
-  const auto written = [this, job = job_](const std::string& error) {
-    job->checkpoint_error = error;
+  const auto written = [this, job = job_](const Result<>& result) {
+    job->checkpointed.emplace(result);
     if (job->writer.is_cancelled()) {
-      clean_up([job] { return backup::remove_tree(job->checkpoint); });
+      remove_later(job->checkpoint);
     }
   };
   // store() reports the error if the checkpoint fails.
@@ -138,31 +137,31 @@ void BackupSteps::resume(const Done& done) {
 }
 
 void BackupSteps::store(const Done& done) {
-  if (!job_->checkpoint_error) {
+  if (!job_->checkpointed.has_value()) {
     return done({snapshot::StepResult::Status::kUnfinished});
   }
-  const auto report = [done, path = job_->writer.path()](const std::string& error) {
-    done(error.empty() ? snapshot::StepResult{snapshot::StepResult::Status::kDone, path}
-                       : snapshot::StepResult::from_error(error + "; check that disk and retry"));
+  const auto report = [done, path = job_->writer.path()](const Result<>& stored) {
+    done(stored ? snapshot::StepResult{snapshot::StepResult::Status::kDone, path}
+                : snapshot::StepResult::from_error(stored.error() + kDiskAdvice));
   };
-  if (!job_->checkpoint_error->empty()) {
-    return report(*job_->checkpoint_error);
+  if (!*job_->checkpointed) {
+    return report(*job_->checkpointed);
   }
   checkpoints_.run([job = job_] { return job->writer.store(job->checkpoint); }, report);
-  clean_up([job = job_] { return backup::remove_tree(job->checkpoint); });
+  remove_later(job_->checkpoint);
 }
 
 void BackupSteps::confirm(const snapshot::Plan& plan, const Done& done) {
   const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
-  const auto then = [this, job, plan, done](const std::string& error) {
-    if (!error.empty()) {
-      return done(snapshot::StepResult::from_error(error + "; check that disk and retry"));
+  const auto then = [this, job, plan, done](const Result<>& confirmed) {
+    if (!confirmed) {
+      return done(snapshot::StepResult::from_error(confirmed.error() + kDiskAdvice));
     }
     std::vector<NodeId> members;
     const auto cluster = channel_.cluster_config();
     std::ranges::transform(cluster->members, std::back_inserter(members), &membership::Member::id);
-    clean_up([job, members, keep = plan.keep] {
-      return backup::apply_retention(job->writer.root(), job->writer.manifest(), keep, members);
+    checkpoints_.run_or_warn(kCleaningUp, [job, members, keep = plan.keep] {
+      return job->writer.apply_retention(keep, members);
     });
     last_added_bytes_ = job->writer.added_bytes();
     context_.log.notice("Backup '" + job->writer.path().string() + "' is " +
@@ -184,9 +183,9 @@ void BackupSteps::abandon(bool keeps_part) {
   job->writer.cancel();
   context_.workers.post_to_all(
       [](worker::Worker& worker) { worker.driver()->shard().resume_procedures(); });
-  clean_up([job] { return backup::remove_tree(job->checkpoint); });
+  remove_later(job->checkpoint);
   if (!keeps_part) {
-    clean_up([job] { return job->writer.discard(); });
+    checkpoints_.run_or_warn(kCleaningUp, [job] { return job->writer.discard(); });
   }
 }
 
@@ -197,17 +196,11 @@ void BackupSteps::cancel() {
 }
 
 void BackupSteps::remove_leftovers() {
-  clean_up([path = storage_.directory().path_of(kBackupStagingDirectory)] {
-    return backup::remove_tree(path);
-  });
+  remove_later(storage_.directory().path_of(kBackupStagingDirectory));
 }
 
-void BackupSteps::clean_up(std::function<std::string()> task) {
-  checkpoints_.run(std::move(task), [this](const std::string& error) {
-    if (!error.empty()) {
-      context_.log.warning("Could not remove unneeded backup files: " + error);
-    }
-  });
+void BackupSteps::remove_later(const std::string& path) {
+  checkpoints_.run_or_warn(kCleaningUp, [path] { return storage::remove_tree(path); });
 }
 
 }  // namespace kindred::node

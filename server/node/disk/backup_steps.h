@@ -49,8 +49,8 @@ class BackupSteps final : public snapshot::LocalSteps {
   void confirm(const snapshot::Plan& plan, const Done& done);
   /// Reports kDone if `condition` holds for every shard, and otherwise kUnfinished.
   void poll_shards(const std::function<bool(shard::Shard&)>& condition, const Done& done);
-  /// Runs `task` on the checkpoint thread, and logs its error.
-  void clean_up(std::function<std::string()> task);
+  /// Removes a directory on the checkpoint thread, and logs any error.
+  void remove_later(const std::string& path);
 
   const NodeContext& context_;
   const StorageLifecycle& storage_;

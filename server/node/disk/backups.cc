@@ -16,7 +16,6 @@ constexpr uint64_t kScheduleCheckMs = 1000;
 /// A node that has just started first asks its peers this often about the backups that it missed.
 constexpr uint64_t kHistoryExchangesMin = 2;
 constexpr uint64_t kBackupLeaseMsMin = 2000;
-constexpr char kBackupHistoryFile[] = "last-backup";
 
 uint64_t backup_clock_ms() {
   return io::Loop::mono_us() / 1000;
@@ -161,10 +160,10 @@ void Backups::merge_history(NodeId from, const snapshot::History& history) {
 }
 
 void Backups::load_history() {
-  std::string error;
-  std::istringstream text(directory_.read(kBackupHistoryFile, &error).value_or("0 0"));
+  const auto file = directory_.read(kBackupHistoryFile);
+  std::istringstream text(file ? file->value_or("0 0") : "");
   snapshot::History history;
-  if (error.empty() && text >> history.success_ms >> history.automatic_ms) {
+  if (text >> history.success_ms >> history.automatic_ms) {
     schedule_.merge(history, history.success_ms);
   } else {
     context_.log.warning(
@@ -177,13 +176,8 @@ void Backups::save_history() {
   const snapshot::History& history = schedule_.history();
   const std::string text =
       std::to_string(history.success_ms) + " " + std::to_string(history.automatic_ms) + "\n";
-  checkpoints_.run(
-      [this, text] { return directory_.write(kBackupHistoryFile, text); },
-      [this](const std::string& error) {
-        if (!error.empty()) {
-          context_.log.warning("Could not record the time of the last backup: " + error);
-        }
-      });
+  checkpoints_.run_or_warn("record the time of the last backup",
+                           [this, text] { return directory_.write(kBackupHistoryFile, text); });
 }
 
 metrics::BackupMetrics Backups::metrics() const {

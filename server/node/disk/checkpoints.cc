@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <utility>
 
+#include "server/backup/checkpoint_files.h"
 #include "server/io/loop.h"
-#include "server/node/disk/backup_files.h"
 
 namespace kindred::node {
 
@@ -32,28 +32,38 @@ void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
                                    const std::function<void()>& captured) {
   if (sources_.is_migrating_keys()) {  // Such a checkpoint could not be restored.
     captured();
-    return done("keys are being moved to colocate or spread them; retry when that has finished");
+    return done(make_error(
+        "keys are being moved to colocate or spread them; retry when that has finished"));
   }
-  const std::string record = sources_.node_record();
-  const std::string libraries = sources_.libraries_file();
-  const auto write = [=, this, engine = storage_.engine_name()] {
+  backup::CheckpointFiles files{
+      storage_.engine_name(), sources_.node_record(), sources_.libraries_file(), {}};
+  auto write = [=, this]() mutable {
     bool has_notified = false;
     const auto notify = [&] {
       if (!std::exchange(has_notified, true)) {
         tasks_.run_on_main(captured);
       }
     };
-    std::string error = write_backup(target, engine, storage_.engines(), record, libraries,
-                                     sources_.scripts_file(), notify);
+    files.scripts = sources_.scripts_file();
+    // An engine that supports checkpoints is shared by all workers.
+    Result<> written = backup::write_checkpoint(target, *storage_.engines().front(), files, notify);
     notify();
-    return error;
+    return written;
   };
-  run(write, done);
+  run(std::move(write), done);
 }
 
-void Checkpoints::run(std::function<std::string()> task, Done done) {
+void Checkpoints::run(std::function<Result<>()> task, Done done) {
   thread_->post([this, work = std::move(task), then = std::move(done)] {
-    tasks_.run_on_main([then, error = work()] { then(error); });
+    tasks_.run_on_main([then, result = work()] { then(result); });
+  });
+}
+
+void Checkpoints::run_or_warn(const std::string& action, std::function<Result<>()> task) {
+  run(std::move(task), [this, action](const Result<>& result) {
+    if (!result) {
+      log_.warning("Could not " + action + ": " + result.error());
+    }
   });
 }
 
@@ -61,19 +71,20 @@ void Checkpoints::after_queued_tasks(std::function<void()> done) {
   thread_->post([this, then = std::move(done)] { tasks_.run_on_main(then); });
 }
 
-std::string Checkpoints::why_unsupported() const {
-  const bool can = storage_.capabilities().checkpoint && !storage_.capabilities().thread_bound;
-  return can ? ""
-             : "the storage engine '" + storage_.engine_name() + "' does not support checkpoints";
+Result<> Checkpoints::check_supported() const {
+  if (!storage_.capabilities().checkpoint || storage_.capabilities().thread_bound) {
+    return make_error("the storage engine '" + storage_.engine_name() +
+                      "' does not support checkpoints");
+  }
+  return {};
 }
 
-void Checkpoints::save(bool in_background, const Done& answer) {
-  std::string error = why_unsupported();
+void Checkpoints::save(bool in_background, const std::function<void(const std::string&)>& answer) {
   if (saves_.begun_us != 0) {
-    error = "Background save already in progress";
+    return answer("ERR Background save already in progress");
   }
-  if (!error.empty()) {
-    return answer("ERR " + error);
+  if (const Result<> supported = check_supported(); !supported) {
+    return answer("ERR " + supported.error());
   }
   saves_.begun_us = io::Loop::mono_us();
   if (in_background) {
@@ -83,10 +94,10 @@ void Checkpoints::save(bool in_background, const Done& answer) {
       std::filesystem::absolute(storage_.directory().path_of(kSavesDirectory)).string() + "/" +
       checkpoint_name_at(io::Loop::unix_ms());
   log_.notice("Backup '" + target + "' started");
-  create(target, [this, answer, in_background, target](const std::string& failure) {
-    save_done(target, failure);
+  create(target, [this, answer, in_background, target](const Result<>& saved) {
+    save_done(target, saved);
     if (!in_background) {
-      answer(failure.empty() ? "" : "ERR " + failure);
+      answer(saved ? "" : "ERR " + saved.error());
     }
   });
 }
@@ -96,25 +107,20 @@ void Checkpoints::note_saved() {
   last_save_s_.store(saves_.last_save_s, std::memory_order_relaxed);
 }
 
-void Checkpoints::save_done(const std::string& target, const std::string& error) {
+void Checkpoints::save_done(const std::string& target, const Result<>& saved) {
   saves_.last_duration_s = (io::Loop::mono_us() - saves_.begun_us) / 1'000'000;
   saves_.begun_us = 0;
-  saves_.last_failed = !error.empty();
+  saves_.last_failed = !saved;
   if (saves_.last_failed) {
-    return log_.warning("Backup '" + target + "': " + error);
+    return log_.warning("Backup '" + target + "': " + saved.error());
   }
   log_.notice("Backup '" + target + "' is complete");
   ++saves_.count;
   note_saved();
   // Remove old checkpoints on the thread that writes new ones, so that this cannot race with the
   // next save.
-  thread_->post([this, target] {
-    const std::string failure = remove_other_backups(target);
-    if (!failure.empty()) {
-      tasks_.run_on_main(
-          [this, failure] { log_.warning("Could not remove old checkpoints: " + failure); });
-    }
-  });
+  run_or_warn("remove old checkpoints",
+              [target] { return backup::remove_other_checkpoints(target); });
 }
 
 }  // namespace kindred::node

@@ -21,8 +21,7 @@ std::string checkpoint_name_at(uint64_t now_ms);
 /// Writes checkpoints of this node's data, for SAVE, BGSAVE and RING BACKUP.
 class Checkpoints {
  public:
-  /// Receives an error, or an empty string on success.
-  using Done = std::function<void(const std::string& error)>;
+  using Done = std::function<void(const Result<>&)>;
   struct Sources {
     /// Calls its argument once all pending writes have reached the engines.
     std::function<void(const std::function<void()>&)> after_pending_writes;
@@ -48,25 +47,28 @@ class Checkpoints {
   /// Waits for the queued checkpoints and ends the thread.
   void stop_thread() { thread_.reset(); }
 
-  /// Returns why the engine cannot make checkpoints, or an empty string if it can.
-  std::string why_unsupported() const;
+  /// Fails if the engine cannot make checkpoints.
+  Result<> check_supported() const;
   /// Creates the directory `target` with a checkpoint of all writes acknowledged so far.
   /// `captured` is called before `done`, as soon as later writes cannot enter the checkpoint.
   void create(
       const std::string& target, const Done& done, const std::function<void()>& captured = [] {});
   /// Queues `task` for the checkpoint thread, and passes its result to `done` on the main thread.
-  void run(std::function<std::string()> task, Done done);
+  void run(std::function<Result<>()> task, Done done);
+  /// Queues a task that nobody waits for. If it fails, "Could not `action`" is logged.
+  void run_or_warn(const std::string& action, std::function<Result<>()> task);
   /// Calls `done` on the main thread when the tasks that are now queued have finished.
   void after_queued_tasks(std::function<void()> done);
-  /// Implements SAVE and BGSAVE, which keep only their latest checkpoint.
-  void save(bool in_background, const Done& answer);
+  /// Implements SAVE and BGSAVE, which keep only their latest checkpoint. `answer` receives an
+  /// error reply, or an empty string.
+  void save(bool in_background, const std::function<void(const std::string&)>& answer);
   const metrics::SaveMetrics& metrics() const { return saves_; }
 
  private:
   void write_checkpoint(const std::string& target, const Done& done,
                         const std::function<void()>& captured);
   void note_saved();
-  void save_done(const std::string& target, const std::string& error);
+  void save_done(const std::string& target, const Result<>& saved);
 
   const StorageLifecycle& storage_;
   Sources sources_;
@@ -74,8 +76,8 @@ class Checkpoints {
   TaskRunner& tasks_;
   logging::Log& log_;
   metrics::SaveMetrics saves_;
-  std::optional<io::BackgroundThread>
-      thread_;  // Checkpoints are slow, so they have their own thread.
+  /// Checkpoints are slow, so they have their own thread.
+  std::optional<io::BackgroundThread> thread_;
 };
 
 }  // namespace kindred::node

@@ -1,35 +1,31 @@
 #include "server/node/disk/node_directory.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <sstream>
+#include <utility>
 
-#include "plugins/api/files.h"
 #include "plugins/api/identity.h"
-#include "server/node/disk/backup_files.h"
+#include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/conversion.h"
 
 namespace kindred::node {
 
 namespace {
 
-std::string directory_failure(const std::string& what, const std::string& path) {
-  return what + " '" + path + "': " + std::strerror(errno);
-}
+constexpr char kLockFile[] = "lock";
 
 /// Returns whether an entry of the data directory belongs to the server.
 bool is_own_entry(const std::filesystem::path& path) {
   // Kindred 0.10 left the file `restored` after a restore.
-  constexpr std::string_view kFiles[] = {"boot", "functions", "last-backup", "lock",
-                                         "node", "restored",  "scripts"};
-  constexpr std::string_view kDirectories[] = {"backup-staging", "backups", "saves"};
+  constexpr std::string_view kFiles[] = {kBackupHistoryFile, kBootFile,       kLibrariesFile,
+                                         kLockFile,          kNodeRecordFile, kScriptsFile,
+                                         "restored"};
+  constexpr std::string_view kDirectories[] = {kBackupStagingDirectory, kBackupsDirectory,
+                                               kSavesDirectory};
   const std::string name = path.filename();
   std::error_code missing;
   if (std::filesystem::is_regular_file(path, missing)) {
@@ -37,8 +33,7 @@ bool is_own_entry(const std::filesystem::path& path) {
   }
   return std::filesystem::is_regular_file(path.parent_path() / kNodeRecordFile, missing) &&
          (std::ranges::count(kDirectories, name) != 0 ||
-          (name.starts_with("data-") &&
-           std::filesystem::exists(path / plugins::kIdentityFile, missing)));
+          (name.starts_with("data-") && storage::is_present(path / plugins::kIdentityFile)));
 }
 
 /// Removes the permissions of the group and of others. A private directory is not searched.
@@ -66,93 +61,95 @@ std::error_code close_to_others(const std::filesystem::path& path, bool with_con
 
 }  // namespace
 
-std::unique_ptr<NodeDirectory> NodeDirectory::open(const std::string& path, std::string* error) {
-  if (::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
-    *error = directory_failure("can't create the directory", path);
-    return nullptr;
-  }
-  const std::string lock_path = path + "/lock";
-  int lock = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (lock < 0 && errno == EROFS) {
+Result<std::unique_ptr<NodeDirectory>> NodeDirectory::open(const std::string& path) {
+  const int created = ::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST ? 0 : errno;
+  KINDRED_TRY(storage::file_result("create the directory", path, created));
+  std::unique_ptr<NodeDirectory> directory(new NodeDirectory(path));
+  const std::string lock_path = directory->path_of(kLockFile);
+  std::optional<plugins::File>& file = directory->lock_;
+  if (file.emplace(lock_path, O_RDWR | O_CREAT).error() == EROFS) {
     // On a read-only file system, use the lock file left by an earlier run.
-    lock = ::open(lock_path.c_str(), O_RDONLY | O_CLOEXEC);
+    file.emplace(lock_path, O_RDONLY);
   }
-  if (lock < 0) {
-    *error = directory_failure("can't open", lock_path);
-    return nullptr;
+  KINDRED_TRY(storage::file_result("open", lock_path, file->error()));
+  const int locked = file->lock();
+  if (locked == EWOULDBLOCK) {
+    return make_error("the directory '" + path + "' is in use by another kindred-server");
   }
-  if (::flock(lock, LOCK_EX | LOCK_NB) != 0) {
-    *error = errno == EWOULDBLOCK
-                 ? "the directory '" + path + "' is in use by another kindred-server"
-                 : directory_failure("can't lock", lock_path);
-    ::close(lock);
-    return nullptr;
-  }
-  return std::unique_ptr<NodeDirectory>(new NodeDirectory(path, lock));
+  KINDRED_TRY(storage::file_result("lock", lock_path, locked));
+  return directory;
 }
 
-NodeDirectory::~NodeDirectory() {
-  ::close(lock_);
-}
-
-std::optional<std::string> NodeDirectory::read(const std::string& name, std::string* error) const {
-  error->clear();
-  errno = 0;
-  std::ifstream stream(path_of(name), std::ios::binary);
-  std::ostringstream content;
-  if (!stream) {
-    if (errno != ENOENT) {
-      *error = directory_failure("can't read", path_of(name));
-    }
-    return std::nullopt;
+Result<std::optional<std::string>> NodeDirectory::read(const std::string& name) const {
+  if (storage::is_missing(path_of(name))) {
+    return std::optional<std::string>();
   }
-  content << stream.rdbuf();
-  if (stream.bad()) {
-    *error = directory_failure("can't read", path_of(name));
-    return std::nullopt;
+  Result<std::string> content = storage::read_file(path_of(name));
+  KINDRED_TRY(content);
+  return std::optional(std::move(*content));
+}
+
+Result<membership::NodeRecord> NodeDirectory::read_node_record() const {
+  const auto bytes = read(kNodeRecordFile);
+  KINDRED_TRY(bytes);
+  membership::NodeRecord found;
+  const std::string path = path_of(kNodeRecordFile);
+  switch (*bytes ? peer::decode_node_record(**bytes, &found) : peer::NodeRecordBytes::kValid) {
+    case peer::NodeRecordBytes::kValid:
+      return found;
+    case peer::NodeRecordBytes::kVersionNewer:
+      return make_error("'" + path +
+                        "' was written by a later version of Kindred: start that version (see "
+                        "\"Upgrading\" in docs/operations.md)");
+    case peer::NodeRecordBytes::kVersionOlder:
+      return make_error("'" + path + "' " + std::string(record::kTooOldText));
+    case peer::NodeRecordBytes::kForeign:
+    case peer::NodeRecordBytes::kDamaged:
+      break;
   }
-  return content.str();
+  return make_error(
+      "'" + path +
+      "', the node's identity file, is damaged: move the whole directory away and start "
+      "with an empty one to bootstrap from the other members; if there are none, restore "
+      "the file 'node' from the last backup or save (see \"Damaged\" in docs/disks.md)");
 }
 
-std::string NodeDirectory::write(const std::string& name, std::string_view content) const {
-  return replace_file(path_of(name), content);
+Result<NodeFiles> NodeDirectory::read_node_files() const {
+  auto node_record = read_node_record();
+  KINDRED_TRY(node_record);
+  NodeFiles files;
+  files.record = std::move(*node_record);
+  const auto boot = read(kBootFile).value_or("");  // An unreadable file counts as damaged.
+  repair::BootRecord before;
+  if (boot && repair::decode_boot_record(*boot, &before)) {
+    files.boot = before;
+  } else if (boot) {
+    files.warning = "'" + path_of(kBootFile) +
+                    "', which records how the last run ended, is damaged: assuming a crash, "
+                    "bootstrapping the replicas from other members and rewriting the file";
+  }
+  return files;
 }
 
-std::string NodeDirectory::make_private(const std::string& socket) const {
-  namespace fs = std::filesystem;
-  std::error_code failure;
-  std::string error;
-  bool is_shared =
-      !socket.empty() && fs::equivalent(fs::path(socket).parent_path(), path_, failure);
-  for (fs::directory_iterator entry(path_, failure), end; entry != end; entry.increment(failure)) {
-    if (!is_own_entry(entry->path())) {
+Result<> NodeDirectory::make_private(const std::string& socket) const {
+  const auto entries = storage::list_directory(path_);
+  KINDRED_TRY(entries);
+  std::error_code unknown;
+  bool is_shared = !socket.empty() &&
+                   std::filesystem::equivalent(storage::Path(socket).parent_path(), path_, unknown);
+  Result<> result;
+  for (const storage::Path& entry : *entries) {
+    if (!is_own_entry(entry)) {
       is_shared = true;
-    } else if (const std::error_code cause =
-                   close_to_others(entry->path(), /*with_contents=*/true)) {
-      error = "can't make '" + entry->path().string() + "' private: " + cause.message();
+    } else if (const std::error_code cause = close_to_others(entry, /*with_contents=*/true)) {
+      result = make_error("can't make '" + entry.string() + "' private: " + cause.message());
     }
   }
-  if (!is_shared && !failure) {
+  if (!is_shared) {
     // A mounted volume often belongs to another user. Its private contents are enough then.
     static_cast<void>(close_to_others(path_, /*with_contents=*/false));
   }
-  return failure ? "can't list '" + path_ + "': " + failure.message() : error;
-}
-
-bool NodeDirectory::remove(const std::string& name) const {
-  return ::unlink(path_of(name).c_str()) == 0;
-}
-
-std::string replace_file(const std::string& path, std::string_view content) {
-  errno = plugins::replace_synced(path, content);
-  return errno == 0 ? "" : directory_failure("can't write", path);
-}
-
-std::string machine_boot_id() {
-  std::ifstream stream("/proc/sys/kernel/random/boot_id");
-  std::string id;
-  std::getline(stream, id);
-  return id;
+  return result;
 }
 
 }  // namespace kindred::node

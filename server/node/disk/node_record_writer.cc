@@ -13,16 +13,16 @@ void NodeRecordWriter::save(std::string bytes, std::function<void()> done) {
 
 void NodeRecordWriter::write_oldest() {
   tasks_.run_in_background([this, bytes = queue_.front().bytes] {
-    tasks_.run_on_main([this, error = write_file_(bytes)] { write_done(error); });
+    tasks_.run_on_main([this, written = write_file_(bytes)] { write_done(written); });
   });
 }
 
-void NodeRecordWriter::write_done(const std::string& error) {
+void NodeRecordWriter::write_done(const Result<>& written) {
   KINDRED_ASSERT(!queue_.empty(), "A node record must stay queued until it is on disk.");
-  const bool was_failing = std::exchange(is_failing_, !error.empty());
+  const bool was_failing = std::exchange(is_failing_, !written);
   if (is_failing_) {
     if (!was_failing) {
-      log_.warning(error + "; trying again");
+      log_.warning(written.error() + "; trying again");
     }
     return retry_timer_.start(kRetryMs);
   }

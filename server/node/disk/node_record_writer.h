@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "replication/base/result.h"
 #include "server/io/loop.h"
 #include "server/log/log.h"
 #include "server/node/task_runner.h"
@@ -16,8 +17,8 @@ namespace kindred::node {
 /// may recover.
 class NodeRecordWriter {
  public:
-  /// Replaces the file. Returns an error message, or an empty string on success.
-  using WriteFile = std::function<std::string(const std::string& bytes)>;
+  /// Replaces the file.
+  using WriteFile = std::function<Result<>(const std::string& bytes)>;
 
   NodeRecordWriter(io::Loop& loop, TaskRunner& tasks, logging::Log& log, WriteFile write_file)
       : tasks_(tasks),
@@ -37,7 +38,7 @@ class NodeRecordWriter {
   };
 
   void write_oldest();
-  void write_done(const std::string& error);
+  void write_done(const Result<>& written);
 
   TaskRunner& tasks_;
   logging::Log& log_;

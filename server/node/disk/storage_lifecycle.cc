@@ -1,9 +1,7 @@
 #include "server/node/disk/storage_lifecycle.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
-#include <cerrno>
+#include <fstream>
 
 #include "plugins/api/files.h"
 #include "protocol/peer/membership/node_record_codec.h"
@@ -11,9 +9,8 @@
 #include "replication/base/assert.h"
 #include "replication/causal/value.h"
 #include "server/config/resources.h"
-#include "server/node/disk/backup_files.h"
-#include "server/node/disk/node_files.h"
 #include "server/storage/layout.h"
+#include "server/storage/paged/page_batches.h"
 #include "server/storage/salvage.h"
 #include "server/storage/saved_replicas.h"
 #include "server/worker/settings.h"
@@ -22,13 +19,22 @@ namespace kindred::node {
 
 namespace {
 
-/// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
-/// another directory during recovery.
+/// Returns the kernel's boot ID, which changes at every reboot, or an empty string if it is
+/// unavailable.
+std::string machine_boot_id() {
+  std::ifstream stream("/proc/sys/kernel/random/boot_id");
+  std::string id;
+  std::getline(stream, id);
+  return id;
+}
+
 bool are_all_keys_replicated(const membership::ClusterConfig* cluster_config) {
   return cluster_config != nullptr && cluster_config->ring.list_length() > 1 &&
          std::ranges::count(cluster_config->keyspaces, 1, &Keyspace::replicas) == 0;
 }
 
+/// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
+/// another directory during recovery.
 std::string advice_on_damaged_files(const membership::ClusterConfig* cluster_config) {
   return are_all_keys_replicated(cluster_config)
              ? "they may be deleted once this node's replicas are bootstrapped from the other "
@@ -50,40 +56,32 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 uint8_t workers_required_by_data(const config::Config& config,
                                  const plugins::Capabilities& engine) {
   uint8_t count = 0;
-  struct stat found {};
   while (engine.thread_bound && engine.persistent &&
-         ::stat(engine_directory(config.dir, config.storage_engine, count).c_str(), &found) == 0) {
+         storage::is_present(backup::engine_directory(config.dir, config.storage_engine, count))) {
     ++count;
   }
   return count;
 }
 
-std::string StorageLifecycle::open(
-    const std::function<std::string(const membership::NodeRecord&)>& accept_record,
+Result<> StorageLifecycle::open(
+    const std::function<Result<>(const membership::NodeRecord&)>& accept_record,
     const std::function<void(const plugins::Progress&)>& on_progress) {
-  std::string error;
-  directory_ = NodeDirectory::open(config_->dir, &error);
-  if (directory_ == nullptr) {
-    return error;
+  auto opened = NodeDirectory::open(config_->dir);
+  KINDRED_TRY(opened);
+  directory_ = std::move(*opened);
+  if (const Result<> closed = directory_->make_private(config_->unixsocket); !closed) {
+    log_.warning(closed.error() + "; other users may be able to read the node's data");
   }
-  NodeFiles files;
-  if (const std::string warning = directory_->make_private(config_->unixsocket); !warning.empty()) {
-    log_.warning(warning + "; other users may be able to read the node's data");
+  Result<NodeFiles> files = directory_->read_node_files();
+  KINDRED_TRY(files);
+  KINDRED_TRY(accept_record(files->record));
+  if (!files->warning.empty()) {
+    log_.warning(files->warning);
   }
-  error = read_node_files(*directory_, &files);
-  if (error.empty()) {
-    error = accept_record(files.record);
-  }
-  if (!error.empty()) {
-    return error;
-  }
-  if (!files.warning.empty()) {
-    log_.warning(files.warning);
-  }
-  loaded_record_ = std::move(files.record);
+  loaded_record_ = std::move(files->record);
   repair::BootSituation situation;
-  situation.has_record = files.boot.has_value();
-  situation.before = files.boot.value_or(repair::BootRecord{});
+  situation.has_record = files->boot.has_value();
+  situation.before = files->boot.value_or(repair::BootRecord{});
   situation.machine_boot_id = machine_boot_id();
   situation.engine = config_->storage_engine;
 
@@ -93,65 +91,57 @@ std::string StorageLifecycle::open(
   const uint8_t required =
       per_worker ? workers_required_by_data(*config_, factory->capabilities) : 0;
   if (required != 0 && required != worker_count_) {
-    return "this storage engine divides its data by worker; set 'workers " +
-           std::to_string(required) + "', or 0";
+    return make_error("this storage engine divides its data by worker; set 'workers " +
+                      std::to_string(required) + "', or 0");
   }
   situation.engine_had_data = true;
   const unsigned engine_count = per_worker ? worker_count_ : 1;
   for (unsigned i = 0; i < engine_count; ++i) {
     plugins::OpenOptions options;
-    options.dir = engine_directory(config_->dir, config_->storage_engine, i);
+    options.dir = backup::engine_directory(config_->dir, config_->storage_engine, i);
     options.settings = config::engine_settings(*config_);
     options.on_progress = on_progress;
     options.keep_value = keep_large_value;
-    struct stat found {};
-    situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
-    error = open_engine(options);
-    if (!error.empty()) {
-      return error;
+    situation.engine_had_data &= storage::is_present(options.dir);
+    if (const Result<> engine = open_engine(options); !engine) {
+      return make_error("storage engine '" + engine_name() + "': " + engine.error());
     }
   }
   engine_capabilities_ = engines_.front()->capabilities();
   situation.engine_persistent = engine_capabilities_.persistent;
   least_durability_ = boot_durability_ =
       worker::effective_durability(config_->durability, engine_capabilities_);
-  error = erase_former_cluster_data();
-  if (!error.empty()) {
-    return error;
-  }
-  error = record_startup(situation);
-  return error.empty() ? "" : start_read_only(error);
+  KINDRED_TRY(erase_former_cluster_data());
+  const Result<> recorded = record_startup(situation);
+  return recorded ? recorded : start_read_only(recorded.error());
 }
 
 // Records on disk that the node has started. The old boot file says how the previous run ended,
 // which determines whether writes were lost and whether the saved Merkle trees are valid. It is
 // overwritten last, so that a crash during this function does not lose that information.
-std::string StorageLifecycle::record_startup(const repair::BootSituation& situation) {
-  std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
-                                              repair::replicas_need_bootstrap(situation));
-  if (error.empty()) {
-    error = adopt_saved_trees(situation);
-  }
-  return error.empty() ? directory_->write(
-                             kBootFile, repair::encode_boot_record(boot_record(boot_durability_)))
-                       : error;
+Result<> StorageLifecycle::record_startup(const repair::BootSituation& situation) {
+  KINDRED_TRY(record_bootstrap_needed(inherited_.replicas_bootstrapping ||
+                                      repair::replicas_need_bootstrap(situation)));
+  KINDRED_TRY(adopt_saved_trees(situation));
+  return directory_->write(kBootFile, repair::encode_boot_record(boot_record(boot_durability_)));
 }
 
 // Continues startup although the disk is not writable. Reads can be served, but writes are blocked
 // until the start of this run has been recorded on disk.
-std::string StorageLifecycle::start_read_only(const std::string& error) {
+Result<> StorageLifecycle::start_read_only(const std::string& error) {
   if (loaded_record_.cluster_config == nullptr || engine_capabilities_.thread_bound) {
     // Fail the startup. Read-only mode is not available if the node has no data yet, or keeps its
     // data on an external server.
-    return error;
+    return make_error(error);
   }
   shutdown_marker_.reset();
   if (!engine_capabilities_.persistent) {
     // An in-memory engine can accept writes without a disk, but the old boot file must be removed.
     // Otherwise a later start with the previous persistent engine would trust data that lacks those
     // writes.
-    std::string unread;
-    return directory_->remove(kBootFile) || !directory_->read(kBootFile, &unread) ? "" : error;
+    const bool is_gone =
+        directory_->remove(kBootFile) || storage::is_missing(directory_->path_of(kBootFile));
+    return is_gone ? Result<>() : make_error(error);
   }
   if (loaded_record_.replicas_bootstrapping) {
     // The replicas are incomplete, but it may not have been possible to record that on disk. With
@@ -163,95 +153,87 @@ std::string StorageLifecycle::start_read_only(const std::string& error) {
   log_.warning(error + "; serving reads only until the disk is writable again");
   held_writes_.emplace([this, boot = repair::encode_boot_record(boot_record(boot_durability_))] {
     plugins::Engine& engine = *engines_.front();
-    const bool can_sync = engine_capabilities_.can_sync;
     plugins::Status status =
-        engine.apply(plugins::WriteBatch(),
-                     can_sync ? plugins::Durability::kGroup : plugins::Durability::kAsync);
+        engine.apply(plugins::WriteBatch(), storage::strongest_durability(engine));
     if (status.ok() && storage::can_save_replicas(engine_capabilities_)) {
       status = storage::take_shutdown_marker(engine).status;
     }
-    if (!status.ok()) {
-      return status;
-    }
-    const std::string failure = directory_->write(kBootFile, boot);
-    return failure.empty() ? status
-                           : plugins::Status(plugins::status_code_of_errno(errno), failure);
+    const std::string path = directory_->path_of(kBootFile);
+    return status.ok() ? plugins::file_status("write", path, plugins::replace_synced(path, boot))
+                       : status;
   });
-  return "";
+  return {};
 }
 
 repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
-std::string StorageLifecycle::why_not_salvage(
+Result<> StorageLifecycle::check_may_salvage(
     const membership::ClusterConfig* cluster_config) const {
-  return config_->salvage_only_copies || cluster_config == nullptr ||
-                 are_all_keys_replicated(cluster_config)
-             ? ""
-             : "some keys have no other replica, so restore a backup, or start the node with "
-               "--salvage-only-copies yes to keep the readable keys and lose the others";
+  if (config_->salvage_only_copies || cluster_config == nullptr ||
+      are_all_keys_replicated(cluster_config)) {
+    return {};
+  }
+  return make_error(
+      "some keys have no other replica, so restore a backup, or start the node with "
+      "--salvage-only-copies yes to keep the readable keys and lose the others");
 }
 
-// Opens one engine. If its files are damaged, quarantines them and copies the readable records into
-// new files.
-std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
-  const std::string& name = config_->storage_engine;
-  std::string error = storage::finish_salvage(options.dir);
+Result<> StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
+  KINDRED_TRY(storage::finish_salvage(options.dir));
   plugins::OpenedEngine opened;
-  if (error.empty() && !inherited_.salvages) {
-    opened = storage::open_current_layout(registry_, name, options);
+  if (!inherited_.salvages) {
+    opened = storage::open_current_layout(registry_, engine_name(), options);
   }
-  const bool is_damaged =
-      inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption;
-  if (const std::string why = why_not_salvage(loaded_record_.cluster_config.get());
-      error.empty() && is_damaged && !why.empty()) {
-    error = "its files are damaged: " + opened.status.text() + "; " + why;
+  if (inherited_.salvages || opened.status.code == plugins::StatusCode::kCorruption) {
+    KINDRED_TRY(salvage(options, opened.status));
+    opened = storage::open_current_layout(registry_, engine_name(), options);
   }
-  if (error.empty() && is_damaged) {
-    log_.warning("Damaged files of the storage engine '" + name +
-                 "': " + (inherited_.salvages ? "detected at runtime" : opened.status.text()) +
-                 "; salvaging the readable records");
-    // Salvaging can lose writes, so the replicas must copy their data from other nodes afterwards.
-    // Record that first, because a restart would no longer detect the damage once the files have
-    // been replaced.
-    error = record_bootstrap_needed(true);
-    const storage::Salvage salvage = error.empty()
-                                         ? storage::salvage_engine(registry_, name, options)
-                                         : storage::Salvage{error, "", 0, 0};
-    error = salvage.error;
-    if (error.empty()) {
-      salvaged_ranges_lost_ += salvage.ranges_lost;
-      log_.warning("Kept " + std::to_string(salvage.records) + " records; " +
-                   std::to_string(salvage.ranges_lost) +
-                   " ranges could not be read. The damaged "
-                   "files are in '" +
-                   salvage.quarantine_dir +
-                   "': " + advice_on_damaged_files(loaded_record_.cluster_config.get()));
-      opened = storage::open_current_layout(registry_, name, options);
-    }
-  }
-  if (error.empty() && !opened.status.ok()) {
-    error = opened.status.text();
-  }
-  if (!error.empty()) {
-    return "storage engine '" + name + "': " + error;
-  }
+  KINDRED_TRY(storage::engine_result(opened.status));
   engines_.push_back(std::move(opened.engine));
-  return "";
+  return {};
+}
+
+// Quarantines the damaged files of an engine, and copies the readable records into new files.
+Result<> StorageLifecycle::salvage(const plugins::OpenOptions& options,
+                                   const plugins::Status& damage) {
+  const membership::ClusterConfig* cluster_config = loaded_record_.cluster_config.get();
+  if (const Result<> allowed = check_may_salvage(cluster_config); !allowed) {
+    return make_error("its files are damaged: " + damage.text() + "; " + allowed.error());
+  }
+  log_.warning("Damaged files of the storage engine '" + engine_name() +
+               "': " + (inherited_.salvages ? "detected at runtime" : damage.text()) +
+               "; salvaging the readable records");
+  // Salvaging can lose writes, so the replicas must copy their data from other nodes afterwards.
+  // Record that first, because a restart would no longer detect the damage once the files have been
+  // replaced.
+  KINDRED_TRY(record_bootstrap_needed(true));
+  const auto kept = storage::salvage_engine(registry_, engine_name(), options);
+  KINDRED_TRY(kept);
+  salvaged_ranges_lost_ += kept->ranges_lost;
+  log_.warning("Kept " + std::to_string(kept->records) + " records; " +
+               std::to_string(kept->ranges_lost) +
+               " ranges could not be read. The damaged files are in '" + kept->quarantine_dir +
+               "': " + advice_on_damaged_files(cluster_config));
+  return {};
 }
 
 // If `is_needed` is true, records in the node file that the replicas must copy their data from
 // other nodes. Call this before overwriting the boot file, which may be the only evidence of lost
 // writes. Otherwise a restart during the copy would treat the replicas as complete.
-std::string StorageLifecycle::record_bootstrap_needed(bool is_needed) {
+Result<> StorageLifecycle::record_bootstrap_needed(bool is_needed) {
   // With only one replica, there is no other node to bootstrap from.
   const bool has_other_replicas = loaded_record_.cluster_config != nullptr &&
                                   loaded_record_.cluster_config->ring.list_length() > 1;
   if (!has_other_replicas || loaded_record_.replicas_bootstrapping || !is_needed) {
-    return "";
+    return {};
   }
   loaded_record_.replicas_bootstrapping = true;
+  return write_loaded_record();
+}
+
+Result<> StorageLifecycle::write_loaded_record() const {
   std::string bytes;
   peer::encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);
@@ -259,46 +241,41 @@ std::string StorageLifecycle::record_bootstrap_needed(bool is_needed) {
 
 // Erases the data of a cluster that this node has left, so that it cannot leak into another
 // cluster.
-std::string StorageLifecycle::erase_former_cluster_data() {
+Result<> StorageLifecycle::erase_former_cluster_data() {
   if (!loaded_record_.must_erase_data) {
-    return "";
+    return {};
   }
   for (const auto& engine : engines_) {
     plugins::Status status = engine->erase("", "");
-    if (status.ok() && engine_capabilities_.can_sync) {
-      status = engine->apply(plugins::WriteBatch(), plugins::Durability::kGroup);
+    if (status.ok()) {
+      status = storage::sync_if_possible(*engine);
     }
     if (!status.ok()) {
-      return "erasing the data of a cluster that this node left: " + status.text();
+      return make_error("erasing the data of a cluster that this node left: " + status.text());
     }
   }
-  std::string error = directory_->write(
-      kLibrariesFile, scripts::encode_catalog_file({catalog::CatalogKind::kLibraries}));
-  if (!error.empty()) {
-    return error;
-  }
+  KINDRED_TRY(directory_->write(kLibrariesFile,
+                                scripts::encode_catalog_file({catalog::CatalogKind::kLibraries})));
   loaded_record_.must_erase_data = false;
-  std::string bytes;
-  peer::encode_node_record(loaded_record_, &bytes);
-  return directory_->write(kNodeRecordFile, bytes);
+  return write_loaded_record();
 }
 
 // Decides whether the Merkle trees saved at the last shutdown can be used. The marker that declares
 // them valid is removed from the engine in either case, because new writes will make the saved
 // trees stale.
-std::string StorageLifecycle::adopt_saved_trees(const repair::BootSituation& situation) {
+Result<> StorageLifecycle::adopt_saved_trees(const repair::BootSituation& situation) {
   if (!storage::can_save_replicas(engine_capabilities_)) {
-    return "";
+    return {};
   }
   const storage::TakenShutdownMarker taken = storage::take_shutdown_marker(*engines_.front());
   if (!taken.status.ok()) {
-    return "storage engine '" + config_->storage_engine + "': " + taken.status.text();
+    return make_error("storage engine '" + engine_name() + "': " + taken.status.text());
   }
   const bool is_trusted = !inherited_.replicas_bootstrapping && !inherited_.salvages &&
                           situation.before.clean_stop &&
                           !repair::replicas_need_bootstrap(situation);
   shutdown_marker_ = is_trusted ? taken.mark : std::nullopt;
-  return "";
+  return {};
 }
 
 void StorageLifecycle::delete_saved_trees(uint64_t restored_replicas) {
@@ -334,24 +311,22 @@ void StorageLifecycle::set_fault(uint8_t worker, StorageFault storage_fault,
 
 // Syncs and closes the engines. A shutdown is recorded as clean only after all writes are on disk,
 // regardless of the durability setting.
-std::string StorageLifecycle::close(bool is_clean) {
+Result<> StorageLifecycle::close(bool is_clean) {
   // If the disk has been unwritable since startup, nothing has changed. There is then nothing to
   // sync, and the existing boot file is still accurate.
   const bool has_new_writes = !are_writes_held();
   for (const auto& engine : engines_) {
-    plugins::Status status;
-    if (engine_capabilities_.can_sync && has_new_writes) {
-      status = engine->apply(plugins::WriteBatch(), plugins::Durability::kGroup);
-    }
+    plugins::Status status =
+        has_new_writes ? storage::sync_if_possible(*engine) : plugins::Status();
     if (status.ok()) {
       status = engine->close();
     }
     if (!status.ok()) {
-      return "closing the storage engine: " + status.text();
+      return make_error("closing the storage engine: " + status.text());
     }
   }
   if (!is_clean || !has_new_writes) {
-    return "";
+    return {};
   }
   repair::BootRecord clean = boot_record(least_durability_);
   clean.clean_stop = true;

@@ -40,14 +40,13 @@ class StorageLifecycle {
         log_(log),
         faults_(worker_count, StorageFault::kNone) {}
 
-  /// Locks the directory, opens the engines and records the startup. Returns an error message, or
-  /// an empty string on success. The engines call `on_progress` between the chunks of a large
-  /// value. An error from `accept_record` ends the startup before any data is touched.
-  std::string open(const std::function<std::string(const membership::NodeRecord&)>& accept_record,
-                   const std::function<void(const plugins::Progress&)>& on_progress);
-  /// Closes the engines and, if `is_clean` is true, records a clean shutdown. Errors are reported
-  /// as in open().
-  std::string close(bool is_clean);
+  /// Locks the directory, opens the engines and records the startup. The engines call `on_progress`
+  /// between the chunks of a large value. An error from `accept_record` ends the startup before any
+  /// data is touched.
+  Result<> open(const std::function<Result<>(const membership::NodeRecord&)>& accept_record,
+                const std::function<void(const plugins::Progress&)>& on_progress);
+  /// Closes the engines and, if `is_clean` is true, records a clean shutdown.
+  Result<> close(bool is_clean);
 
   const NodeDirectory& directory() const { return *directory_; }
   const std::vector<std::unique_ptr<plugins::Engine>>& engines() const { return engines_; }
@@ -60,8 +59,8 @@ class StorageLifecycle {
   /// Returns null unless the disk was unwritable at startup.
   storage::HeldWrites* held_writes() { return held_writes_ ? &*held_writes_ : nullptr; }
   bool are_writes_held() const { return held_writes_ && held_writes_->is_held(); }
-  /// Returns why corrupt files may not be salvaged and what to do instead, or an empty string.
-  std::string why_not_salvage(const membership::ClusterConfig* cluster_config) const;
+  /// Fails if corrupt files may not be salvaged. The error says what to do instead.
+  Result<> check_may_salvage(const membership::ClusterConfig* cluster_config) const;
   uint64_t salvaged_ranges_lost() const { return salvaged_ranges_lost_; }
 
   const std::optional<record::ShutdownMarker>& shutdown_marker() const { return shutdown_marker_; }
@@ -82,12 +81,14 @@ class StorageLifecycle {
   void commit_durability(Durability durability);
 
  private:
-  std::string open_engine(const plugins::OpenOptions& options);
-  std::string record_startup(const repair::BootSituation& situation);
-  std::string start_read_only(const std::string& error);
-  std::string record_bootstrap_needed(bool is_needed);
-  std::string erase_former_cluster_data();
-  std::string adopt_saved_trees(const repair::BootSituation& situation);
+  Result<> open_engine(const plugins::OpenOptions& options);
+  Result<> salvage(const plugins::OpenOptions& options, const plugins::Status& damage);
+  Result<> record_startup(const repair::BootSituation& situation);
+  Result<> start_read_only(const std::string& error);
+  Result<> record_bootstrap_needed(bool is_needed);
+  Result<> write_loaded_record() const;
+  Result<> erase_former_cluster_data();
+  Result<> adopt_saved_trees(const repair::BootSituation& situation);
   repair::BootRecord boot_record(Durability durability) const;
   bool accepts_writes() const { return worst_fault() == StorageFault::kNone; }
 
@@ -101,8 +102,8 @@ class StorageLifecycle {
   membership::NodeRecord loaded_record_;
   std::vector<std::unique_ptr<plugins::Engine>> engines_;  // One shared engine, or one per worker.
   plugins::Capabilities engine_capabilities_;
-  std::optional<storage::HeldWrites>
-      held_writes_;  // Present if the disk was not writable at startup.
+  /// Present if the disk was not writable at startup.
+  std::optional<storage::HeldWrites> held_writes_;
   /// After starting on an unwritable disk, this is false until the first successful write.
   bool has_written_ = true;
   /// The marker written at the last clean shutdown, which identifies the Merkle trees saved then.

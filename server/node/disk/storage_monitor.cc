@@ -52,7 +52,7 @@ void StorageMonitor::between_chunks(const plugins::Progress& progress) {
 // acknowledged but not synced to disk, so the restarted node copies its data from other replicas.
 void StorageMonitor::reopen_when_writable() {
   if (context_.state.is_stopping ||
-      !storage_.directory().write(kProbeFile, std::string(1 << 16, '\0')).empty()) {
+      !storage_.directory().write(kProbeFile, std::string(1 << 16, '\0'))) {
     return;
   }
   reopen_check_.stop();

@@ -1,4 +1,4 @@
-#include "server/node/disk/backup_files.h"
+#include "server/backup/checkpoint_files.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -9,12 +9,10 @@
 #include "plugins/api/identity.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/scripts/catalog_bytes.h"
-#include "server/restore/parts.h"
+#include "server/restore/backup_set.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred {
-
-using namespace node;
 
 namespace {
 
@@ -61,10 +59,12 @@ std::string some_libraries() {
 /// Unpacks the backup into `dir`, and returns an error message or an empty string.
 std::string unpack(const std::string& backup, const std::string& dir) {
   fs::remove_all(dir);
-  std::vector<restore::Part> parts;
-  restore::CheckpointMetadata metadata;
-  const std::string error = restore::find_parts(backup, &parts);
-  return error.empty() ? restore::unpack_part(parts.at(0), dir, &metadata) : error;
+  const auto parts = restore::find_parts({backup});
+  if (!parts) {
+    return parts.error();
+  }
+  const auto metadata = restore::unpack_part(parts->at(0), dir);
+  return metadata ? "" : metadata.error();
 }
 
 class BackupFilesTest : public testing::Test {
@@ -73,22 +73,19 @@ class BackupFilesTest : public testing::Test {
     std::string pattern = testing::TempDir() + "kindred-backup-XXXXXX";
     ASSERT_NE(::mkdtemp(pattern.data()), nullptr);
     base_ = pattern;
-    std::string error;
-    directory_ = NodeDirectory::open(base_ + "/node", &error);
-    ASSERT_NE(directory_, nullptr) << error;
-    engines_.push_back(std::make_unique<FakeEngine>());
   }
   void TearDown() override { fs::remove_all(base_); }
 
   std::string back_up(const std::string& name) {
-    return write_backup(base_ + "/node/backups/" + name, "fake", engines_, some_record(),
-                        some_libraries(),
-                        scripts::encode_catalog_file({catalog::CatalogKind::kScripts}));
+    const std::string scripts = scripts::encode_catalog_file({catalog::CatalogKind::kScripts});
+    const Result<> written =
+        backup::write_checkpoint(base_ + "/node/backups/" + name, *engine_,
+                                 {"fake", some_record(), some_libraries(), scripts}, [] {});
+    return written ? "" : written.error();
   }
 
   std::string base_;
-  std::unique_ptr<NodeDirectory> directory_;
-  std::vector<std::unique_ptr<plugins::Engine>> engines_;
+  std::unique_ptr<plugins::Engine> engine_ = std::make_unique<FakeEngine>();
 };
 
 TEST_F(BackupFilesTest, ABackupHasAllFilesAndIsNotOverwritten) {
@@ -121,8 +118,7 @@ TEST_F(BackupFilesTest, ADamagedBackupIsRefusedInOneLine) {
 }
 
 TEST_F(BackupFilesTest, AFailureLeavesNothing) {
-  engines_.push_back(
-      std::make_unique<FakeEngine>(plugins::Status(plugins::StatusCode::kNoSpace, "full")));
+  engine_ = std::make_unique<FakeEngine>(plugins::Status(plugins::StatusCode::kNoSpace, "full"));
   EXPECT_EQ(back_up("monday"), "no space: full");
   EXPECT_TRUE(fs::is_empty(base_ + "/node/backups"));
 }
@@ -131,11 +127,10 @@ TEST_F(BackupFilesTest, OnlyTheRetainedBackupRemains) {
   EXPECT_EQ(back_up("monday"), "");
   EXPECT_EQ(back_up("tuesday"), "");
   fs::create_directory(base_ + "/node/backups/cut-short.part");
-  EXPECT_EQ(remove_other_backups(base_ + "/node/backups/tuesday"), "");
+  EXPECT_TRUE(backup::remove_other_checkpoints(base_ + "/node/backups/tuesday"));
   EXPECT_FALSE(fs::exists(base_ + "/node/backups/monday"));
   EXPECT_FALSE(fs::exists(base_ + "/node/backups/cut-short.part"));
   EXPECT_EQ(unpack(base_ + "/node/backups/tuesday", base_ + "/fresh"), "");
-  EXPECT_NE(remove_other_backups(base_ + "/nowhere/at all"), "");
 }
 
 }  // namespace

@@ -22,13 +22,11 @@ class MergedKeysTest : public testing::Test {
     plugins::Registry engines;
     ASSERT_TRUE(engines.register_engine("memory", plugins::memory::memory_engine_factory()).ok());
     for (NodeId node = 1; node <= 3; ++node) {
-      restore::CheckpointMetadata metadata;
+      backup::CheckpointMetadata metadata;
       metadata.engine = "memory";
       metadata.record.node_id = node;
       metadata.record.cluster_config = config_;
-      std::string error;
-      checkpoints_.push_back(restore::Checkpoint::open("", metadata, engines, {}, &error));
-      ASSERT_EQ(error, "");
+      checkpoints_.push_back(restore::Checkpoint::open("", metadata, engines).value());
     }
   }
 
@@ -85,7 +83,7 @@ class MergedKeysTest : public testing::Test {
       }
       return true;
     };
-    EXPECT_EQ(restore::MergedKeys(checkpoints_, *config_).for_each(visit), "");
+    EXPECT_TRUE(restore::MergedKeys(checkpoints_, *config_).for_each(visit));
     return found;
   }
 
@@ -130,8 +128,8 @@ TEST_F(MergedKeysTest, ALargeWriteIsAssembledFromItsFragmentsOrRefused) {
   const Value whole = std::exchange(last.effects[0].record, {});
   last.fragment.continues = true;
   store_log(1, "a", last);
-  EXPECT_NE(restore::MergedKeys(checkpoints_, *config_).for_each([](auto&&...) { return true; }),
-            "");
+  EXPECT_FALSE(
+      restore::MergedKeys(checkpoints_, *config_).for_each([](auto&&...) { return true; }));
 
   LogEntry piece;
   piece.position = {1, 5};

@@ -57,8 +57,7 @@ class NodeComponentsTest : public testing::Test {
   void SetUp() override {
     ASSERT_NE(::mkdtemp(base_.data()), nullptr);
     std::string error;
-    directory_ = NodeDirectory::open(base_ + "/node", &error);
-    ASSERT_NE(directory_, nullptr) << error;
+    directory_ = NodeDirectory::open(base_ + "/node").value();
     log_ = logging::Log::open(config::LogVerbosity::kWarning, base_ + "/log", &error);
     ASSERT_NE(log_, nullptr) << error;
   }
@@ -77,7 +76,7 @@ TEST_F(NodeComponentsTest, NodeRecordWriterRetriesAFailedWriteBeforeTheNextOne) 
   std::string attempts;
   NodeRecordWriter writer(loop, host_, *log_, [&](const std::string& bytes) {
     attempts += bytes;
-    return attempts.size() == 1 ? "disk full" : "";
+    return attempts.size() == 1 ? make_error("disk full") : Result<>();
   });
   int saved = 0;
   writer.save("a", [&] { ++saved; });

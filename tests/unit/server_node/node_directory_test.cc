@@ -21,31 +21,28 @@ class NodeDirectoryTest : public testing::Test {
 };
 
 TEST_F(NodeDirectoryTest, FilesAreReplacedAtomically) {
-  std::string error;
-  const auto directory = node::NodeDirectory::open(base_ + "/d", &error);
-  ASSERT_NE(directory, nullptr) << error;
-  EXPECT_FALSE(directory->read("file", &error).has_value());
-  EXPECT_EQ(error, "");
-  EXPECT_EQ(directory->write("file", "one"), "");
-  EXPECT_EQ(directory->write("file", std::string("two\0three", 9)), "");
-  EXPECT_EQ(directory->read("file", &error), std::string("two\0three", 9));
+  const auto directory = node::NodeDirectory::open(base_ + "/d").value();
+  EXPECT_FALSE(directory->read("file").value().has_value());
+  EXPECT_TRUE(directory->write("file", "one"));
+  EXPECT_TRUE(directory->write("file", std::string("two\0three", 9)));
+  EXPECT_EQ(directory->read("file").value(), std::string("two\0three", 9));
   EXPECT_FALSE(std::filesystem::exists(directory->path_of("file.new")));
 }
 
 TEST_F(NodeDirectoryTest, OneProcessPerDirectory) {
-  std::string error;
-  auto first = node::NodeDirectory::open(base_ + "/d", &error);
-  ASSERT_NE(first, nullptr) << error;
-  EXPECT_EQ(node::NodeDirectory::open(base_ + "/d", &error), nullptr);
-  EXPECT_EQ(error, "the directory '" + base_ + "/d' is in use by another kindred-server");
+  auto first = node::NodeDirectory::open(base_ + "/d").value();
+  const auto second = node::NodeDirectory::open(base_ + "/d");
+  ASSERT_FALSE(second);
+  EXPECT_EQ(second.error(), "the directory '" + base_ + "/d' is in use by another kindred-server");
   first.reset();
-  EXPECT_NE(node::NodeDirectory::open(base_ + "/d", &error), nullptr);
+  EXPECT_TRUE(node::NodeDirectory::open(base_ + "/d"));
 }
 
 TEST_F(NodeDirectoryTest, AMissingParentIsAnError) {
-  std::string error;
-  EXPECT_EQ(node::NodeDirectory::open(base_ + "/no/d", &error), nullptr);
-  EXPECT_EQ(error, "can't create the directory '" + base_ + "/no/d': No such file or directory");
+  const auto directory = node::NodeDirectory::open(base_ + "/no/d");
+  ASSERT_FALSE(directory);
+  EXPECT_EQ(directory.error(),
+            "can't create the directory '" + base_ + "/no/d': No such file or directory");
 }
 
 }  // namespace

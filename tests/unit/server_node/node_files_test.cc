@@ -1,4 +1,4 @@
-#include "server/node/disk/node_files.h"
+#include "server/node/disk/node_directory.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -8,7 +8,6 @@
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/hash.h"
 #include "replication/base/bytes.h"
-#include "server/node/disk/backup_files.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred {
@@ -23,16 +22,18 @@ class NodeFilesTest : public testing::Test {
     std::string pattern = testing::TempDir() + "kindred-files-XXXXXX";
     ASSERT_NE(::mkdtemp(pattern.data()), nullptr);
     base_ = pattern;
-    std::string error;
-    directory_ = NodeDirectory::open(base_ + "/node", &error);
-    ASSERT_NE(directory_, nullptr) << error;
+    directory_ = NodeDirectory::open(base_ + "/node").value();
     peer::encode_node_record(membership_test::sample_record(), &record_);
     boot_ = repair::encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
-    ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
-    ASSERT_EQ(directory_->write(kBootFile, boot_), "");
+    ASSERT_TRUE(directory_->write(kNodeRecordFile, record_));
+    ASSERT_TRUE(directory_->write(kBootFile, boot_));
   }
   void TearDown() override { std::filesystem::remove_all(base_); }
 
+  std::string refusal() const {
+    const auto files = directory_->read_node_files();
+    return files ? "" : files.error();
+  }
   static std::string flipped(std::string bytes, size_t place) {
     bytes[place] = static_cast<char>(bytes[place] ^ 1 << place % 8);
     return bytes;
@@ -47,8 +48,7 @@ class NodeFilesTest : public testing::Test {
 TEST_F(NodeFilesTest, AnEmptyDirectoryIsThatOfANewNode) {
   ASSERT_TRUE(directory_->remove(kNodeRecordFile));
   ASSERT_TRUE(directory_->remove(kBootFile));
-  NodeFiles files;
-  EXPECT_EQ(read_node_files(*directory_, &files), "");
+  const NodeFiles files = directory_->read_node_files().value();
   EXPECT_EQ(files.record.node_id, 0U);
   EXPECT_FALSE(files.boot.has_value());
   EXPECT_EQ(files.warning, "");
@@ -56,9 +56,8 @@ TEST_F(NodeFilesTest, AnEmptyDirectoryIsThatOfANewNode) {
 
 TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
   for (size_t place = 0; place < record_.size(); ++place) {
-    ASSERT_EQ(directory_->write(kNodeRecordFile, flipped(record_, place)), "");
-    NodeFiles files;
-    const std::string error = read_node_files(*directory_, &files);
+    ASSERT_TRUE(directory_->write(kNodeRecordFile, flipped(record_, place)));
+    const std::string error = refusal();
     EXPECT_TRUE(
         error.starts_with("'" + base_ + "/node/node', the node's identity file, is damaged"))
         << place << ": " << error;
@@ -71,9 +70,8 @@ TEST_F(NodeFilesTest, ARecordFromBeforeKindred010IsRefusedWithAdvice) {
   record_ = "KINDREDN";
   ByteWriter(&record_).u16(2);
   ByteWriter(&record_).u64(record::hash64(record_));
-  ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
-  NodeFiles files;
-  EXPECT_NE(read_node_files(*directory_, &files).find("before 0.10"), std::string::npos);
+  ASSERT_TRUE(directory_->write(kNodeRecordFile, record_));
+  EXPECT_NE(refusal().find("before 0.10"), std::string::npos);
 }
 
 // A corrupt boot file must not mark replicas as fully bootstrapped if the intact file would not.
@@ -85,9 +83,8 @@ TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
       repair::BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
       const bool needed = repair::replicas_need_bootstrap(situation);
       for (size_t place = 0; place < bytes.size(); ++place) {
-        ASSERT_EQ(directory_->write(kBootFile, flipped(bytes, place)), "");
-        NodeFiles files;
-        ASSERT_EQ(read_node_files(*directory_, &files), "") << place;
+        ASSERT_TRUE(directory_->write(kBootFile, flipped(bytes, place)));
+        const NodeFiles files = directory_->read_node_files().value();
         EXPECT_EQ(files.warning.empty(), files.boot.has_value());
         situation.has_record = files.boot.has_value();
         situation.before = files.boot.value_or(repair::BootRecord{});

@@ -77,14 +77,12 @@ TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
     ASSERT_TRUE(opened.engine->apply(batch, plugins::Durability::kGroup).ok());
     ASSERT_TRUE(opened.engine->close().ok());
   }
-  const storage::Salvage salvage = storage::salvage_engine(registry_, "rocksdb", options_);
-  ASSERT_EQ(salvage.error, "");
+  const storage::Salvage salvage = storage::salvage_engine(registry_, "rocksdb", options_).value();
   EXPECT_EQ(salvage.records, names.size());
   EXPECT_EQ(salvage.ranges_lost, 0U);
   EXPECT_TRUE(std::filesystem::exists(salvage.quarantine_dir));
-  const storage::Salvage again = storage::salvage_engine(registry_, "rocksdb", options_);
-  ASSERT_EQ(again.error, "") << "within the same second";
-  EXPECT_NE(again.quarantine_dir, salvage.quarantine_dir);
+  const storage::Salvage again = storage::salvage_engine(registry_, "rocksdb", options_).value();
+  EXPECT_NE(again.quarantine_dir, salvage.quarantine_dir) << "within the same second";
   plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();
   for (const std::string& name : names) {
@@ -113,7 +111,7 @@ TEST_F(SalvageTest, ACollectionKeepsItsReadablePages) {
     ASSERT_TRUE(opened.engine->put(page, "damage", plugins::Durability::kAsync).ok());
     ASSERT_TRUE(write_large_set(*opened.engine, intact, 2).ok());
   }
-  EXPECT_EQ(storage::salvage_engine(registry_, "rocksdb", options_).ranges_lost, 1U);
+  EXPECT_EQ(storage::salvage_engine(registry_, "rocksdb", options_).value().ranges_lost, 1U);
   const plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
   std::string bytes;
   State state;

@@ -1,0 +1,108 @@
+#include "server/backup/checkpoint_files.h"
+
+#include <filesystem>
+#include <string_view>
+#include <utility>
+
+#include "plugins/api/identity.h"
+#include "plugins/api/registry.h"
+#include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/conversion.h"
+#include "protocol/scripts/catalog_bytes.h"
+
+namespace kindred::backup {
+namespace {
+
+constexpr std::string_view kMarkerHeader = "kindred-backup 1\nengine ";
+
+Result<> fill_checkpoint(const storage::Path& directory, plugins::Engine& engine,
+                         const CheckpointFiles& files, const std::function<void()>& captured) {
+  KINDRED_TRY(storage::remove_tree(directory));
+  // Transactions wait until `captured` is called, so the new directories are not synced.
+  std::error_code code;
+  std::filesystem::create_directories(directory, code);
+  KINDRED_TRY(storage::file_result("create", directory, code));
+  KINDRED_TRY(storage::engine_result(
+      engine.checkpoint_and_notify(engine_directory(directory, files.engine), captured)));
+  KINDRED_TRY(storage::replace_file(directory / kNodeRecordFile, files.node_record));
+  KINDRED_TRY(storage::replace_file(directory / kLibrariesFile, files.libraries));
+  KINDRED_TRY(storage::replace_file(directory / kScriptsFile, files.scripts));
+  return storage::replace_file(directory / kMarkerFile,
+                               std::string(kMarkerHeader) + files.engine + "\n");
+}
+
+}  // namespace
+
+std::string engine_directory(const std::string& dir, const std::string& engine, unsigned index) {
+  return dir + "/data-" + engine + (index == 0 ? "" : "-" + std::to_string(index));
+}
+
+Result<> write_checkpoint(const std::string& target, plugins::Engine& engine,
+                          const CheckpointFiles& files, const std::function<void()>& captured) {
+  if (storage::is_present(target)) {
+    return make_error("there is a backup '" + target + "' already");
+  }
+  const std::string temporary = target + ".part";
+  Result<> written = fill_checkpoint(temporary, engine, files, captured);
+  if (written) {
+    written = storage::rename_path(temporary, target);
+  }
+  if (!written) {
+    static_cast<void>(storage::remove_tree(temporary));  // Cleanup is best effort.
+  }
+  return written;
+}
+
+Result<> remove_other_checkpoints(const storage::Path& kept) {
+  const auto others = storage::list_directory(kept.parent_path());
+  KINDRED_TRY(others);
+  for (const storage::Path& other : *others) {
+    if (other.filename() != kept.filename()) {
+      KINDRED_TRY(storage::remove_tree(other));
+    }
+  }
+  return {};
+}
+
+Result<CheckpointMetadata> read_checkpoint(const std::string& directory) {
+  const auto contents_of = [&directory](const char* file) {
+    return storage::read_file(directory + "/" + file).value_or("");
+  };
+  const auto damaged = [&directory](const char* file) {
+    return make_error(
+        "'" + directory + "/" + file +
+        "' is damaged, or was written by a later version of Kindred: restore another backup");
+  };
+  CheckpointMetadata metadata;
+  const std::string marker = contents_of(kMarkerFile);
+  if (marker.starts_with(kMarkerHeader) && marker.ends_with('\n')) {
+    metadata.engine = marker.substr(kMarkerHeader.size(), marker.size() - kMarkerHeader.size() - 1);
+  }
+  plugins::Identity identity;
+  if (!plugins::is_plugin_name(metadata.engine) ||
+      !plugins::read_identity(engine_directory(directory, metadata.engine), &identity).ok()) {
+    return make_error(
+        "'" + directory +
+        "' is not a complete backup, or is damaged: check the path, or restore another backup");
+  }
+  membership::NodeRecord& node = metadata.record;
+  const auto decoded = peer::decode_node_record(contents_of(kNodeRecordFile), &node);
+  if (decoded == peer::NodeRecordBytes::kVersionOlder) {
+    return make_error("the backup " + std::string(record::kTooOldText));
+  }
+  if (decoded != peer::NodeRecordBytes::kValid || node.cluster_config == nullptr ||
+      !is_valid(*node.cluster_config) ||
+      node.cluster_config->find_member(node.node_id) == nullptr) {
+    return damaged(kNodeRecordFile);
+  }
+  for (const auto& [file, kind] : {std::pair(kScriptsFile, catalog::CatalogKind::kScripts),
+                                   std::pair(kLibrariesFile, catalog::CatalogKind::kLibraries)}) {
+    metadata.catalog.push_back({kind});
+    if (!scripts::decode_catalog_file(contents_of(file), &metadata.catalog.back())) {
+      return damaged(file);
+    }
+  }
+  return metadata;
+}
+
+}  // namespace kindred::backup
