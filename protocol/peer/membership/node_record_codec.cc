@@ -46,7 +46,10 @@ NodeRecordBytes decode_node_record(std::string_view bytes, membership::NodeRecor
   record_fields(io, *record);
   if (format == kNodeRecordFormatOfKindred010) {
     // It ends with two fields that were set only while a backup was being restored.
-    io.check(!io.stream.boolean() && io.stream.u64() == 0);
+    if (io.stream.boolean()) {
+      return NodeRecordBytes::kRestoring;
+    }
+    io.check(io.stream.u64() == 0);
   }
   if (format > kNodeRecordFormat ||
       io.stream.config_status == record::ClusterBytes::kVersionNewer) {

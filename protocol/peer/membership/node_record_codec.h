@@ -17,6 +17,7 @@ enum class NodeRecordBytes : uint8_t {
   kForeign,       // The bytes are not a node record.
   kVersionNewer,  // The record was written by a newer version of Kindred.
   kVersionOlder,  // The record was written by a version before 0.10.
+  kRestoring,     // Kindred 0.10 wrote the record during a node-by-node restore.
   kDamaged,       // The record is truncated, fails its checksum or has invalid fields.
 };
 

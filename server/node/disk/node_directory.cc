@@ -94,7 +94,12 @@ Result<membership::NodeRecord> NodeDirectory::read_node_record() const {
   KINDRED_TRY(bytes);
   membership::NodeRecord found;
   const std::string path = path_of(kNodeRecordFile);
-  switch (*bytes ? peer::decode_node_record(**bytes, &found) : peer::NodeRecordBytes::kValid) {
+  auto decoded = *bytes ? peer::decode_node_record(**bytes, &found) : peer::NodeRecordBytes::kValid;
+  // Kindred 0.10 kept this file while it moved a backup's files into place, the record last.
+  if (storage::is_present(path_of("restoring")) && storage::is_missing(path_of(kBootFile))) {
+    decoded = peer::NodeRecordBytes::kRestoring;
+  }
+  switch (decoded) {
     case peer::NodeRecordBytes::kValid:
       return found;
     case peer::NodeRecordBytes::kVersionNewer:
@@ -103,6 +108,11 @@ Result<membership::NodeRecord> NodeDirectory::read_node_record() const {
                         "\"Upgrading\" in docs/operations.md)");
     case peer::NodeRecordBytes::kVersionOlder:
       return make_error("'" + path + "' " + std::string(record::kTooOldText));
+    case peer::NodeRecordBytes::kRestoring:
+      return make_error("Kindred 0.10 was stopped while it restored a backup into '" + path_ +
+                        "' node by node, which this version cannot continue: finish the restore "
+                        "with 0.10 and then upgrade, or start the nodes with empty directories "
+                        "and run kindred-ctl restore");
     case peer::NodeRecordBytes::kForeign:
     case peer::NodeRecordBytes::kDamaged:
       break;

@@ -74,6 +74,21 @@ TEST_F(NodeFilesTest, ARecordFromBeforeKindred010IsRefusedWithAdvice) {
   EXPECT_NE(refusal().find("before 0.10"), std::string::npos);
 }
 
+TEST_F(NodeFilesTest, AnUnfinishedRestoreOfKindred010IsRefusedWithAdvice) {
+  std::string restoring = record_.substr(0, record_.size() - sizeof(uint64_t));
+  restoring[std::string_view("KINDREDN").size()] = 3;  // This is the format of 0.10.
+  restoring += '\1';                                   // The backup's configuration follows.
+  ByteWriter(&restoring).u64(record::hash64(restoring));
+  ASSERT_TRUE(directory_->write(kNodeRecordFile, restoring));
+  EXPECT_NE(refusal().find("finish the restore with 0.10"), std::string::npos) << refusal();
+
+  ASSERT_TRUE(directory_->remove(kNodeRecordFile));
+  ASSERT_TRUE(directory_->write("restoring", "backup\n"));
+  EXPECT_EQ(refusal(), "") << "The boot file shows that the node has run since then.";
+  ASSERT_TRUE(directory_->remove(kBootFile));
+  EXPECT_NE(refusal().find("finish the restore with 0.10"), std::string::npos) << refusal();
+}
+
 // A corrupt boot file must not mark replicas as fully bootstrapped if the intact file would not.
 TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
   for (const bool is_clean : {true, false}) {
