@@ -4,7 +4,6 @@
 #include <string>
 
 #include "plugins/api/registry.h"
-#include "plugins/api/resolver_registry.h"
 #include "plugins/api/status.h"
 
 namespace kindred::plugins {

@@ -1,38 +1,30 @@
 #include "plugins/api/registry.h"
 
-#include <utility>
-
 #include "plugins/api/identity.h"
-#include "plugins/api/plugin_name.h"
 
 namespace kindred::plugins {
 
-Status Registry::register_engine(std::string name, EngineFactory factory) {
-  if (!is_plugin_name(name)) {
-    return Status(StatusCode::kInvalidArgument,
-                  "'" + name + "' is not an engine name: use a-z, 0-9, '-' and '_'");
-  }
-  if (!factory.open) {
-    return Status(StatusCode::kInvalidArgument, "engine '" + name + "' has no open function");
-  }
-  const auto [position, inserted] = factories_.emplace(std::move(name), std::move(factory));
-  if (!inserted) {
-    return Status(StatusCode::kInvalidArgument,
-                  "engine '" + position->first + "' is registered already");
-  }
-  return Status();
+bool is_plugin_name(std::string_view name) {
+  constexpr std::string_view kAllowed = "abcdefghijklmnopqrstuvwxyz0123456789-_";
+  return !name.empty() && name.find_first_not_of(kAllowed) == std::string_view::npos;
+}
+
+Status Registry::register_engine(const std::string& name, EngineFactory factory) {
+  return factory.open
+             ? add("an", "engine", name, std::move(factory))
+             : Status(StatusCode::kInvalidArgument, "engine '" + name + "' has no open function");
 }
 
 const EngineFactory* Registry::find(std::string_view name) const {
-  const auto position = factories_.find(name);
-  return position == factories_.end() ? nullptr : &position->second;
+  const auto position = plugins_.find(name);
+  return position == plugins_.end() ? nullptr : &position->second;
 }
 
 OpenedEngine Registry::open(std::string_view name, const OpenOptions& options) const {
   const EngineFactory* factory = find(name);
   if (factory == nullptr) {
     std::string message = "unknown engine '" + std::string(name) + "'; known:";
-    for (const auto& [known, unused] : factories_) {
+    for (const auto& [known, unused] : plugins_) {
       message += " " + known;
     }
     return {Status(StatusCode::kInvalidArgument, std::move(message)), nullptr};
@@ -47,13 +39,16 @@ OpenedEngine Registry::open(std::string_view name, const OpenOptions& options) c
   return factory->open(options);
 }
 
-std::vector<std::string> Registry::names() const {
-  std::vector<std::string> names;
-  names.reserve(factories_.size());
-  for (const auto& [name, unused] : factories_) {
-    names.push_back(name);
-  }
-  return names;
+Status ResolverRegistry::register_resolver(const std::string& name,
+                                           std::shared_ptr<const Resolver> resolver) {
+  return resolver != nullptr
+             ? add("a", "resolver", name, std::move(resolver))
+             : Status(StatusCode::kInvalidArgument, "resolver '" + name + "' is null");
+}
+
+const Resolver* ResolverRegistry::find(std::string_view name) const {
+  const auto position = plugins_.find(name);
+  return position == plugins_.end() ? nullptr : position->second.get();
 }
 
 }  // namespace kindred::plugins

@@ -1,7 +1,7 @@
 // The built-in conflict resolvers: union, max and min.
 #pragma once
 
-#include "plugins/api/resolver_registry.h"
+#include "plugins/api/registry.h"
 
 namespace kindred::plugins::resolvers {
 

@@ -3,7 +3,6 @@
 #include <string>
 
 #include "plugins/api/registry.h"
-#include "plugins/api/resolver_registry.h"
 #include "server/config/config.h"
 #include "server/log/log.h"
 

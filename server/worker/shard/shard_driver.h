@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "plugins/api/resolver_registry.h"
+#include "plugins/api/registry.h"
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "replication/shard/shard.h"
