@@ -349,9 +349,6 @@ class BufferedEngine final : public Engine {
 // at startup, so that a node with a full or read-only disk can still serve reads.
 Status BufferedEngine::log_batch(const WriteBatch& batch) {
   if (open_->log == nullptr) {
-    if (Status status = make_directory(dir_); !status.ok()) {
-      return status;
-    }
     const std::string path = log_path(dir_, ++last_number_);
     std::unique_ptr<WriteLog> log;
     if (Status status = WriteLog::create(path, &log); !status.ok()) {

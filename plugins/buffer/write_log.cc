@@ -12,8 +12,6 @@
 #include <cstring>
 #include <random>
 
-#include "plugins/api/files.h"
-
 namespace kindred::plugins::buffer {
 namespace {
 
@@ -43,8 +41,8 @@ constexpr std::uint64_t kMarginBytes = 32 << 10;
 constexpr std::size_t kSectorBytes = 512;  // The unit that a disk writes atomically.
 constexpr std::size_t kRetainedBytes = std::size_t{1} << 20;
 
-Status error_of(const std::string& what, int error = errno) {
-  return Status(status_code_of_errno(error), "write log: " + what + ": " + std::strerror(error));
+Status log_status(std::string_view action, const std::string& path, int error) {
+  return file_status(action, path, error, "write log: ");
 }
 
 bool read_body(std::string_view body, WriteBatch* batch) {
@@ -158,19 +156,20 @@ Status corruption_error(const std::string& path, std::string_view how, std::size
                                              " at byte " + std::to_string(at));
 }
 
-Status write_at(int file, std::string_view bytes, std::uint64_t at) {
+// Returns 0 or an errno value.
+int write_at(const File& file, std::string_view bytes, std::uint64_t at) {
   while (!bytes.empty()) {
-    const ssize_t wrote = ::pwrite(file, bytes.data(), bytes.size(), static_cast<off_t>(at));
+    const ssize_t wrote = ::pwrite(file.get(), bytes.data(), bytes.size(), static_cast<off_t>(at));
     if (wrote < 0 && errno == EINTR) {
       continue;
     }
     if (wrote <= 0) {
-      return error_of("can't write");
+      return wrote < 0 ? errno : EIO;
     }
     bytes.remove_prefix(static_cast<std::size_t>(wrote));
     at += static_cast<std::uint64_t>(wrote);
   }
-  return Status();
+  return 0;
 }
 
 // A read-only memory mapping of a file.
@@ -189,12 +188,12 @@ class MappedFile {
     const File file(path, O_RDONLY);
     struct stat found {};
     if (!file.is_open() || ::fstat(file.get(), &found) != 0) {
-      return error_of("can't read '" + path + "'");
+      return log_status("read", path, errno);
     }
     if (const auto size = static_cast<std::size_t>(found.st_size); size != 0) {
       memory_ = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file.get(), 0);
       if (memory_ == MAP_FAILED) {
-        return error_of("can't read '" + path + "'");
+        return log_status("read", path, errno);
       }
       size_ = size;
     }
@@ -209,8 +208,7 @@ class MappedFile {
 
 // Syncs the directory that contains `path`.
 Status sync_directory(const std::string& path) {
-  const int error = sync_path(path.substr(0, path.rfind('/')));
-  return error == 0 ? Status() : error_of("can't sync the directory of '" + path + "'", error);
+  return log_status("sync the directory of", path, sync_parent(path));
 }
 
 }  // namespace
@@ -218,7 +216,7 @@ Status sync_directory(const std::string& path) {
 Status remove_logs(const std::vector<std::string>& paths) {
   for (const std::string& path : paths) {
     if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-      return error_of("can't remove '" + path + "'");
+      return log_status("remove", path, errno);
     }
   }
   return paths.empty() ? Status() : sync_directory(paths.front());
@@ -228,46 +226,42 @@ Status sync_logs(const std::vector<std::string>& paths) {
   for (const std::string& path : paths) {
     const File file(path, O_WRONLY);
     if (file.is_open() ? ::fdatasync(file.get()) != 0 : errno != ENOENT) {
-      return error_of("can't sync '" + path + "'");
+      return log_status("sync", path, errno);
     }
   }
   return Status();
 }
 
-Status make_directory(const std::string& dir) {
-  if (::mkdir(dir.c_str(), 0750) == 0) {
-    return sync_directory(dir);
-  }
-  return errno == EEXIST ? Status() : error_of("can't create '" + dir + "'");
-}
-
 Status WriteLog::create(const std::string& path, std::unique_ptr<WriteLog>* log) {
-  const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640);
-  if (file < 0) {
-    return error_of("can't create '" + path + "'");
+  const std::string dir = path.substr(0, path.rfind('/'));
+  if (const int error = make_synced_directory(dir, 0750); error != 0) {
+    return log_status("create", dir, error);
   }
   std::random_device random;
-  const std::uint64_t seed = std::uint64_t{random()} << 32 | random();
-  log->reset(new WriteLog(file, seed));
+  std::unique_ptr<WriteLog> created(new WriteLog(path, std::uint64_t{random()} << 32 | random()));
+  if (!created->file_.is_open()) {
+    return log_status("create", path, created->file_.error());
+  }
   std::string head(kFileMagic);
-  append_native(&head, seed);
-  Status status = write_at(file, head, 0);
+  append_native(&head, created->seed_);
+  Status status = log_status("write", path, write_at(created->file_, head, 0));
   if (status.ok()) {
     status = sync_directory(path);
   }
-  if (!status.ok()) {
-    log->reset();
+  if (status.ok()) {
+    *log = std::move(created);
+  } else {
     ::unlink(path.c_str());
   }
   return status;
 }
 
-WriteLog::WriteLog(int file, std::uint64_t seed)
-    : file_(file), seed_(seed), bytes_(kFileHeaderBytes), reserved_bytes_(kFileHeaderBytes) {}
-
-WriteLog::~WriteLog() {
-  ::close(file_);
-}
+WriteLog::WriteLog(const std::string& path, std::uint64_t seed)
+    : path_(path),
+      file_(path, O_WRONLY | O_CREAT | O_EXCL, 0640),
+      seed_(seed),
+      bytes_(kFileHeaderBytes),
+      reserved_bytes_(kFileHeaderBytes) {}
 
 bool WriteLog::is_broken() const {
   const std::lock_guard lock(mutex_);
@@ -296,12 +290,12 @@ Status WriteLog::append(const WriteBatch& batch) {
   std::memcpy(&record_[20], &checksum, sizeof checksum);
 
   const std::uint64_t at = bytes();
-  Status status = reserve(at + record_.size() + kMarginBytes);
-  if (status.ok()) {
-    status = write_at(file_, record_, at);
+  int error = reserve(at + record_.size() + kMarginBytes);
+  if (error == 0) {
+    error = write_at(file_, record_, at);
   }
-  if (!status.ok()) {
-    return status;
+  if (error != 0) {
+    return log_status("write", path_, error);
   }
   bytes_ += record_.size();
   if (record_.capacity() > kRetainedBytes) {
@@ -311,27 +305,26 @@ Status WriteLog::append(const WriteBatch& batch) {
 }
 
 // Preallocates the file in doubling steps, so that a short log stays small and a long one rarely
-// grows.
-Status WriteLog::reserve(std::uint64_t bytes) {
+// grows. Returns 0 or an errno value.
+int WriteLog::reserve(std::uint64_t bytes) {
   static const std::string zeros(kReservedMin, '\0');
   const std::uint64_t more = std::clamp(reserved_bytes_, kReservedMin, kReservedMax);
   const std::uint64_t wanted = bytes > reserved_bytes_ ? bytes + more : 0;
   // If this fails, writing the zeros either succeeds or reports the reason.
   if (reserved_bytes_ < wanted && record_.size() >= kUnwrittenRecordBytesMin &&
-      ::fallocate(file_, 0, static_cast<off_t>(reserved_bytes_),
+      ::fallocate(file_.get(), 0, static_cast<off_t>(reserved_bytes_),
                   static_cast<off_t>(wanted - reserved_bytes_)) == 0) {
     reserved_bytes_ = wanted;
   }
   while (reserved_bytes_ < wanted) {
     const std::uint64_t piece = std::min(wanted - reserved_bytes_, kReservedMin);
-    if (Status status = write_at(file_, std::string_view(zeros).substr(0, piece), reserved_bytes_);
-        !status.ok()) {
+    if (const int error = write_at(file_, {zeros.data(), piece}, reserved_bytes_); error != 0) {
       // On a nearly full disk, succeed if the record itself fits.
-      return reserved_bytes_ >= bytes ? Status() : status;
+      return reserved_bytes_ >= bytes ? 0 : error;
     }
     reserved_bytes_ += piece;
   }
-  return Status();
+  return 0;
 }
 
 Status WriteLog::sync(std::uint64_t bytes) {
@@ -345,8 +338,8 @@ Status WriteLog::sync(std::uint64_t bytes) {
     lock.unlock();
     const std::uint64_t written_bytes =
         this->bytes();  // The sync also covers everything that other threads have appended so far.
-    const bool ok = ::fdatasync(file_) == 0;
-    Status status = ok ? Status() : error_of("can't sync");
+    const bool ok = ::fdatasync(file_.get()) == 0;
+    Status status = log_status("sync", path_, ok ? 0 : errno);
     lock.lock();
     is_syncing_ = false;
     if (ok) {
@@ -422,7 +415,7 @@ Status list_logs(const std::string& dir, std::vector<std::string>* paths) {
   for (const std::uint64_t number : numbers) {
     paths->push_back(log_path(dir, number));
   }
-  return error == 0 ? Status() : error_of("can't read '" + dir + "'", error);
+  return log_status("read", dir, error);
 }
 
 }  // namespace kindred::plugins::buffer

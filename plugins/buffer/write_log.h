@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "plugins/api/files.h"
 #include "plugins/api/status.h"
 #include "plugins/api/write_batch.h"
 
@@ -22,11 +23,8 @@ namespace kindred::plugins::buffer {
 // Calls to append() must be serialized. sync() is thread-safe.
 class WriteLog {
  public:
-  // Creates the file, which must not exist, and syncs its directory.
+  // Creates the file, which must not exist, and syncs its directory, which it creates if necessary.
   static Status create(const std::string& path, std::unique_ptr<WriteLog>* log);
-  ~WriteLog();
-  WriteLog(const WriteLog&) = delete;
-  WriteLog& operator=(const WriteLog&) = delete;
 
   // Appends the batch without syncing it to disk. After an error, the next batch is written at the
   // same offset.
@@ -39,10 +37,11 @@ class WriteLog {
   bool is_broken() const;
 
  private:
-  WriteLog(int file, std::uint64_t seed);
-  Status reserve(std::uint64_t bytes);
+  WriteLog(const std::string& path, std::uint64_t seed);
+  int reserve(std::uint64_t bytes);
 
-  const int file_;
+  const std::string path_;
+  const File file_;
   const std::uint64_t seed_;
   std::atomic<std::uint64_t> bytes_;  // The end offset of the last complete record.
   std::uint64_t reserved_bytes_;      // The file size, including preallocated space.
@@ -65,8 +64,6 @@ Status read_log(const std::string& path, bool tolerate_corruption,
 Status remove_logs(const std::vector<std::string>& paths);
 // Syncs log files left by a previous run. Missing files are ignored.
 Status sync_logs(const std::vector<std::string>& paths);
-// Creates the directory durably, unless it already exists.
-Status make_directory(const std::string& dir);
 // Lists the log files in `dir`, oldest first. A missing directory is treated as empty.
 Status list_logs(const std::string& dir, std::vector<std::string>* paths);
 // Returns the path of the log file with the given sequence number.

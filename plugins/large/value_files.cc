@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <system_error>
 
@@ -37,9 +36,8 @@ using OnChunkWritten = std::function<void(std::size_t piece_bytes)>;
 constexpr std::string_view kReferenceMagic("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
 constexpr std::size_t kReferenceBytes = 24;
 
-Status error_of(const std::string& what, const std::string& path, int error) {
-  return Status(status_code_of_errno(error),
-                "large values: can't " + what + " '" + path + "': " + std::strerror(error));
+Status value_status(std::string_view action, const std::string& path, int error) {
+  return file_status(action, path, error, "large values: ");
 }
 
 Status damaged(const std::string& path) {
@@ -90,15 +88,6 @@ int write_file(const std::string& path, std::string_view head, std::string_view 
   return error == 0 && ::fdatasync(file.get()) != 0 ? errno : error;
 }
 
-Status make_directory(const std::string& dir) {
-  if (::mkdir(dir.c_str(), 0700) != 0) {
-    return errno == EEXIST ? Status() : error_of("create", dir, errno);
-  }
-  const std::string parent = fs::path(dir).parent_path().string();
-  const int error = sync_path(parent);
-  return error == 0 ? Status() : error_of("sync", parent, error);
-}
-
 // Fills `to` from file offset `at`, skipping the first `done` bytes, which have already been read.
 Status read_all(const File& file, const std::string& path, std::string* to, off_t at,
                 std::size_t done = 0) {
@@ -109,7 +98,7 @@ Status read_all(const File& file, const std::string& path, std::string* to, off_
       return damaged(path);
     }
     if (got < 0 && errno != EINTR) {
-      return error_of("read", path, errno);
+      return value_status("read", path, errno);
     }
     done += got > 0 ? static_cast<std::size_t>(got) : 0;
   }
@@ -117,7 +106,7 @@ Status read_all(const File& file, const std::string& path, std::string* to, off_
 }
 
 Status open_status(const std::string& path) {
-  return errno == ENOENT ? Status(StatusCode::kNotFound) : error_of("read", path, errno);
+  return errno == ENOENT ? Status(StatusCode::kNotFound) : value_status("read", path, errno);
 }
 
 std::uint64_t size_of(const File& file) {
@@ -166,13 +155,12 @@ void ValueFiles::remove_unfinished() const {
 }
 
 Status ValueFiles::list(std::vector<std::uint64_t>* files) const {
-  const int error = list_numbered_files(dir_, kSuffix, files);
-  return error == 0 ? Status() : error_of("read", dir_, error);
+  return value_status("read", dir_, list_numbered_files(dir_, kSuffix, files));
 }
 
 Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_view value) const {
-  if (Status status = make_directory(dir_); !status.ok()) {
-    return status;
+  if (const int error = make_synced_directory(dir_, 0700); error != 0) {
+    return value_status("create", dir_, error);
   }
   std::string head(kFileMagic);
   append_native(&head, static_cast<std::uint32_t>(key.size()));
@@ -190,7 +178,7 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
   if (error != 0) {
     ::unlink(unfinished.c_str());
     ::unlink(path.c_str());
-    return error_of("write", path, error);
+    return value_status("write", path, error);
   }
   return Status();
 }
@@ -253,7 +241,7 @@ Status ValueFiles::read_key(std::uint64_t file, std::string* key,
 Status ValueFiles::remove(std::uint64_t file) const {
   const std::string path = path_of(file);
   return ::unlink(path.c_str()) == 0 || errno == ENOENT ? Status()
-                                                        : error_of("remove", path, errno);
+                                                        : value_status("remove", path, errno);
 }
 
 Status ValueFiles::link_to(const std::string& dir) const {
@@ -262,18 +250,17 @@ Status ValueFiles::link_to(const std::string& dir) const {
   if (files.empty() || !status.ok()) {
     return status;
   }
-  if (status = make_directory(dir); !status.ok()) {
-    return status;
+  if (const int error = make_synced_directory(dir, 0700); error != 0) {
+    return value_status("create", dir, error);
   }
   const ValueFiles destination(dir);
   for (const std::uint64_t file : files) {
     const std::string copy = destination.path_of(file);
     if (const int error = link_file(path_of(file), copy); error != 0) {
-      return error_of("write", copy, error);
+      return value_status("write", copy, error);
     }
   }
-  const int error = sync_path(dir);
-  return error == 0 ? Status() : error_of("sync", dir, error);
+  return value_status("sync", dir, sync_path(dir));
 }
 
 }  // namespace kindred::plugins::large

@@ -1,7 +1,6 @@
 #include "plugins/lmdb/environment.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,11 +11,10 @@
 #include <string_view>
 #include <utility>
 
-#include "plugins/api/files.h"
-
 namespace kindred::plugins::lmdb {
 namespace {
 
+constexpr char kLockFile[] = "/LOCK";
 constexpr mdb_mode_t kFileMode = 0644;
 // The maximum number of concurrent readers. Each takes 64 bytes in LMDB's reader table.
 constexpr unsigned kReadersMax = 1024;
@@ -61,7 +59,10 @@ Status status_of(int error, const std::string& where) {
 Status Environment::open(const std::string& dir, const EnvironmentSettings& settings,
                          std::unique_ptr<Environment>* opened) {
   std::unique_ptr<Environment> environment(new Environment(dir, settings));
-  Status status = environment->lock_directory();
+  const int error = environment->lock_.lock();
+  Status status = error == EWOULDBLOCK
+                      ? Status(StatusCode::kIoError, dir + kLockFile + " is locked by another node")
+                      : status_of(error, dir + kLockFile);
   if (status.ok()) {
     status = environment->open_map();
   }
@@ -71,28 +72,13 @@ Status Environment::open(const std::string& dir, const EnvironmentSettings& sett
   return status;
 }
 
+Environment::Environment(const std::string& dir, const EnvironmentSettings& settings)
+    : dir_(dir), settings_(settings), lock_(dir + kLockFile, O_RDWR | O_CREAT, kFileMode) {}
+
 Environment::~Environment() {
   if (env_ != nullptr) {
     ::mdb_env_close(env_);
   }
-  if (lock_fd_ >= 0) {
-    ::close(lock_fd_);
-  }
-}
-
-// Locks the directory exclusively. Two nodes must never share their data, and LMDB breaks if one
-// process opens an environment twice.
-Status Environment::lock_directory() {
-  const std::string path = dir_ + "/LOCK";
-  lock_fd_ = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kFileMode);
-  if (lock_fd_ < 0) {
-    return status_of(errno, path);
-  }
-  if (::flock(lock_fd_, LOCK_EX | LOCK_NB) != 0) {
-    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is locked by another node")
-                                : status_of(errno, path);
-  }
-  return Status();
 }
 
 Status Environment::open_map() {
@@ -234,8 +220,9 @@ Status Environment::copy(const std::string& dir, const std::function<void()>& ca
   return status_of(data.is_open() && ::fsync(data.get()) == 0 ? sync_path(dir) : errno, dir);
 }
 
-Status Environment::metrics(EnvironmentMetrics* metrics) {
-  return read([&](MDB_txn* txn) {
+EngineStats Environment::stats() {
+  EngineStats found;
+  static_cast<void>(read([&](MDB_txn* txn) {
     MDB_envinfo info;
     MDB_stat stat;
     int error = ::mdb_env_info(env_, &info);
@@ -243,16 +230,17 @@ Status Environment::metrics(EnvironmentMetrics* metrics) {
       error = ::mdb_stat(txn, records_, &stat);
     }
     if (error == MDB_SUCCESS) {
-      metrics->records = stat.ms_entries;
-      metrics->pages_in_use = stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
-      metrics->pages_of_file = info.me_last_pgno + 1;
-      metrics->page_bytes = stat.ms_psize;
-      metrics->map_bytes = info.me_mapsize;
-      metrics->tree_depth = stat.ms_depth;
-      metrics->readers = info.me_numreaders;
+      found.records = stat.ms_entries;
+      found.data_bytes =
+          (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
+      found.disk_bytes = (info.me_last_pgno + 1) * stat.ms_psize;
+      found.others = {{"map-bytes", info.me_mapsize},
+                      {"tree-depth", stat.ms_depth},
+                      {"readers", info.me_numreaders}};
     }
     return error;
-  });
+  }));
+  return found;
 }
 
 }  // namespace kindred::plugins::lmdb

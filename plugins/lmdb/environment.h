@@ -12,6 +12,7 @@
 #include <string>
 
 #include "plugins/api/engine.h"
+#include "plugins/api/files.h"
 #include "plugins/api/status.h"
 
 namespace kindred::plugins::lmdb {
@@ -48,16 +49,6 @@ struct EnvironmentSettings {
   bool sync_commits = true;         // True if every commit syncs its data pages to disk.
 };
 
-struct EnvironmentMetrics {
-  std::uint64_t records = 0;
-  std::uint64_t pages_in_use = 0;
-  std::uint64_t pages_of_file = 0;
-  std::uint64_t page_bytes = 0;
-  std::uint64_t map_bytes = 0;
-  std::uint64_t tree_depth = 0;
-  std::uint64_t readers = 0;
-};
-
 // All methods except the destructor are thread-safe. Calls to read() and write() must not be
 // nested.
 class Environment {
@@ -80,16 +71,15 @@ class Environment {
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
   // grow during the copy. A slow copy calls `captured` once its contents are fixed.
   Status copy(const std::string& dir, const std::function<void()>& captured);
-  Status metrics(EnvironmentMetrics* metrics);
+  // Returns empty statistics after an error.
+  EngineStats stats();
 
   MDB_dbi records() const { return records_; }
   const std::string& dir() const { return dir_; }
 
  private:
-  Environment(std::string dir, const EnvironmentSettings& settings)
-      : dir_(std::move(dir)), settings_(settings) {}
+  Environment(const std::string& dir, const EnvironmentSettings& settings);
 
-  Status lock_directory();
   Status open_map();
   int attempt(const std::function<int(MDB_txn*)>& body);
   int write_dummy(MDB_txn* txn) const;
@@ -97,7 +87,9 @@ class Environment {
 
   const std::string dir_;
   const EnvironmentSettings settings_;
-  int lock_fd_ = -1;
+  // Two nodes must never share their data, and LMDB breaks if one process opens an environment
+  // twice.
+  const File lock_;
   MDB_env* env_ = nullptr;
   MDB_dbi records_ = 0;
   MDB_dbi dummy_table_ = 0;

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <filesystem>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -230,22 +229,6 @@ class LmdbEngine : public Engine {
     return environment_->read([&](MDB_txn* txn) { return find(txn, records_, key, value); });
   }
 
-  void multi_get(std::span<const std::string_view> keys, std::span<Lookup> results) override {
-    const Status status = environment_->read([&](MDB_txn* txn) {
-      for (std::size_t i = 0; i < keys.size(); ++i) {
-        const int error =
-            keys[i].empty() ? MDB_NOTFOUND : find(txn, records_, keys[i], &results[i].value);
-        results[i].status = status_of(error, environment_->dir());
-      }
-      return MDB_SUCCESS;
-    });
-    if (!status.ok()) {
-      for (Lookup& result : results) {
-        result.status = status;
-      }
-    }
-  }
-
   Status apply(const WriteBatch& batch, Durability durability) override {
     if (!batch.well_formed()) {
       return Status(StatusCode::kInvalidArgument, "malformed batch: an empty or oversized key");
@@ -304,20 +287,7 @@ class LmdbEngine : public Engine {
     return Status();
   }
 
-  EngineStats stats() override {
-    EngineStats stats;
-    EnvironmentMetrics metrics;
-    if (!environment_->metrics(&metrics).ok()) {
-      return stats;
-    }
-    stats.records = metrics.records;
-    stats.data_bytes = metrics.pages_in_use * metrics.page_bytes;
-    stats.disk_bytes = metrics.pages_of_file * metrics.page_bytes;
-    stats.others = {{"map-bytes", metrics.map_bytes},
-                    {"tree-depth", metrics.tree_depth},
-                    {"readers", metrics.readers}};
-    return stats;
-  }
+  EngineStats stats() override { return environment_->stats(); }
 
   Status checkpoint(const std::string& dir) override {
     return checkpoint_and_notify(dir, [] {});

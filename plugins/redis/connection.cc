@@ -2,6 +2,7 @@
 
 #include <hiredis/adapters/libuv.h>
 #include <hiredis/async.h>
+#include <hiredis/hiredis.h>
 #include <pthread.h>
 #include <signal.h>
 
@@ -57,6 +58,36 @@ bool attach(redisAsyncContext* context, uv_loop_t* loop) {
   context->ev.addWrite = [](void* data) { poll_for(data, events_of(data) | UV_WRITABLE); };
   context->ev.delWrite = [](void* data) { poll_for(data, events_of(data) & ~UV_WRITABLE); };
   return true;
+}
+
+// Returns a deep copy of `reply`.
+Reply own(const redisReply& reply) {
+  Reply owned;
+  switch (reply.type) {
+    case REDIS_REPLY_STRING:
+    case REDIS_REPLY_STATUS:
+      owned.kind = Reply::Kind::kText;
+      owned.text.assign(reply.str, reply.len);
+      break;
+    case REDIS_REPLY_ERROR:
+      owned.kind = Reply::Kind::kError;
+      owned.text.assign(reply.str, reply.len);
+      break;
+    case REDIS_REPLY_INTEGER:
+      owned.kind = Reply::Kind::kInteger;
+      owned.integer = reply.integer;
+      break;
+    case REDIS_REPLY_ARRAY:
+      owned.kind = Reply::Kind::kArray;
+      owned.elements.reserve(reply.elements);
+      for (std::size_t i = 0; i < reply.elements; ++i) {
+        owned.elements.push_back(own(*reply.element[i]));
+      }
+      break;
+    default:
+      break;
+  }
+  return owned;
 }
 
 Connection* owner_of(const redisAsyncContext* context) {

@@ -12,12 +12,26 @@
 #include <thread>
 #include <vector>
 
+#include "plugins/api/status.h"
 #include "plugins/redis/address.h"
-#include "plugins/redis/reply.h"
 
 struct redisAsyncContext;
+struct redisReply;
 
 namespace kindred::plugins::redis {
+
+using Command = std::vector<std::string>;
+
+// An owned copy of a hiredis reply.
+struct Reply {
+  enum class Kind : std::uint8_t { kNil, kText, kInteger, kArray, kError };
+  Kind kind = Kind::kNil;
+  std::string text;  // Set for kText and kError.
+  std::int64_t integer = 0;
+  std::vector<Reply> elements;  // Set for kArray.
+
+  bool is_error() const { return kind == Kind::kError; }
+};
 
 struct Request {
   std::vector<Command> commands;

@@ -1,7 +1,6 @@
 #include "plugins/redis/ledger.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -12,8 +11,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <utility>
-
-#include "plugins/api/files.h"
 
 namespace kindred::plugins::redis {
 namespace {
@@ -26,9 +23,8 @@ constexpr char kRead[] = "kindred-redis 1 owner %16" SCNx64 " claimed %d acknowl
                          " client %20" SCNu64 " run %40s";
 constexpr std::size_t kLineBytesMax = 256;
 
-Status io_error(const std::string& path) {
-  const StatusCode code = status_code_of_errno(errno);
-  return Status(code, path + ": " + std::strerror(errno));
+Status io_error(const std::string& path, int error = errno) {
+  return Status(status_code_of_errno(error), path + ": " + std::strerror(error));
 }
 
 std::string hex(std::uint64_t number) {
@@ -39,16 +35,15 @@ std::string hex(std::uint64_t number) {
 
 }  // namespace
 
+Ledger::Ledger(const std::string& dir)
+    : path_(dir + "/LEDGER"), file_(path_, O_RDWR | O_CREAT, 0644) {}
+
 Status Ledger::open(const std::string& dir, std::unique_ptr<Ledger>* opened) {
-  const std::string path = dir + "/LEDGER";
-  const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-  if (fd < 0) {
-    return io_error(path);
-  }
-  std::unique_ptr<Ledger> ledger(new Ledger(path, fd));
-  if (::flock(fd, LOCK_EX | LOCK_NB) != 0) {
-    return errno == EWOULDBLOCK ? Status(StatusCode::kIoError, path + " is locked by another node")
-                                : io_error(path);
+  std::unique_ptr<Ledger> ledger(new Ledger(dir));
+  if (const int error = ledger->file_.lock(); error != 0) {
+    return error == EWOULDBLOCK
+               ? Status(StatusCode::kIoError, ledger->path_ + " is locked by another node")
+               : io_error(ledger->path_, error);
   }
   Status status = ledger->load();
   if (status.ok()) {
@@ -57,13 +52,9 @@ Status Ledger::open(const std::string& dir, std::unique_ptr<Ledger>* opened) {
   return status;
 }
 
-Ledger::~Ledger() {
-  ::close(fd_);
-}
-
 Status Ledger::load() {
   std::array<char, kLineBytesMax> line = {};
-  const ssize_t size = ::pread(fd_, line.data(), line.size() - 1, 0);
+  const ssize_t size = ::pread(file_.get(), line.data(), line.size() - 1, 0);
   if (size < 0) {
     return io_error(path_);
   }
@@ -74,7 +65,7 @@ Status Ledger::load() {
     }
     owner_ = hex(owner);
     Status status = store();
-    return status.ok() && ::fsync(fd_) != 0 ? io_error(path_) : status;
+    return status.ok() && ::fsync(file_.get()) != 0 ? io_error(path_) : status;
   }
   int claimed = 0;
   std::array<char, 41> run;
@@ -93,8 +84,9 @@ Status Ledger::store() {
   const int size = std::snprintf(line.data(), line.size(), kWritten,
                                  std::uint64_t{std::strtoull(owner_.c_str(), nullptr, 16)},
                                  claimed_ ? 1 : 0, acknowledged_, client_, run_.c_str());
-  return ::pwrite(fd_, line.data(), static_cast<std::size_t>(size), 0) == size ? Status()
-                                                                               : io_error(path_);
+  return ::pwrite(file_.get(), line.data(), static_cast<std::size_t>(size), 0) == size
+             ? Status()
+             : io_error(path_);
 }
 
 Status Ledger::set_connection(const std::string& run, std::uint64_t client) {
@@ -106,7 +98,7 @@ Status Ledger::set_connection(const std::string& run, std::uint64_t client) {
 Status Ledger::set_claimed() {
   claimed_ = true;
   Status status = store();
-  return status.ok() && ::fsync(fd_) != 0 ? io_error(path_) : status;
+  return status.ok() && ::fsync(file_.get()) != 0 ? io_error(path_) : status;
 }
 
 Status Ledger::set_acknowledged(std::uint64_t number) {

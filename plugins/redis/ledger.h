@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "plugins/api/files.h"
 #include "plugins/api/status.h"
 
 namespace kindred::plugins::redis {
@@ -15,9 +16,6 @@ namespace kindred::plugins::redis {
 class Ledger {
  public:
   static Status open(const std::string& dir, std::unique_ptr<Ledger>* opened);
-  ~Ledger();
-  Ledger(const Ledger&) = delete;
-  Ledger& operator=(const Ledger&) = delete;
 
   const std::string& owner() const { return owner_; }
   bool claimed() const { return claimed_; }
@@ -38,12 +36,12 @@ class Ledger {
   Status set_acknowledged(std::uint64_t number);
 
  private:
-  Ledger(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
+  explicit Ledger(const std::string& dir);
   Status load();
   Status store();
 
   const std::string path_;
-  const int fd_;
+  const File file_;
   std::string owner_;
   bool claimed_ = false;
   std::uint64_t acknowledged_ = 0;

@@ -10,7 +10,6 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -21,7 +20,6 @@
 #include "plugins/redis/address.h"
 #include "plugins/redis/connection.h"
 #include "plugins/redis/ledger.h"
-#include "plugins/redis/reply.h"
 
 namespace kindred::plugins::redis {
 namespace {
@@ -73,6 +71,40 @@ void add_chunked(const Command& head, std::size_t words_of_item, std::vector<std
   }
 }
 
+// Converts a Redis error from the server named `where`. kNoSpace and kReadOnly mean that nothing
+// was applied.
+Status status_of_error(const std::string& where, const std::string& error) {
+  const std::string_view word = std::string_view(error).substr(0, error.find(' '));
+  StatusCode code = StatusCode::kIoError;
+  if (word == "OOM" || word == "MISCONF") {
+    code = StatusCode::kNoSpace;
+  } else if (word == "READONLY") {
+    code = StatusCode::kReadOnly;
+  }
+  return Status(code, where + ": " + error);
+}
+
+// Checks a transaction's replies, from MULTI to EXEC. Returns the first error, or kOk if all
+// commands succeeded.
+Status status_of_transaction(const std::string& where, const std::vector<Reply>& replies) {
+  // An error from queueing a command explains why EXEC was refused, so report it first.
+  for (const Reply& reply : replies) {
+    if (reply.is_error()) {
+      return status_of_error(where, reply.text);
+    }
+  }
+  if (replies.empty() || replies.back().kind != Reply::Kind::kArray) {
+    return Status(StatusCode::kIoError, where + ": EXEC did not return an array");
+  }
+  // Redis does not roll back after a failed command, so the batch may be partially applied.
+  for (const Reply& reply : replies.back().elements) {
+    if (reply.is_error()) {
+      return Status(StatusCode::kIoError, where + ": " + reply.text);
+    }
+  }
+  return Status();
+}
+
 class RedisEngine : public Engine {
  public:
   struct Setup {
@@ -96,7 +128,6 @@ class RedisEngine : public Engine {
 
   Capabilities capabilities() const override { return kCapabilities; }
   Status get(std::string_view key, std::string* value) override;
-  void multi_get(std::span<const std::string_view> keys, std::span<Lookup> results) override;
   Status apply(const WriteBatch& batch, Durability durability) override;
   Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) override;
   Status erase(std::string_view begin, std::string_view end) override;
@@ -250,33 +281,6 @@ Status RedisEngine::get(std::string_view key, std::string* value) {
   }
   *value = std::move(replies[0].text);
   return status;
-}
-
-void RedisEngine::multi_get(std::span<const std::string_view> keys, std::span<Lookup> results) {
-  if (keys.empty()) {
-    return;
-  }
-  std::vector<std::string> words;
-  words.reserve(keys.size());
-  for (const std::string_view key : keys) {
-    words.push_back(record_key(key));
-  }
-  std::vector<Command> commands;
-  add_chunked({"MGET"}, 1, std::move(words), &commands);
-  std::vector<Reply> replies;
-  const Status status = read(std::move(commands), &replies);
-  for (Lookup& result : results) {
-    result.status = status;
-  }
-  std::size_t i = 0;
-  for (Reply& reply : replies) {
-    for (Reply& element : reply.elements) {
-      const bool found = element.kind == Reply::Kind::kText;
-      results[i].status = found ? Status() : Status(StatusCode::kNotFound);
-      results[i].value = std::move(element.text);
-      ++i;
-    }
-  }
 }
 
 Status RedisEngine::apply(const WriteBatch& batch, Durability durability) {

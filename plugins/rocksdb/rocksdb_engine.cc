@@ -7,21 +7,21 @@
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
 #include <memory>
 #include <mutex>
 #include <shared_mutex>
-#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "plugins/api/files.h"
 #include "plugins/api/identity.h"
-#include "plugins/rocksdb/rocksdb_device.h"
 #include "plugins/rocksdb/rocksdb_options.h"
 
 namespace kindred::plugins::rocks {
@@ -99,6 +99,16 @@ rocksdb::Status verify_table(const std::string& path, bool is_direct) {
   return status.ok() ? reader.VerifyChecksum() : status;
 }
 
+// Checks that `dir` is writable by writing, syncing and deleting a test file.
+Status try_writing(const std::string& dir) {
+  // This is roughly the space needed to open a database.
+  constexpr std::size_t kTrialBytes = std::size_t{1} << 20;
+  const std::string path = dir + "/TRIAL";
+  const int error = write_synced(path, std::string(kTrialBytes, '\0'));
+  ::unlink(path.c_str());
+  return file_status("write", path, error);
+}
+
 struct PinnedSlice {
   PinnedSlice() noexcept {}  // NOLINT: PinnableSlice() does not throw but is not noexcept
   rocksdb::PinnableSlice slice;
@@ -135,27 +145,6 @@ class RocksdbEngine : public Engine {
     }
     value->reset();
     return status.IsNotFound() ? TryGet::kNotFound : TryGet::kWouldBlock;
-  }
-
-  void multi_get(std::span<const std::string_view> keys, std::span<Lookup> results) override {
-    std::vector<rocksdb::Slice> slices;
-    slices.reserve(keys.size());
-    for (const std::string_view key : keys) {
-      slices.push_back(to_slice(key));
-    }
-    std::vector<rocksdb::PinnableSlice> values(keys.size());
-    std::vector<rocksdb::Status> statuses(keys.size());
-    const std::shared_lock lock(gate_);
-    if (db_ == nullptr) {
-      std::fill(statuses.begin(), statuses.end(), rocksdb::Status::IOError(kGone));
-    } else {
-      db_->MultiGet(rocksdb::ReadOptions(), db_->DefaultColumnFamily(), keys.size(), slices.data(),
-                    values.data(), statuses.data());
-    }
-    for (std::size_t i = 0; i < keys.size(); ++i) {
-      results[i].status = to_status(statuses[i]);
-      results[i].value.assign(values[i].data(), values[i].size());
-    }
   }
 
   Status apply(const WriteBatch& batch, Durability durability) override {
@@ -318,8 +307,10 @@ class RocksdbEngine : public Engine {
   }
 
  private:
-  static constexpr const char* kGone = "the database could not be reopened after a write error";
-  static Status gone() { return Status(StatusCode::kIoError, std::string("rocksdb: ") + kGone); }
+  static Status gone() {
+    return Status(StatusCode::kIoError,
+                  "rocksdb: the database could not be reopened after a write error");
+  }
 
   // Runs a write, first reopening the database if an earlier write failed. RocksDB rejects all
   // writes after a failure, and its automatic recovery handles few errors and needs more free space
@@ -437,14 +428,9 @@ class RocksdbEngine : public Engine {
 
 OpenedEngine open_rocksdb_engine(const OpenOptions& options) {
   rocksdb::Options database_options;
-  Status status = make_options(options.settings, &database_options);
+  Status status = make_options(options, &database_options);
   if (!status.ok()) {
     return {std::move(status), nullptr};
-  }
-  database_options.env = environment();
-  database_options.info_log = open_event_log(options.dir);
-  if (options.salvages) {
-    database_options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
   }
   rocksdb::DB* raw = nullptr;
   status = to_status(rocksdb::DB::Open(database_options, options.dir, &raw));
