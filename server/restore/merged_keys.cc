@@ -2,14 +2,122 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
+#include <map>
+#include <vector>
 
 #include "protocol/record/record.h"
+#include "replication/atomic/log/fragment_assembler.h"
+#include "replication/atomic/log/log_record.h"
+#include "replication/atomic/log/replicated_log.h"
+#include "replication/atomic/log/transaction_records.h"
 #include "replication/core/dead_records.h"
 #include "replication/core/replicas/round_marks.h"
-#include "server/restore/log_replay.h"
+#include "replication/core/topology.h"
+#include "replication/ports/log_entry.h"
+#include "server/restore/checkpoint.h"
 
 namespace kindred::restore {
 namespace {
+
+/// Says whether to use a node's log of a partition.
+using LogFilter = std::function<bool(NodeId, PartitionIndex)>;
+
+/// Rebuilds a log from its stored records, some of which may have been superseded.
+atomic::ReplicatedLog assemble_log(std::vector<atomic::LogRecord> records) {
+  std::ranges::sort(records, {}, &atomic::LogRecord::serial);
+  std::map<LogIndex, SharedEntry> newest;
+  for (const atomic::LogRecord& record : records) {
+    if (record.entry != nullptr) {
+      newest[record.entry->position.index] = record.entry;
+    }
+  }
+  atomic::ReplicatedLog log(records.back().base);
+  for (const auto& [index, entry] : newest) {
+    if (atomic::follows(*entry, log.last())) {
+      log.append(entry);
+    }
+  }
+  return log;
+}
+
+/// Returns the entries that survive among the logs of a partition's replicas, in order. These are
+/// the entries of the most recent log, and those that it has dropped but another replica holds.
+std::map<LogIndex, SharedEntry> surviving_entries(const std::vector<atomic::ReplicatedLog>& logs) {
+  const atomic::ReplicatedLog& latest =
+      *std::ranges::max_element(logs, {}, &atomic::ReplicatedLog::last);
+  std::map<LogIndex, SharedEntry> entries;
+  for (const atomic::ReplicatedLog& log : logs) {
+    // An entry survives if a later entry of its log does, or one of the same term.
+    bool survives = false;
+    for (LogIndex index = log.last().index; index > log.base().position.index; --index) {
+      const LogPosition position = log.at(index)->position;
+      const LogPosition base = latest.base().position;
+      survives =
+          survives || (index > base.index ? latest.contains(position) : position.term == base.term);
+      if (survives) {
+        entries[index] = log.at(index);
+      }
+    }
+  }
+  return entries;
+}
+
+void append_effects(const std::map<PartitionIndex, std::vector<atomic::ReplicatedLog>>& logs,
+                    std::vector<KeyEffect>* effects) {
+  std::vector<atomic::TransactionRecords> partitions;
+  for (const auto& [partition, replicas] : logs) {
+    atomic::TransactionRecords& transactions = partitions.emplace_back();
+    atomic::FragmentAssembler fragments;
+    for (const auto& [index, logged] : surviving_entries(replicas)) {
+      const SharedEntry entry = fragments.assemble(logged);
+      effects->insert(effects->end(), entry->effects.begin(), entry->effects.end());
+      transactions.add(entry);
+    }
+  }
+  for (const atomic::TransactionRecords& participant : partitions) {
+    for (const auto& prepared : participant.prepared()) {
+      const auto has_decided = [&prepared](const atomic::TransactionRecords& home) {
+        return home.decisions().contains(prepared.first);
+      };
+      if (std::ranges::any_of(partitions, has_decided)) {
+        const std::vector<KeyEffect>& committed = prepared.second.record->effects;
+        effects->insert(effects->end(), committed.begin(), committed.end());
+      }
+    }
+  }
+}
+
+/// Returns the writes that new leaders would recover from the checkpoints' logs, including those of
+/// prepared transactions whose commit was decided.
+Result<std::vector<KeyEffect>> read_logged_effects(const Checkpoints& checkpoints,
+                                                   const LogFilter& is_usable) {
+  std::map<PartitionIndex, std::vector<atomic::ReplicatedLog>> logs;
+  for (const auto& checkpoint : checkpoints) {
+    std::map<PartitionIndex, std::vector<atomic::LogRecord>> stored;
+    const KeyPartitions partitions = checkpoint->config().partitions();
+    const Result<> read = checkpoint->for_each(
+        record::all_log_records_range(), [&](const KeyRef& key, const State& state) {
+          if (auto record = atomic::decode_log_record(state)) {
+            const auto layer = static_cast<uint32_t>(key.hash >> 32);
+            const uint16_t group = partitions.in_layer(key.partition, layer);
+            if (checkpoint->config().log_groups.is_current(
+                    group, core::Topology::number_of(record->promise.epoch))) {
+              stored[group].push_back(std::move(*record));
+            }
+          }
+        });
+    KINDRED_TRY(read);
+    for (auto& [partition, records] : stored) {
+      if (is_usable(checkpoint->node(), partition)) {
+        logs[partition].push_back(assemble_log(std::move(records)));
+      }
+    }
+  }
+  std::vector<KeyEffect> effects;
+  append_effects(logs, &effects);
+  return effects;
+}
 
 constexpr char kOwnRecords = static_cast<char>(record::StoredKind::kRecord);
 
