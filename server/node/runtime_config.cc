@@ -18,6 +18,7 @@
 #include "server/config/resources.h"
 #include "server/config/rewrite.h"
 #include "server/config/secrets.h"
+#include "server/storage/files.h"
 #include "server/worker/settings.h"
 
 namespace kindred::node {
