@@ -30,26 +30,6 @@ inline constexpr CommandFlags kAdminFlags = {CommandFlag::kAdmin, CommandFlag::k
 void run_sentinel_port_info(Call& call);
 void run_sentinel_port_role(Call& call);
 
-// CLIENT subcommands.
-void run_client_caching(Call& call);
-void run_client_getname(Call& call);
-void run_client_getredir(Call& call);
-void run_client_id(Call& call);
-void run_client_noevict(Call& call);
-void run_client_notouch(Call& call);
-void run_client_pause(Call& call);
-void run_client_reply(Call& call);
-void run_client_setinfo(Call& call);
-void run_client_setname(Call& call);
-void run_client_tracking(Call& call);
-void run_client_trackinginfo(Call& call);
-void run_client_unblock(Call& call);
-void run_client_unpause(Call& call);
-
-// FUNCTION subcommands.
-void run_function_kill(Call& call);
-void run_function_stats(Call& call);
-
 // RING subcommands.
 void run_ring_backup(Call& call);
 void run_ring_bigkeys(Call& call);
@@ -70,8 +50,5 @@ void run_ring_replicas(Call& call);
 void run_ring_report(Call& call);
 void run_ring_history(Call& call);
 void run_ring_slowlog(Call& call);
-
-// SCRIPT subcommands.
-void run_script_kill(Call& call);
 
 }  // namespace kindred::commands

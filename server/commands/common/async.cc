@@ -1,6 +1,7 @@
 #include "server/commands/common/async.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "replication/base/assert.h"
 #include "server/session/service/outcome_text.h"
@@ -90,6 +91,19 @@ bool failed_midway(Call& call, const Outcome& outcome, bool has_written) {
   }
   call.error(session::partial_write_error(outcome, call.hub().request_timeout_ms()));
   return true;
+}
+
+Repeats::Repeats(std::span<const std::string_view> names) : entries_(names.size()) {
+  std::vector<uint32_t> order(names.size());
+  std::iota(order.begin(), order.end(), 0);
+  std::stable_sort(order.begin(), order.end(),
+                   [names](uint32_t a, uint32_t b) { return names[a] < names[b]; });
+  uint32_t leader = order.empty() ? 0 : order.front();
+  for (const uint32_t position : order) {
+    leader = names[position] == names[leader] ? leader : position;
+    entries_[position].first = leader;
+    ++entries_[leader].times;
+  }
 }
 
 }  // namespace kindred::commands

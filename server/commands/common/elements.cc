@@ -1,6 +1,7 @@
 #include "server/commands/common/elements.h"
 
 #include <limits>
+#include <memory>
 #include <string>
 
 #include "protocol/command/errors.h"
@@ -188,6 +189,38 @@ void scan_elements(KeyCall& call, uint8_t type) {
     writer.bulk(std::to_string(next));
     writer.array(items);
   });
+}
+
+Async<> store_collection(Call& call, size_t key_index, uint8_t type, size_t bytes,
+                         std::function<Value()> make_items) {
+  const auto write = std::make_shared<Operation>();
+  const auto count = std::make_shared<size_t>();
+  std::function<void()> prepare = [write, count, type, make = std::move(make_items)] {
+    const Value items = make();
+    *count = types::ItemReader(items.bytes()).count() /
+             types::data_type(type).traits().items_per_element();
+    *write = replace_operation({type}, items.bytes());
+  };
+  co_await compute(call, bytes, std::move(prepare));
+  if (*count == 0) {
+    write->value = Value();
+    types::pack_change(types::string_change::Delete{}, write.get());
+  }
+  write->key = call.key(key_index);
+  write->tag = current_request();
+  const Outcome stored = co_await execute(call, *write);
+  if (!call.failed(stored)) {
+    call.reply().integer(static_cast<int64_t>(*count));
+  }
+}
+
+Async<> store_found_members(Call& call, size_t source_index, size_t destination_index) {
+  Outcome found = co_await execute(call, own_read_operation(call, source_index));
+  if (found.code != OutcomeCode::kOk || !found.has_value) {
+    co_return render_reply(call, found);
+  }
+  const std::function<Value()> items = [value = found.value] { return value; };
+  co_await store_collection(call, destination_index, kTypeSortedSet, found.value.size(), items);
 }
 
 }  // namespace kindred::commands

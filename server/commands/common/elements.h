@@ -1,9 +1,11 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string_view>
 
 #include "replication/types/collections/named_elements.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
 
 namespace kindred::commands {
@@ -83,5 +85,20 @@ void pick_elements(KeyCall& call, uint8_t type, std::string_view values_word);
 
 /// Implements HSCAN, SSCAN and ZSCAN.
 void scan_elements(KeyCall& call, uint8_t type);
+
+/// Replaces the key at argument `key_index` and replies with the number of elements, as SUNIONSTORE
+/// does. `make_items` runs as a job of Call::compute() with the size `bytes`. If there are no
+/// items, the key is deleted.
+Async<> store_collection(Call& call, size_t key_index, uint8_t type, size_t bytes,
+                         std::function<Value()> make_items);
+
+/// Stores the members that the command's own KeyHandler finds in a sorted set, as ZRANGESTORE does.
+Async<> store_found_members(Call& call, size_t source_index, size_t destination_index);
+
+/// Implements LMPOP, BLMPOP, ZMPOP and BZMPOP.
+void run_multi_pop(Call& call, uint8_t type);
+
+/// Implements BLPOP, BRPOP, BZPOPMIN and BZPOPMAX.
+void run_blocking_pop(Call& call, uint8_t type, bool is_from_end);
 
 }  // namespace kindred::commands

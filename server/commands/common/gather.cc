@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/commands/common/read.h"
+#include "server/commands/common/replies.h"
 #include "server/session/service/outcome_text.h"
 
 namespace kindred::commands {

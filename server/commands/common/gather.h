@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/commands/common/repeats.h"
+#include "server/commands/common/async.h"
 #include "server/session/call.h"
 #include "server/session/task.h"
 

@@ -7,9 +7,14 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/number.h"
+#include "replication/base/assert.h"
+#include "replication/types/collections/contents.h"
+#include "replication/types/collections/named_elements.h"
+#include "replication/types/data_type.h"
+#include "replication/types/items.h"
+#include "replication/types/packing.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 #include "server/session/command_traits.h"
 
 namespace kindred::commands {
@@ -206,6 +211,84 @@ std::optional<std::string_view> bulk_reply(const Outcome& outcome) {
   }
   const size_t first = reply.find('\n') + 1;
   return reply.substr(first, reply.size() - first - 2);
+}
+
+namespace {
+
+void measure_step(KeyCall& call) {
+  types::Key& key = call.key();
+  const Sibling* const found = key.shown();
+  const uint64_t elements = found == nullptr ? 0
+                            : found->type == kTypeString
+                                ? 1
+                                : types::NamedElements(key, found->type).size();
+  call.set_result(Value::taken(types::pack_fields(elements, key.stored_bytes())));
+}
+
+void contents_step(KeyCall& call) {
+  call.set_result(types::contents_of(call.key()));
+}
+
+void replace_step(KeyCall& call) {
+  constexpr uint64_t kItemOverheadBytes = 64;
+  Replacement replacement;
+  types::PackedDecoder(call.arg(0))
+      .read(&replacement.type, &replacement.expire_at_ms, &replacement.only_if_absent);
+  if (!replacement.only_if_absent || call.key().shown() == nullptr) {
+    const std::vector<std::string_view> items = types::split_items(call.arg(1));
+    types::replace_contents(call.key(), replacement.type, items, replacement.expire_at_ms);
+    call.add_memory(kItemOverheadBytes * items.size());
+  }
+}
+
+constexpr Step kSteps[] = {
+    {"+measure", measure_step, 0, false},
+    {"+contents", contents_step, 0, false},
+    {"+replace", replace_step, 2, true},
+    {"+find-members", find_members_step, 2, false},
+    {"+scan-members", scan_members_step, 1, false},
+    {"+pop", pop_step, 1, true},
+    {"+read-bitfield", read_bitfield_step, 1, false},
+    {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
+    {"+check-group", check_group_step, 2, false},
+    {"+read-group", read_group_step, 4, true},
+    {"+put-version", put_version_step, 2, true},
+    {"+remove-version", remove_version_step, 1, true},
+};
+
+}  // namespace
+
+const Step* find_step(std::string_view name) {
+  const Step* const found = std::ranges::find(kSteps, name, &Step::name);
+  return found != std::end(kSteps) ? found : nullptr;
+}
+
+std::string_view name_of_step(KeyHandler step) {
+  const Step* const found = std::ranges::find(kSteps, step, &Step::run);
+  KINDRED_ASSERT(found != std::end(kSteps), "Every step is listed in kSteps.");
+  return found->name;
+}
+
+Operation measure_operation(Call& call, const KeyRef& key) {
+  return step_operation(call, key, measure_step);
+}
+
+MeasuredKey measured_key(const Outcome& outcome) {
+  MeasuredKey size;
+  types::PackedDecoder(outcome.value.bytes()).read(&size.elements, &size.bytes);
+  return size;
+}
+
+Operation contents_operation(Call& call, const KeyRef& key) {
+  Operation read = step_operation(call, key, contents_step);
+  read.flags |= op_flag::kWantContents;
+  return read;
+}
+
+Operation replace_operation(const Replacement& replacement, std::string_view items) {
+  const std::string options =
+      types::pack_fields(replacement.type, replacement.expire_at_ms, replacement.only_if_absent);
+  return operation_for(KeyRef(), {name_of_step(replace_step), {options, items}});
 }
 
 }  // namespace kindred::commands

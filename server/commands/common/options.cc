@@ -68,6 +68,21 @@ std::optional<uint64_t> cursor_argument(Arguments& call, size_t index) {
   return cursor;
 }
 
+std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_view not_a_number) {
+  const auto number = resp::parse_int64(call.arg(index));
+  if (!number || *number > INT32_MAX || *number < INT32_MIN) {
+    call.error(!not_a_number.empty() ? not_a_number
+               : !number
+                   ? error_text::kNotAnInteger
+                   : "ERR value is out of range, value must between -2147483648 and 2147483647");
+  } else if (*number >= 0 && *number < call.session().database_count()) {
+    return static_cast<uint8_t>(*number);
+  } else {
+    call.error(error_text::kDbIndexOutOfRange);
+  }
+  return std::nullopt;
+}
+
 std::optional<uint64_t> expiry_argument(Call& call, size_t index, TimeArgument kind) {
   const std::optional<int64_t> value = integer_argument(call, index);
   if (!value) {

@@ -41,6 +41,11 @@ struct TimeArgument {
 /// failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> expiry_argument(Call& call, size_t index, TimeArgument kind);
 
+/// Parses a database number. On failure, writes an error reply and returns nullopt. `not_a_number`
+/// overrides the error text for a non-integer.
+[[nodiscard]] std::optional<uint8_t> database_argument(Call& call, size_t index,
+                                                       std::string_view not_a_number = {});
+
 /// Parses EX, PX, EXAT or PXAT. Returns nullopt for any other text.
 [[nodiscard]] std::optional<TimeArgument> expiry_word(std::string_view text);
 

@@ -1,5 +1,3 @@
-#include "server/commands/common/pop_first.h"
-
 #include <algorithm>
 #include <deque>
 #include <numeric>
@@ -12,9 +10,11 @@
 #include "replication/types/list/list.h"
 #include "replication/types/packing.h"
 #include "replication/types/zset/sorted_set.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 namespace {

@@ -1,17 +1,24 @@
 #include <algorithm>
+#include <iterator>
+#include <memory>
+#include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
+#include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/admission.h"
+#include "server/session/diagnostics/client_list.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/version.h"
 
 namespace kindred::commands {
-
 namespace {
 
 /// Logs the client in. On failure, writes an error reply and returns false.
@@ -169,6 +176,726 @@ constexpr CommandFlags kBeforeLoginFlags = {CommandFlag::kNoscript, CommandFlag:
                                             CommandFlag::kStale,    CommandFlag::kFast,
                                             CommandFlag::kNoAuth,   CommandFlag::kAllowBusy};
 
+void run_client_id(Call& call) {
+  call.reply().integer(static_cast<int64_t>(call.session().info().id));
+}
+
+void run_client_getname(Call& call) {
+  const std::string& name = call.session().info().name;
+  if (name.empty()) {
+    call.reply().null();
+  } else {
+    call.reply().bulk(name);
+  }
+}
+
+void run_client_setname(Call& call) {
+  if (check_client_name(call, call.arg(2))) {
+    call.session().info().name = call.arg(2);
+    call.reply().ok();
+  }
+}
+
+void run_client_setinfo(Call& call) {
+  const bool is_name = is_word(call.arg(2), "lib-name");
+  if (!is_name && !is_word(call.arg(2), "lib-ver")) {
+    return call.error("ERR Unrecognized option '" + std::string(call.arg(2)) + "'");
+  }
+  if (!check_client_name(call, call.arg(3), call.arg(2))) {
+    return;
+  }
+  session::ClientInfo& info = call.session().info();
+  (is_name ? info.lib_name : info.lib_version) = call.arg(3);
+  call.reply().ok();
+}
+
+void run_client_reply(Call& call) {
+  session::Session& session = call.session();
+  if (is_word(call.arg(2), "on")) {
+    session.replies().set_enabled(true);
+    call.slot().suppressed = false;
+    call.reply().ok();
+  } else if (is_word(call.arg(2), "off")) {
+    session.replies().set_enabled(false);
+    call.no_reply();
+  } else if (is_word(call.arg(2), "skip")) {
+    session.replies().skip_next_reply();
+    call.no_reply();
+  } else {
+    call.error(error_text::kSyntax);
+  }
+}
+
+// --- CLIENT NO-EVICT, NO-TOUCH, UNBLOCK, PAUSE and UNPAUSE ---
+
+void run_client_noevict(Call& call) {
+  const bool is_on = is_word(call.arg(2), "on");
+  if (!is_on && !is_word(call.arg(2), "off")) {
+    return call.error(error_text::kSyntax);
+  }
+  call.session().info().evictable = !is_on;
+  call.reply().ok();
+}
+
+void run_client_notouch(Call& call) {
+  if (is_word(call.arg(2), "on") || is_word(call.arg(2), "off")) {
+    call.session().info().no_touch = is_word(call.arg(2), "on");
+    call.reply().ok();
+  } else {
+    call.error(error_text::kSyntax);
+  }
+}
+
+void run_client_unblock(Call& call) {
+  const bool has_reason = call.arg_count() == 4;
+  if (call.arg_count() > 4) {
+    return call.error(arity_error(call.spec()));
+  }
+  if (has_reason && !is_word(call.arg(3), "timeout") && !is_word(call.arg(3), "error")) {
+    return call.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  }
+  const bool sends_error = has_reason && is_word(call.arg(3), "error");
+  if (const auto id = integer_argument(call, 2); id) {
+    const session::WaitEnd end =
+        sends_error ? session::WaitEnd::kUnblocked : session::WaitEnd::kTimeout;
+    const auto unblock = [client = static_cast<uint64_t>(*id), end](session::SessionHub& hub) {
+      return std::string(hub.unblock_client(client, end) ? "1" : "");
+    };
+    // The blocked client may belong to any worker thread.
+    query_workers(call, unblock, [](Call& later, std::vector<std::string>& workers) {
+      later.reply().integer(std::count(workers.begin(), workers.end(), "1"));
+    });
+  }
+}
+
+void run_client_pause(Call& call) {
+  if (call.arg_count() > 4) {
+    return call.error(subcommand_arity_error(*find_command("client"), call.arg(1)));
+  }
+  const bool only_writes = call.arg_count() == 4 && is_word(call.arg(3), "write");
+  if (call.arg_count() == 4 && !only_writes && !is_word(call.arg(3), "all")) {
+    return call.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
+  }
+  const auto timeout_ms = resp::parse_int64(call.arg(2));
+  const auto now_ms = static_cast<int64_t>(call.service().mono_us() / 1000);
+  if (!timeout_ms) {
+    return call.error(error_text::kTimeoutNotAnInteger);
+  }
+  if (*timeout_ms < 0) {
+    return call.error(error_text::kTimeoutNegative);
+  }
+  if (*timeout_ms > INT64_MAX - now_ms) {
+    return call.error("ERR timeout is out of range");
+  }
+  const auto for_ms = static_cast<uint64_t>(*timeout_ms);
+  update_workers(
+      call, [for_ms, only_writes](session::SessionHub& hub) { hub.pause(for_ms, only_writes); });
+}
+
+void run_client_unpause(Call& call) {
+  update_workers(call, [](session::SessionHub& hub) { hub.end_pause(); });
+}
+
+// --- client-side caching ---
+
+using Prefixes = decltype(session::TrackingOptions::prefixes);
+
+constexpr std::string_view kNoTarget = "ERR The client ID you want redirect to does not exist";
+constexpr std::string_view kNoOverlap = "'. Prefixes for a single client must not overlap.";
+constexpr std::string_view kNoSwitch =
+    " before disabling tracking for this client, and then re-enabling it with a different mode.";
+
+/// Implements CLIENT TRACKING ON. It looks for the REDIRECT client on all worker threads and
+/// enables tracking. Before it replies, it waits until the other nodes know that they must report
+/// changed keys to this node.
+class StartTracking final : public session::Task {
+ public:
+  explicit StartTracking(session::TrackingOptions options) : options_(std::move(options)) {}
+
+  // Returning true makes the connection's later commands wait, so that they read no key before
+  // tracking is active.
+  bool holds_arguments() const override { return true; }
+
+  void start(Call& call) override {
+    if (options_.redirect == 0) {
+      return turn_on(call);
+    }
+    call.call_service([this](session::NodeService& service, ClientToken token) {
+      service.visit_hubs(token, [id = options_.redirect](session::SessionHub& hub) {
+        return std::string(hub.tracking().add_target(id) ? "1" : "");
+      });
+    });
+  }
+
+  void keys_done(Call& call, std::vector<std::string>& workers) override {
+    if (is_on_) {
+      call.reply().ok();
+    } else if (std::ranges::count(workers, "1") == 0 || call.session().lifecycle().is_closed()) {
+      call.error(kNoTarget);
+    } else {
+      turn_on(call);
+    }
+  }
+
+ private:
+  void turn_on(Call& call) {
+    is_on_ = true;
+    call.hub().tracking().start(call.session(), std::move(options_));
+    call.call_service(
+        [](session::NodeService& service, ClientToken token) { service.poll(token, {}); });
+  }
+
+  session::TrackingOptions options_;
+  bool is_on_ = false;
+};
+
+/// Parses the options, and stores the PREFIX arguments in `prefixes` unchecked. On failure, writes
+/// an error reply and returns nullopt.
+std::optional<session::TrackingOptions> tracking_options(Call& call,
+                                                         std::vector<std::string>* prefixes) {
+  session::TrackingOptions options;
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    const std::string_view word = call.arg(i);
+    const bool has_value = i + 1 < call.arg_count();
+    if (is_word(word, "redirect") && has_value) {
+      if (options.redirect != 0) {
+        return reject_arguments(call, "ERR A client can only redirect to a single other client");
+      }
+      const auto id = integer_argument(call, ++i);
+      if (!id || *id <= 0) {
+        id ? call.error(kNoTarget) : void();
+        return std::nullopt;
+      }
+      options.redirect = static_cast<uint64_t>(*id);
+    } else if (is_word(word, "prefix") && has_value) {
+      prefixes->emplace_back(call.arg(++i));
+    } else if (is_word(word, "bcast")) {
+      options.broadcasts = true;
+    } else if (is_word(word, "optin")) {
+      options.opts_in = true;
+    } else if (is_word(word, "optout")) {
+      options.opts_out = true;
+    } else if (is_word(word, "noloop")) {
+      options.no_loop = true;
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  return options;
+}
+
+/// Returns the error for an invalid combination of options, or an empty string. `before` holds the
+/// client's current options, or is null if tracking is off.
+std::string modes_error(const session::TrackingOptions& options, bool has_prefixes,
+                        const session::TrackingOptions* before) {
+  if (has_prefixes && !options.broadcasts) {
+    return "ERR PREFIX option requires BCAST mode to be enabled";
+  }
+  if (before != nullptr && before->broadcasts != options.broadcasts) {
+    return "ERR You can't switch BCAST mode on/off" + std::string(kNoSwitch);
+  }
+  if (options.broadcasts && (options.opts_in || options.opts_out)) {
+    return "ERR OPTIN and OPTOUT are not compatible with BCAST";
+  }
+  if (options.opts_in && options.opts_out) {
+    return "ERR You can't use both OPTIN and OPTOUT";
+  }
+  if (before != nullptr &&
+      ((options.opts_in && before->opts_out) || (options.opts_out && before->opts_in))) {
+    return "ERR You can't switch OPTIN/OPTOUT mode" + std::string(kNoSwitch);
+  }
+  return {};
+}
+
+/// Returns an entry that starts with `prefix` or is itself a prefix of it, or null if there is
+/// none.
+const std::string* overlapping(const Prefixes& among, const std::string& prefix) {
+  const auto above = among.lower_bound(prefix);
+  if (above != among.begin() && prefix.starts_with(*std::prev(above))) {
+    return &*std::prev(above);
+  }
+  return above != among.end() && above->starts_with(prefix) ? &*above : nullptr;
+}
+
+std::string overlap_error(const std::string& one, const char* which, const std::string& other) {
+  return "ERR Prefix '" + one + "' overlaps with " + which + " prefix '" + other +
+         std::string(kNoOverlap);
+}
+
+std::string add_prefixes(const std::vector<std::string>& given, Prefixes* known) {
+  Prefixes added;
+  for (const std::string& prefix : given) {
+    if (const std::string* other = overlapping(*known, prefix)) {
+      return overlap_error(prefix, "an existing", *other);
+    }
+    if (const std::string* other = overlapping(added, prefix)) {
+      return overlap_error(*other, "another provided", prefix);
+    }
+    added.insert(prefix);
+  }
+  known->merge(given.empty() ? Prefixes{""} : std::move(added));
+  return {};
+}
+
+int64_t redirect_of(const session::Tracker* tracker) {
+  return tracker != nullptr ? static_cast<int64_t>(tracker->options.redirect) : -1;
+}
+
+std::vector<std::string_view> tracking_flags(const session::Tracker& tracker) {
+  const session::TrackingOptions& options = tracker.options;
+  const std::pair<bool, std::string_view> all[] = {
+      {true, "on"},
+      {options.broadcasts, "bcast"},
+      {options.opts_in, "optin"},
+      {options.opts_in && tracker.caching, "caching-yes"},
+      {options.opts_out, "optout"},
+      {options.opts_out && tracker.caching, "caching-no"},
+      {options.no_loop, "noloop"},
+      {tracker.is_redirect_broken, "broken_redirect"}};
+  std::vector<std::string_view> flags;
+  for (const auto& [is_set, flag] : all) {
+    if (is_set) {
+      flags.push_back(flag);
+    }
+  }
+  return flags;
+}
+
+void run_client_tracking(Call& call) {
+  std::vector<std::string> prefixes;
+  auto options = tracking_options(call, &prefixes);
+  if (!options) {
+    return;
+  }
+  if (is_word(call.arg(2), "off")) {
+    call.hub().tracking().stop(call.session());
+    return call.reply().ok();
+  }
+  if (!is_word(call.arg(2), "on")) {
+    return call.error(error_text::kSyntax);
+  }
+  const session::Tracker* tracker = call.session().tracker();
+  std::string error =
+      modes_error(*options, !prefixes.empty(), tracker != nullptr ? &tracker->options : nullptr);
+  if (error.empty() && options->broadcasts) {
+    options->prefixes = tracker != nullptr ? tracker->options.prefixes : Prefixes();
+    error = add_prefixes(prefixes, &options->prefixes);
+  }
+  if (!error.empty()) {
+    return call.error(error);
+  }
+  call.start(std::make_unique<StartTracking>(std::move(*options)));
+}
+
+void run_client_trackinginfo(Call& call) {
+  const session::Tracker* tracker = call.session().tracker();
+  const auto flags =
+      tracker != nullptr ? tracking_flags(*tracker) : std::vector<std::string_view>{"off"};
+  resp::ReplyWriter& reply = call.reply();
+  reply.map(3);
+  reply.bulk("flags");
+  reply.set(flags.size());
+  for (const std::string_view flag : flags) {
+    reply.bulk(flag);
+  }
+  reply.bulk("redirect");
+  reply.integer(redirect_of(tracker));
+  reply.bulk("prefixes");
+  const Prefixes prefixes = tracker != nullptr ? tracker->options.prefixes : Prefixes();
+  write_bulks(reply, prefixes);
+}
+
+void run_client_getredir(Call& call) {
+  call.reply().integer(redirect_of(call.session().tracker()));
+}
+
+void run_client_caching(Call& call) {
+  session::Tracker* tracker = call.session().tracker();
+  const bool is_yes = is_word(call.arg(2), "yes");
+  if (tracker == nullptr) {
+    call.error(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
+        "OPTOUT mode enabled");
+  } else if (!is_yes && !is_word(call.arg(2), "no")) {
+    call.error(error_text::kSyntax);
+  } else if (is_yes && !tracker->options.opts_in) {
+    call.error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
+  } else if (!is_yes && !tracker->options.opts_out) {
+    call.error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
+  } else {
+    tracker->caching = true;
+    call.reply().ok();
+  }
+}
+
+// --- CLIENT LIST and CLIENT KILL ---
+
+/// Returns whether `text` is one of Redis's client types. Only "normal" and "pubsub" occur in
+/// Kindred.
+bool is_client_type(std::string_view text) {
+  for (const std::string_view type : {"normal", "master", "slave", "replica", "pubsub"}) {
+    if (is_word(text, type)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/// The filters of CLIENT KILL and CLIENT LIST. An empty filter matches every client.
+struct ClientFilter {
+  std::vector<uint64_t> ids;  // Sorted.
+  std::string peer_address;
+  std::string local_address;
+  std::string user;
+  bool matches_nothing = false;
+  std::optional<bool> is_subscriber;  // True for TYPE pubsub, and false for TYPE normal.
+  bool skip_me = true;
+  uint64_t created_by_ms = UINT64_MAX;  // MAXAGE, as a time on the cluster clock.
+
+  bool matches(const session::Session& session) const {
+    const session::ClientInfo& info = session.info();
+    const bool id_matches = ids.empty() || std::ranges::binary_search(ids, info.id);
+    return !matches_nothing && id_matches && info.created_ms <= created_by_ms &&
+           (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
+           (peer_address.empty() || peer_address == info.peer_address) &&
+           (local_address.empty() || local_address == info.local_address) &&
+           (user.empty() || user == info.user);
+  }
+};
+
+bool take_type(Call& call, std::string_view type, ClientFilter* filter) {
+  if (!is_client_type(type)) {
+    call.error("ERR Unknown client type '" + std::string(type) + "'");
+    return false;
+  }
+  const bool is_supported = is_word(type, "normal") || is_word(type, "pubsub");
+  filter->matches_nothing |=
+      !is_supported || (filter->is_subscriber && *filter->is_subscriber != is_word(type, "pubsub"));
+  filter->is_subscriber = is_word(type, "pubsub");
+  return true;
+}
+
+/// Parses one filter of CLIENT KILL. On failure, writes an error reply and returns false.
+bool take_kill_pair(Call& call, std::string_view name, std::string_view value,
+                    ClientFilter* filter) {
+  if (is_word(name, "id")) {
+    const auto id = resp::parse_int64(value);
+    if (!id || *id < 1) {
+      call.error("ERR client-id should be greater than 0");
+      return false;
+    }
+    filter->ids.assign(1, static_cast<uint64_t>(*id));
+  } else if (is_word(name, "maxage")) {
+    const auto age_s = resp::parse_int64(value);
+    if (!age_s || *age_s < 1) {
+      call.error(age_s ? "ERR maxage should be greater than 0"
+                       : "ERR maxage is not an integer or out of range");
+      return false;
+    }
+    const uint64_t now_ms = call.now_ms();
+    filter->created_by_ms = now_ms - std::min(now_ms / 1000, static_cast<uint64_t>(*age_s)) * 1000;
+  } else if (is_word(name, "type")) {
+    return take_type(call, value, filter);
+  } else if (is_word(name, "addr")) {
+    filter->peer_address = value;
+  } else if (is_word(name, "laddr")) {
+    filter->local_address = value;
+  } else if (is_word(name, "user")) {
+    if (call.hub().users().find(value) == nullptr) {
+      call.error("ERR No such user '" + std::string(value) + "'");
+      return false;
+    }
+    filter->user = value;
+  } else if (is_word(name, "skipme") && (is_word(value, "yes") || is_word(value, "no"))) {
+    filter->skip_me = is_word(value, "yes");
+  } else {
+    call.error(error_text::kSyntax);
+    return false;
+  }
+  return true;
+}
+
+std::optional<ClientFilter> kill_filter(Call& call) {
+  ClientFilter filter;
+  if (call.arg_count() == 3) {
+    filter.peer_address = call.arg(2);
+    filter.skip_me = false;
+    return filter;
+  }
+  if (call.arg_count() % 2 != 0) {
+    return reject_arguments(call, error_text::kSyntax);
+  }
+  for (size_t i = 2; i < call.arg_count(); i += 2) {
+    if (!take_kill_pair(call, call.arg(i), call.arg(i + 1), &filter)) {
+      return std::nullopt;
+    }
+  }
+  return filter;
+}
+
+std::optional<ClientFilter> list_filter(Call& call) {
+  ClientFilter filter;
+  if (call.arg_count() == 2) {
+    return filter;
+  }
+  if (call.arg_count() == 4 && is_word(call.arg(2), "type")) {
+    if (!take_type(call, call.arg(3), &filter)) {
+      return std::nullopt;
+    }
+    return filter;
+  }
+  if (call.arg_count() > 3 && is_word(call.arg(2), "id")) {
+    for (size_t i = 3; i < call.arg_count(); ++i) {
+      const auto id = resp::parse_int64(call.arg(i));
+      if (!id) {
+        return reject_arguments(call, "ERR Invalid client ID");
+      }
+      filter.ids.push_back(static_cast<uint64_t>(*id));
+    }
+    std::ranges::sort(filter.ids);
+    return filter;
+  }
+  return reject_arguments(call, error_text::kSyntax);
+}
+
+/// Returns the CLIENT LIST lines of one worker thread.
+std::string list_clients(session::SessionHub& hub, const ClientFilter& filter) {
+  std::string lines;
+  hub.sessions().for_each([&](const session::Session& session) {
+    if (filter.matches(session)) {
+      lines += session::client_line(session, hub.service().cluster_now_ms()) + "\n";
+    }
+  });
+  return lines;
+}
+
+/// Merges the lines of all worker threads, with the oldest client first.
+void render_client_list(Call& call, std::vector<std::string>& workers) {
+  std::vector<std::pair<uint64_t, std::string_view>> lines;
+  for (const std::string_view text : workers) {
+    for (size_t begin = 0; begin < text.size();) {
+      const size_t end = text.find('\n', begin) + 1;
+      const std::string_view line = text.substr(begin, end - begin);
+      const std::string_view id = line.substr(line.find('=') + 1);
+      lines.emplace_back(resp::parse_int64(id.substr(0, id.find(' '))).value_or(0), line);
+      begin = end;
+    }
+  }
+  std::sort(lines.begin(), lines.end());
+  std::string text;
+  for (const auto& [id, line] : lines) {
+    text += line;
+  }
+  call.reply().verbatim("txt", text);
+}
+
+/// Closes the matching connections of one worker thread, and returns their number. A client that
+/// kills itself still receives the reply.
+size_t kill_clients(session::SessionHub& hub, const ClientFilter& filter, uint64_t self) {
+  size_t killed = 0;
+  hub.sessions().for_each([&](session::Session& session) {
+    const bool is_self = session.info().id == self;
+    if (!filter.matches(session) || (filter.skip_me && is_self)) {
+      return;
+    }
+    ++killed;
+    if (is_self) {
+      session.start_close("killed by CLIENT KILL");
+    } else {
+      session.kill("killed by CLIENT KILL");
+    }
+  });
+  return killed;
+}
+
+void run_client_info(Call& call) {
+  call.session().info().last_command = &call.spec();
+  call.reply().verbatim("txt", session::client_line(call.session(), call.now_ms()) + "\n");
+}
+
+void run_client_list(Call& call) {
+  auto filter = list_filter(call);
+  if (filter) {
+    call.session().info().last_command = &call.spec();
+    query_workers(
+        call, [filter](session::SessionHub& hub) { return list_clients(hub, *filter); },
+        render_client_list);
+  }
+}
+
+void run_client_kill(Call& call) {
+  const auto filter = kill_filter(call);
+  if (!filter) {
+    return;
+  }
+  const auto visit = [filter, self = call.session().info().id](session::SessionHub& hub) {
+    return std::to_string(kill_clients(hub, *filter, self));
+  };
+  const bool returns_count = call.arg_count() > 3;
+  query_workers(call, visit, [returns_count](Call& later, std::vector<std::string>& workers) {
+    int64_t killed = 0;
+    for (const std::string& count : workers) {
+      killed += resp::parse_int64(count).value_or(0);
+    }
+    if (returns_count) {
+      later.reply().integer(killed);
+    } else if (killed == 0) {
+      later.error("ERR No such client");
+    } else {
+      later.reply().ok();
+    }
+  });
+}
+
+constexpr CommandSpec kClientSubcommands[] = {
+    {.name = "client|caching",
+     .run = run_client_caching,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Controls whether the keys of the next command are tracked.",
+     .syntax = "<YES | NO>"},
+    {.name = "client|getname",
+     .run = run_client_getname,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "2.6.9",
+     .complexity = "O(1)",
+     .summary = "Returns the name of the connection."},
+    {.name = "client|getredir",
+     .run = run_client_getredir,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the id of the client that receives invalidations, 0 if they are not "
+                "redirected, or -1 if tracking is off."},
+    help_subcommand("client|help", "5.0.0"),
+    {.name = "client|id",
+     .run = run_client_id,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "5.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the id of the connection."},
+    {.name = "client|info",
+     .run = run_client_info,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "6.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the CLIENT LIST entry of this connection.",
+     .tips = "nondeterministic_output"},
+    {.name = "client|kill",
+     .run = run_client_kill,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = kAdminFlags,
+     .since = "2.4.0",
+     .complexity = "O(N) in the number of connections",
+     .summary = "Closes one connection by address, or all connections that match the filters.",
+     .syntax = "<ip:port | [ID client-id] [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] "
+               "[USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE seconds]>",
+     .audited = true},
+    {.name = "client|list",
+     .run = run_client_list,
+     .arity = -2,
+     .flags = kAdminFlags,
+     .since = "2.4.0",
+     .complexity = "O(N) in the number of connections",
+     .summary = "Lists the open connections of this node, one per line.",
+     .syntax = "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+     .tips = "nondeterministic_output"},
+    {.name = "client|no-evict",
+     .run = run_client_noevict,
+     .arity = 3,
+     .flags = kAdminFlags,
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Controls whether the connection is exempt from maxmemory-clients eviction.",
+     .syntax = "<ON | OFF>"},
+    {.name = "client|no-touch",
+     .run = run_client_notouch,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "7.2.0",
+     .complexity = "O(1)",
+     .summary = "Controls whether the connection's commands count as uses of keys for eviction.",
+     .syntax = "<ON | OFF>"},
+    {.name = "client|pause",
+     .run = run_client_pause,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = kAdminFlags,
+     .since = "2.9.50",
+     .complexity = "O(1)",
+     .summary = "Suspends commands on this node for a number of milliseconds.",
+     .syntax = "timeout [WRITE | ALL]",
+     .audited = true},
+    {.name = "client|reply",
+     .run = run_client_reply,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "3.2.0",
+     .complexity = "O(1)",
+     .summary = "Turns replies to this connection on or off, or skips the next.",
+     .syntax = "<ON | OFF | SKIP>"},
+    {.name = "client|setinfo",
+     .run = run_client_setinfo,
+     .arity = 4,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "7.2.0",
+     .complexity = "O(1)",
+     .summary = "Records the name or version of the client library.",
+     .syntax = "<LIB-NAME libname | LIB-VER libver>",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+    {.name = "client|setname",
+     .run = run_client_setname,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "2.6.9",
+     .complexity = "O(1)",
+     .summary = "Names the connection.",
+     .syntax = "connection-name",
+     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+    {.name = "client|tracking",
+     .id = CommandId::kClientTracking,
+     .run = run_client_tracking,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Controls invalidation messages for client-side caching. They cover changes made "
+                "through any node.",
+     .syntax =
+         "<ON | OFF> [REDIRECT client-id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]"},
+    {.name = "client|trackinginfo",
+     .run = run_client_trackinginfo,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "6.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the connection's client-side caching settings."},
+    {.name = "client|unblock",
+     .run = run_client_unblock,
+     .arity = -3,
+     .flags = kAdminFlags,
+     .since = "5.0.0",
+     .complexity = "O(1)",
+     .summary = "Unblocks a client of this node that is waiting in a blocking command.",
+     .syntax = "client-id [TIMEOUT | ERROR]"},
+    {.name = "client|unpause",
+     .run = run_client_unpause,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = kAdminFlags,
+     .since = "6.2.0",
+     .complexity = "O(N) in the number of waiting clients",
+     .summary = "Ends CLIENT PAUSE."},
+};
+
 constexpr CommandSpec kConnectionCommands[] = {
     {.name = "auth",
      .id = CommandId::kAuth,
@@ -227,59 +954,14 @@ constexpr CommandSpec kConnectionCommands[] = {
      .since = "6.2.0",
      .complexity = "O(1)",
      .summary = "Resets the connection to its initial state."},
+    {.name = "client",
+     .arity = -2,
+     .since = "2.4.0",
+     .summary = "Inspects and manages client connections.",
+     .subcommands = kClientSubcommands},
 };
 
 }  // namespace
-
-void run_client_id(Call& call) {
-  call.reply().integer(static_cast<int64_t>(call.session().info().id));
-}
-
-void run_client_getname(Call& call) {
-  const std::string& name = call.session().info().name;
-  if (name.empty()) {
-    call.reply().null();
-  } else {
-    call.reply().bulk(name);
-  }
-}
-
-void run_client_setname(Call& call) {
-  if (check_client_name(call, call.arg(2))) {
-    call.session().info().name = call.arg(2);
-    call.reply().ok();
-  }
-}
-
-void run_client_setinfo(Call& call) {
-  const bool is_name = is_word(call.arg(2), "lib-name");
-  if (!is_name && !is_word(call.arg(2), "lib-ver")) {
-    return call.error("ERR Unrecognized option '" + std::string(call.arg(2)) + "'");
-  }
-  if (!check_client_name(call, call.arg(3), call.arg(2))) {
-    return;
-  }
-  session::ClientInfo& info = call.session().info();
-  (is_name ? info.lib_name : info.lib_version) = call.arg(3);
-  call.reply().ok();
-}
-
-void run_client_reply(Call& call) {
-  session::Session& session = call.session();
-  if (is_word(call.arg(2), "on")) {
-    session.replies().set_enabled(true);
-    call.slot().suppressed = false;
-    call.reply().ok();
-  } else if (is_word(call.arg(2), "off")) {
-    session.replies().set_enabled(false);
-    call.no_reply();
-  } else if (is_word(call.arg(2), "skip")) {
-    session.replies().skip_next_reply();
-    call.no_reply();
-  } else {
-    call.error(error_text::kSyntax);
-  }
-}
 
 std::span<const CommandSpec> connection_commands() {
   return kConnectionCommands;

@@ -10,11 +10,10 @@
 #include "protocol/resp/number.h"
 #include "replication/types/collections/collection.h"
 #include "replication/types/string/bitfield.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
-#include "server/commands/common/repeats.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 
 // Implements the bitmap commands, which operate on the bits of a string.
 

@@ -1,11 +1,14 @@
 #pragma once
 
+#include <cstdint>
 #include <vector>
 
-#include "server/commands/data/combination.h"
 #include "server/session/call.h"
 
 namespace kindred::commands {
+
+enum class SetOperation : uint8_t { kUnion, kIntersection, kDifference };
+enum class Aggregate : uint8_t { kSum, kMin, kMax, kCount };
 
 /// The parsed arguments of SUNION, SINTER, SDIFF, ZUNION, ZINTER, ZDIFF and their variants.
 struct CombineOptions {

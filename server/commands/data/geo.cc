@@ -12,10 +12,11 @@
 #include "replication/types/geo/geo_search.h"
 #include "replication/types/items.h"
 #include "replication/types/zset/sorted_set.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 

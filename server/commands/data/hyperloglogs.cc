@@ -1,16 +1,14 @@
-#include "replication/types/hll/hyperloglog.h"
-
 #include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "replication/types/hll/hyperloglog.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
-#include "server/commands/common/repeats.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 

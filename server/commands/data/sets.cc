@@ -8,7 +8,6 @@
 #include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/data/combine_keys.h"
 

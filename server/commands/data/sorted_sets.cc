@@ -6,11 +6,11 @@
 #include "protocol/resp/number.h"
 #include "replication/types/items.h"
 #include "replication/types/zset/sorted_set.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/pop_first.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 #include "server/commands/data/combine_keys.h"
 
 namespace kindred::commands {

@@ -1,19 +1,222 @@
+#include <xxhash.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
 #include <limits>
 #include <memory>
+#include <optional>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/keys/conditional_writes.h"
+#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/transactions/procedure_call.h"
 
 namespace kindred::commands {
-
 namespace {
+
+// --- conditional writes and DIGEST ---
+
+// These commands read keys to decide whether to write them. They run as procedures at a partition
+// leader, which makes their steps atomic.
+
+constexpr size_t kDigestDigits = 16;
+
+Async<Value> digest_of_string(Call& call, const Value& value) {
+  return make_value(call, value.size(), [value] {
+    return Value::taken(session::hex(XXH3_64bits(value.bytes().data(), value.size())));
+  });
+}
+
+/// Reads the string at the first key into `value`, if the key exists. On failure, writes an error
+/// reply and returns false.
+Async<bool> read_first_string(Call& call, std::optional<Value>* value) {
+  const Outcome outcome = co_await execute(call, call.operation(OpKind::kRead, 1));
+  const Sibling* found = found_sibling(outcome, call.now_ms());
+  if (call.spec().id == CommandId::kDelex && (outcome.code == OutcomeCode::kWrongType ||
+                                              (found != nullptr && found->type != kTypeString))) {
+    call.error("ERR Key should be of string type if conditions are specified");
+    co_return false;
+  }
+  std::string_view bytes;
+  const StringRead read = read_string(call, outcome, &bytes);
+  if (read == StringRead::kFound) {
+    *value = Value::kept(bytes);
+  }
+  co_return read != StringRead::kFailed;
+}
+
+/// Compares `value` with the argument at `index`. On failure, writes an error reply and returns
+/// nullopt.
+Async<std::optional<bool>> compare_string(Call& call, Value value, Comparison comparison,
+                                          size_t index) {
+  if (!comparison.is_of_digest) {
+    co_return (value.bytes() == call.arg(index)) == comparison.wants_equal;
+  }
+  if (call.arg(index).size() != kDigestDigits) {
+    co_return reject_arguments(call, "ERR must be exactly 16 hexadecimal characters");
+  }
+  const Value digest = co_await digest_of_string(call, value);
+  co_return is_word(call.arg(index), digest.bytes()) == comparison.wants_equal;
+}
+
+Async<> digest_string(Call& call) {
+  std::optional<Value> value;
+  const bool is_read = co_await read_first_string(call, &value);
+  if (value) {
+    const Value digest = co_await digest_of_string(call, *value);
+    call.reply().bulk(digest.bytes());
+  } else if (is_read) {
+    call.reply().null();
+  }
+}
+
+Async<> set_if_compared(Call& call, StringOptions options) {
+  std::optional<Value> old;
+  const bool is_read = co_await read_first_string(call, &old);
+  std::optional<bool> holds = !options.comparison->wants_equal;
+  if (old) {
+    holds = co_await compare_string(call, *old, *options.comparison, options.compared_at);
+  }
+  if (!is_read || !holds) {
+    co_return;
+  }
+  if (*holds) {
+    const Operation write = call.modification(
+        types::string_change::ConditionalSet{Value::borrowed(call.arg(2)),
+                                             options.expire_at_ms,
+                                             {.keeps_expiry = options.terms.keeps_expiry}});
+    const Outcome written = co_await execute(call, write);
+    if (call.failed(written)) {
+      co_return;
+    }
+  }
+  if (options.terms.returns_old) {
+    old ? call.reply().bulk(old->bytes()) : call.reply().null();
+  } else {
+    *holds ? call.reply().ok() : call.reply().null();
+  }
+}
+
+/// Implements DELEX and DELIFEQ, whose last argument is the value to compare.
+Async<> delete_if_compared(Call& call) {
+  std::optional<Value> old;
+  const bool is_read = co_await read_first_string(call, &old);
+  if (!is_read) {
+    co_return;
+  }
+  std::optional<bool> holds = false;
+  if (old) {
+    // An invalid condition is an error only if the key exists.
+    const auto comparison =
+        call.spec().id == CommandId::kDelex ? comparison_named(call.arg(2)) : Comparison{};
+    if (!comparison) {
+      co_return call.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+    }
+    holds = co_await compare_string(call, *old, *comparison, call.arg_count() - 1);
+  }
+  if (holds == true) {
+    const Operation removal = call.modification(types::string_change::Delete{});
+    Outcome removed = co_await execute(call, removal);
+    render_integer(call, removed);
+  } else if (holds) {
+    call.reply().integer(0);
+  }
+}
+
+/// Implements MSETNX and MSETEX, which set all their keys if each meets the condition. The
+/// key-value pairs are the arguments from `first` up to, but not including, `end`.
+Async<> set_all_or_none(Call& call, size_t first, size_t end, StringOptions options) {
+  const types::string_change::SetConditions& terms = options.terms;
+  for (size_t index = first; index < end && (terms.if_absent || terms.if_present); index += 2) {
+    Operation read = call.operation(OpKind::kRead, index);
+    read.flags = op_flag::kWithoutValues;
+    const Outcome found = co_await execute(call, read);
+    if (call.failed(found)) {
+      co_return;
+    }
+    if ((found_sibling(found, call.now_ms()) != nullptr) != terms.if_present) {
+      co_return call.reply().integer(0);
+    }
+  }
+  // Keys that are known to be absent are still written like SET NX, because such a write waits
+  // until a key that has just expired has expired on every node's clock. The NX condition fails
+  // only if the command names a key twice. The write is then repeated without it, so that the last
+  // value wins.
+  bool is_repeated = false;
+  for (size_t index = first; index < end; index += is_repeated ? 0 : 2) {
+    const bool if_absent = terms.if_absent && !is_repeated;
+    Operation write = call.operation(OpKind::kModify, index);
+    types::pack_change(
+        types::string_change::ConditionalSet{
+            .value = Value::borrowed(call.arg(index + 1)),
+            .expire_at_ms = options.expire_at_ms,
+            .terms = {.if_absent = if_absent, .keeps_expiry = terms.keeps_expiry}},
+        &write);
+    const Outcome written = co_await execute(call, write);
+    if (failed_midway(call, written, index > first)) {
+      co_return;
+    }
+    is_repeated = if_absent && !written.applied;
+  }
+  call.reply().integer(1);
+}
+
+void run_msetnx(Call& call) {
+  if (call.arg_count() % 2 == 0) {
+    return call.error(arity_error(call.spec()));
+  }
+  StringOptions options;
+  options.terms.if_absent = true;
+  start_async(call, [options](Call& lasting) {
+    return set_all_or_none(lasting, 1, lasting.arg_count(), options);
+  });
+}
+
+void run_msetex(Call& call) {
+  const int64_t count = resp::parse_int64(call.arg(1)).value_or(0);
+  if (count < 1 || count > INT32_MAX) {
+    return call.error("ERR invalid numkeys value");
+  }
+  const size_t end = 2 + 2 * static_cast<size_t>(count);
+  if (end > call.arg_count()) {
+    return call.error("ERR wrong number of key-value pairs");
+  }
+  if (const auto options = string_options(call, end, StringCommand::kMsetex)) {
+    start_async(
+        call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, *options); });
+  }
+}
+
+void run_delex(Call& call) {
+  if (call.arg_count() == 2) {
+    return call.submit(call.modification(types::string_change::Delete{}), render_integer);
+  }
+  if (call.arg_count() != 4) {
+    return call.error(arity_error(call.spec()));
+  }
+  run_async<delete_if_compared>(call);
+}
+
+/// Runs a SET whose options include a comparison.
+void compare_and_set(Call& call, const StringOptions& options) {
+  if (call.session().internal().is_in_procedure) {
+    start_async(call, [options](Call& lasting) { return set_if_compared(lasting, options); });
+  } else if (!call.stall_until_first()) {
+    session::run_as_procedure(
+        call);  // For example, a script that is not atomic called the command.
+  }
+}
+
+// --- commands on one key ---
 
 void render_ok_or_null(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
@@ -268,7 +471,242 @@ constexpr CommandSpec counter_command(std::string_view name, CommandId id, int a
           .syntax = syntax};
 }
 
+// --- LCS, the longest common subsequence (https://redis.io/commands/lcs/) ---
+
+constexpr std::string_view kLcsNeedsStrings = "ERR The specified keys must contain string values";
+
+struct LcsOptions {
+  bool only_length = false;
+  bool with_ranges = false;
+  bool with_lengths = false;
+  int64_t length_min = 0;
+};
+
+/// A run of matching bytes, given as an inclusive range in each string.
+struct LcsMatch {
+  uint32_t a_first, a_last;
+  uint32_t b_first, b_last;
+  uint32_t length() const { return a_last - a_first + 1; }
+};
+
+class LcsTable {
+ public:
+  LcsTable(std::string_view a, std::string_view b)
+      : a_(a), b_(b), cells_((a.size() + 1) * (b.size() + 1)) {
+    for (size_t i = 1; i <= a.size(); ++i) {
+      for (size_t j = 1; j <= b.size(); ++j) {
+        at(i, j) =
+            a[i - 1] == b[j - 1] ? at(i - 1, j - 1) + 1 : std::max(at(i - 1, j), at(i, j - 1));
+      }
+    }
+  }
+
+  uint32_t length() { return at(a_.size(), b_.size()); }
+
+  /// Backtracks through the table. Returns the subsequence, and stores its matches in reverse
+  /// order.
+  std::string trace(std::vector<LcsMatch>* matches) {
+    std::string common(length(), '\0');
+    size_t left = common.size();
+    size_t i = a_.size();
+    size_t j = b_.size();
+    while (i > 0 && j > 0) {
+      if (a_[i - 1] == b_[j - 1]) {
+        common[--left] = a_[i - 1];
+        add(static_cast<uint32_t>(i - 1), static_cast<uint32_t>(j - 1), matches);
+        --i;
+        --j;
+      } else if (at(i - 1, j) > at(i, j - 1)) {
+        --i;
+      } else {
+        --j;
+      }
+    }
+    return common;
+  }
+
+ private:
+  uint32_t& at(size_t i, size_t j) { return cells_[i * (b_.size() + 1) + j]; }
+
+  static void add(uint32_t a, uint32_t b, std::vector<LcsMatch>* matches) {
+    if (!matches->empty() && matches->back().a_first == a + 1 && matches->back().b_first == b + 1) {
+      matches->back().a_first = a;
+      matches->back().b_first = b;
+    } else {
+      matches->push_back({a, a, b, b});
+    }
+  }
+
+  std::string_view a_;
+  std::string_view b_;
+  std::vector<uint32_t> cells_;
+};
+
+void write_match_range(uint32_t first, uint32_t last, resp::ReplyWriter& reply) {
+  reply.array(2);
+  reply.integer(first);
+  reply.integer(last);
+}
+
+void write_matches(const LcsOptions& options, uint32_t length, std::vector<LcsMatch>& matches,
+                   resp::ReplyWriter& reply) {
+  std::erase_if(matches, [&](const LcsMatch& match) {
+    return options.length_min > 0 && match.length() < options.length_min;
+  });
+  reply.map(2);
+  reply.bulk("matches");
+  reply.array(matches.size());
+  for (const LcsMatch& match : matches) {
+    reply.array(options.with_lengths ? 3 : 2);
+    write_match_range(match.a_first, match.a_last, reply);
+    write_match_range(match.b_first, match.b_last, reply);
+    if (options.with_lengths) {
+      reply.integer(match.length());
+    }
+  }
+  reply.bulk("len");
+  reply.integer(length);
+}
+
+void write_lcs(const LcsOptions& options, std::string_view a, std::string_view b,
+               resp::ReplyWriter& reply) {
+  LcsTable table(a, b);
+  if (options.only_length) {
+    return reply.integer(table.length());
+  }
+  std::vector<LcsMatch> matches;
+  const std::string common = table.trace(&matches);
+  options.with_ranges ? write_matches(options, table.length(), matches, reply) : reply.bulk(common);
+}
+
+std::optional<LcsOptions> lcs_options(Call& call) {
+  LcsOptions options;
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    if (is_word(call.arg(i), "idx")) {
+      options.with_ranges = true;
+    } else if (is_word(call.arg(i), "len")) {
+      options.only_length = true;
+    } else if (is_word(call.arg(i), "withmatchlen")) {
+      options.with_lengths = true;
+    } else if (is_word(call.arg(i), "minmatchlen") && i + 1 < call.arg_count()) {
+      const auto length = integer_argument(call, ++i);
+      if (!length) {
+        return std::nullopt;
+      }
+      options.length_min = std::max<int64_t>(*length, 0);
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  if (options.with_ranges && options.only_length) {
+    return reject_arguments(call,
+                            "ERR If you want both the length and indexes, please just use IDX.");
+  }
+  return options;
+}
+
+/// If a read has failed or its key is not a string, writes an error reply and returns false.
+bool are_strings(Call& call, std::span<const Outcome> reads) {
+  for (const Outcome& read : reads) {
+    if (const Sibling* found = found_sibling(read, call.now_ms());
+        found != nullptr && found->type != kTypeString) {
+      call.error(kLcsNeedsStrings);
+      return false;
+    }
+  }
+  return !any_failed(call, reads);
+}
+
+Async<> lcs(Call& call) {
+  const auto options = lcs_options(call);
+  if (!options) {
+    co_return;
+  }
+  // Measure the strings first, because a sparse one takes memory only when it is read.
+  const std::array measures = {measure_operation(call, call.key(1)),
+                               measure_operation(call, call.key(2))};
+  const std::vector<Outcome> sizes = co_await execute_all(call, measures);
+  if (!are_strings(call, sizes) ||
+      call.lacks_memory_for((measured_key(sizes[0]).bytes + 1) *
+                            (measured_key(sizes[1]).bytes + 1) * sizeof(uint32_t))) {
+    co_return;
+  }
+  const std::array reads = {call.operation(OpKind::kRead, 1), call.operation(OpKind::kRead, 2)};
+  const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
+  if (!are_strings(call, outcomes)) {
+    co_return;
+  }
+  std::array<Value, 2> values;
+  for (size_t i = 0; i < 2; ++i) {
+    const Sibling* found = found_sibling(outcomes[i], call.now_ms());
+    values[i] = found != nullptr ? found->value : Value();
+  }
+  const uint64_t cells = uint64_t{values[0].size() + 1} * (values[1].size() + 1);
+  if (!call.lacks_memory_for(cells * sizeof(uint32_t))) {
+    format_reply(call, cells, [options, values](resp::ReplyWriter& reply) {
+      write_lcs(*options, values[0].bytes(), values[1].bytes(), reply);
+    });
+  }
+}
+
 constexpr CommandSpec kStringsCommands[] = {
+    {.name = "delex",
+     .id = CommandId::kDelex,
+     .run = run_delex,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete, KeyFlag::kVariableFlags}),
+     .since = "8.4.0",
+     .complexity = {"O(N) in the length of the value", Growth::kReads},
+     .summary = "Deletes a key if its value or digest meets a condition.",
+     .syntax = "key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]"},
+    {.name = "delifeq",
+     .run = run_async<delete_if_compared>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRm, KeyFlag::kDelete}),
+     .since = "9.0.0",
+     .complexity = {"O(N) in the length of the value", Growth::kReads},
+     .summary = "Deletes a key if it has the given value, as in Valkey.",
+     .syntax = "key value"},
+    {.name = "digest",
+     .run = run_async<digest_string>,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "8.4.0",
+     .complexity = {"O(N) in the length of the value", Growth::kSends},
+     .summary = "Returns the XXH3 hash of a value, for the options IFDEQ and IFDNE.",
+     .syntax = "key"},
+    {.name = "msetex",
+     .run = run_msetex,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = {.first = 2,
+              .last = -1,
+              .stride = 2,
+              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
+              .count_at = 1},
+     .since = "8.4.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Atomically sets several keys with a common expiry time.",
+     .syntax = "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT "
+               "unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+     .tips = "request_policy:multi_shard response_policy:all_succeeded"},
+    {.name = "msetnx",
+     .run = run_msetnx,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
+     .since = "1.0.1",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Sets several keys unless one of them exists.",
+     .syntax = "key value [key value ...]"},
     {.name = "append",
      .id = CommandId::kAppend,
      .run = run_append,
@@ -443,6 +881,16 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key start end",
      .deprecated_since = "2.0.0",
      .replaced_by = "GETRANGE"},
+    {.name = "lcs",
+     .run = run_async<lcs>,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}),
+     .since = "7.0.0",
+     .complexity = {"O(N*M) in the lengths of the values", Growth::kSends},
+     .summary = "Finds the longest common subsequence of two values.",
+     .syntax = "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]"},
 };
 
 }  // namespace

@@ -1,8 +1,8 @@
 #include <cmath>
+#include <memory>
 #include <string>
 #include <utility>
 
-#include <memory>
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
 #include "protocol/rdb/value_type.h"
@@ -10,10 +10,10 @@
 #include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
 #include "replication/types/items.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 #include "server/commands/handlers.h"
 #include "server/session/service/outcome_text.h"
 

@@ -1,18 +1,26 @@
 #include <algorithm>
+#include <array>
+#include <functional>
 #include <limits>
+#include <map>
 #include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/core/replica_group.h"
 #include "replication/types/data_type.h"
+#include "server/commands/common/async.h"
 #include "server/commands/common/gather.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/keys/wait.h"
+#include "server/session/connection/write_history.h"
 
 namespace kindred::commands {
-
 namespace {
 
 void render_whether_found(Call& call, Outcome& outcome) {
@@ -174,6 +182,381 @@ void run_exists(Call& call) {
   call.start(std::make_unique<CountMany>());
 }
 
+/// Builds the table row of EXPIRE or one of its variants.
+constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::string_view since,
+                                     std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .id = id,
+          .run = run_expire,
+          .arity = -3,
+          .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+          .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+          .since = since,
+          .complexity = "O(1)",
+          .summary = summary,
+          .syntax = syntax};
+}
+
+// --- COPY, MOVE, RENAME and RENAMENX ---
+
+// These commands always run atomically at a partition leader. Each first performs the step that can
+// fail, such as writing RENAME's destination, so a failed command changes nothing.
+
+constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
+
+/// The destination of a copy.
+struct CopyTarget {
+  uint8_t database = 0;
+  size_t argument = 2;
+  bool only_if_absent = false;
+};
+
+enum class Copied : uint8_t { kFailed, kNoSource, kTargetExists, kDone };
+
+/// Checks the condition of a copy without reading the value.
+Async<Copied> check_target(Call& call, KeyRef target) {
+  std::array reads = {call.operation(OpKind::kRead, 1), Operation()};
+  reads[1].key = target;
+  reads[0].flags = reads[1].flags = op_flag::kWithoutValues;
+  const std::vector<Outcome> found = co_await execute_all(call, reads);
+  co_return any_failed(call, found)                   ? Copied::kFailed
+  : found_sibling(found[0], call.now_ms()) == nullptr ? Copied::kNoSource
+  : found_sibling(found[1], call.now_ms()) != nullptr ? Copied::kTargetExists
+                                                      : Copied::kDone;
+}
+
+/// Copies the value and expiry time of the key in argument 1 to another key. With kFailed, it has
+/// written an error reply.
+Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
+  const auto target_key = [&] {
+    return call.hub().gateway().layout().client_key(target.database, call.arg(target.argument));
+  };
+  if (target.only_if_absent) {
+    const Copied checked = co_await check_target(call, target_key());
+    if (checked != Copied::kDone) {
+      co_return checked;
+    }
+  }
+  const Outcome source = co_await execute(call, contents_operation(call, call.key(1)));
+  const Sibling* const found = found_sibling(source, call.now_ms());
+  if (call.failed(source) || found == nullptr) {
+    co_return source.code == OutcomeCode::kOk ? Copied::kNoSource : Copied::kFailed;
+  }
+
+  const auto write = std::make_shared<Operation>();
+  if (found->type != kTypeString) {
+    const Replacement replacement{found->type, found->expire_at_ms, target.only_if_absent};
+    const auto encode = [write, replacement, items = source.value] {
+      *write = replace_operation(replacement, items.bytes());
+    };
+    co_await compute(call, source.value.size(), encode);
+    write->tag = current_request();
+  } else {
+    if (deletes_source) {
+      // That would destroy the siblings that the copy lacks. An empty SETRANGE writes nothing, but
+      // fails if the keyspace leaves those siblings for the application to resolve.
+      const Operation probe = call.modification(types::string_change::SetRange{});
+      const Outcome probed = co_await execute(call, probe);
+      if (call.failed(probed)) {
+        co_return Copied::kFailed;
+      }
+    }
+    write->kind = target.only_if_absent ? OpKind::kModify : OpKind::kSet;
+    write->modification = target.only_if_absent ? Modification::kSet : Modification::kNone;
+    write->flags = target.only_if_absent ? op_flag::kIfAbsent : OpFlags{0};
+    write->value = source.value;
+    write->expire_at_ms = found->expire_at_ms;
+  }
+  write->key = target_key();
+  const Outcome written = co_await execute(call, *write);
+  co_return call.failed(written)              ? Copied::kFailed
+  : target.only_if_absent && !written.applied ? Copied::kTargetExists
+                                              : Copied::kDone;
+}
+
+Async<> copy_key(Call& call, CopyTarget target) {
+  const Copied copied = co_await copy_value(call, target, /*deletes_source=*/false);
+  if (copied != Copied::kFailed) {
+    call.reply().integer(copied == Copied::kDone ? 1 : 0);
+  }
+}
+
+/// Implements RENAME, RENAMENX and MOVE.
+Async<> move_key(Call& call, CopyTarget target) {
+  Copied copied = Copied::kFailed;
+  if (target.database == call.session().database() && call.arg(1) == call.arg(target.argument)) {
+    copied = co_await check_target(call, call.key(1));
+  } else {
+    copied = co_await copy_value(call, target, /*deletes_source=*/true);
+  }
+  if (copied == Copied::kDone) {
+    const Operation removal = call.modification(types::string_change::Delete{});
+    const Outcome removed = co_await execute(call, removal);
+    if (failed_midway(call, removed)) {
+      co_return;
+    }
+  }
+  if (copied == Copied::kNoSource && call.spec().id != CommandId::kMove) {
+    call.error(error_text::kNoSuchKey);
+  } else if (copied != Copied::kFailed) {
+    target.only_if_absent ? call.reply().integer(copied == Copied::kDone ? 1 : 0)
+                          : call.reply().ok();
+  }
+}
+
+Async<> rename_key(Call& call) {
+  return move_key(call, {call.session().database(), 2, call.spec().id == CommandId::kRenamenx});
+}
+
+void run_move(Call& call) {
+  const auto database = database_argument(call, 2);
+  if (database == call.session().database()) {
+    call.error(kSameObjects);
+  } else if (database) {
+    start_async(call, [database](Call& lasting) {
+      return move_key(lasting, {*database, 1, true});
+    });
+  }
+}
+
+void run_copy(Call& call) {
+  CopyTarget target{call.session().database(), 2, true};
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    if (is_word(call.arg(i), "replace")) {
+      target.only_if_absent = false;
+    } else if (is_word(call.arg(i), "db") && i + 1 < call.arg_count()) {
+      const auto database = database_argument(call, ++i);
+      if (!database) {
+        return;
+      }
+      target.database = *database;
+    } else {
+      return call.error(error_text::kSyntax);
+    }
+  }
+  if (call.arg(1) == call.arg(2) && target.database == call.session().database()) {
+    return call.error(kSameObjects);
+  }
+  start_async(call, [target](Call& lasting) { return copy_key(lasting, target); });
+}
+
+// --- WAIT and WAITAOF ---
+
+constexpr uint64_t kWaitAttemptMs = 1000;
+/// The exchanges for a whole partition can take many round trips.
+constexpr uint64_t kWaitPartitionAttemptMs = 10'000;
+/// After the timeout, each key that has not been counted yet gets this long.
+constexpr uint64_t kWaitOvertimeMs = 50;
+/// A worker admits a limited number of operations, and other clients need most of them.
+constexpr size_t kWaitWindowKeys = 256;
+
+static_assert(kWaitWindowKeys <= session::kPartsMax);
+
+/// Returns how many other replicas are certain to have acknowledged all writes to the partition of
+/// `write`. An atomic command needs only a majority, even if W is larger.
+uint8_t acknowledged_replicas(Call& call, const session::WriteHistory::Write& write) {
+  const session::StoreGateway& gateway = call.hub().gateway();
+  const membership::ClusterConfig& cluster = *gateway.cluster();
+  if (call.session().write_history().has_sloppy_writes()) {
+    return 0;
+  }
+  const uint16_t partition = gateway.layout().client_key(write.database, write.key).partition;
+  const session::SessionSettings& settings = call.hub().settings();
+  const bool may_be_local =
+      settings.quorum_scope == QuorumScope::kLocal ||
+      std::ranges::count(cluster.keyspaces, QuorumScope::kLocal, &Keyspace::scope) != 0;
+  const auto size_of = [&](uint8_t quorum) {
+    return core::smallest_quorum(cluster, partition, quorum,
+                                 may_be_local ? QuorumScope::kLocal : QuorumScope::kGlobal);
+  };
+  const uint8_t least = write_range(cluster.keyspaces, settings.write_quorum).least;
+  return std::max<uint8_t>(std::min(size_of(least), size_of(kMajorityQuorum)), 1) - 1;
+}
+
+/// Writes the reply of WAIT or WAITAOF. `replicas` is the number of additional replicas.
+void write_wait_reply(Call& call, int64_t replicas) {
+  if (call.spec().id == CommandId::kWaitaof) {
+    // A script's writes are not stored until it ends.
+    const bool is_synced = call.hub().settings().syncs_writes && !call.session().is_internal();
+    call.reply().array(2);
+    call.reply().integer(is_synced ? 1 : 0);
+  }
+  call.reply().integer(replicas);
+}
+
+/// Implements WAIT and WAITAOF. For each key in the connection's WriteHistory, it asks a
+/// coordinator to replicate the key and count the replicas, and it replies with the lowest count.
+/// It makes short repeated passes over the keys, so that it stops soon after a client disconnects.
+class Wait final : public session::Task {
+ public:
+  Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}
+
+  /// The history must not be empty.
+  void start(Call& call) override;
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
+  /// Later commands must wait, because they would change the history.
+  bool holds_arguments() const override { return true; }
+
+ private:
+  using Write = session::WriteHistory::Write;
+  struct AwaitedKey {
+    std::vector<Write*> writes;
+    bool is_whole_partition = false;
+    uint8_t replicas() const;
+  };
+
+  void begin_pass(Call& call, size_t window);
+  void advance(Call& call);
+  [[nodiscard]] bool step(Call& call);
+  void ask(Call& call, size_t index);
+  void end_pass(Call& call);
+
+  const int64_t replicas_;
+  const uint64_t until_ms_;
+  std::vector<AwaitedKey> keys_;
+  /// The count that this pass can still reach. Other keys need not wait for more replicas.
+  int64_t attainable_ = 0;
+  /// The index in `keys_` for each part number, and the part numbers that can be reused.
+  std::vector<size_t> key_of_part_;
+  std::vector<uint32_t> free_parts_;
+  size_t next_ = 0;
+  size_t in_flight_ = 0;
+  size_t window_ = 0;  // The limit on `in_flight_`.
+  uint64_t pass_began_ms_ = 0;
+  uint64_t attempt_ms_ = 0;
+  bool has_replied_ = false;
+  session::Pump pump_;
+};
+
+uint8_t Wait::AwaitedKey::replicas() const {
+  return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
+}
+
+void Wait::start(Call& call) {
+  auto& writes = call.session().write_history().writes();
+  writes.back().replicas = 0;  // The last write is always counted afresh.
+  std::map<std::pair<uint8_t, std::string_view>, AwaitedKey> by_key;
+  for (Write& write : writes) {
+    if (write.replicas < replicas_) {
+      by_key[{write.database, write.key}].writes.push_back(&write);
+    }
+  }
+  for (auto& [name, key] : by_key) {
+    keys_.push_back(std::move(key));
+  }
+  for (auto& [partition, write] : call.session().write_history().watermarks()) {
+    write.replicas = std::max(write.replicas, acknowledged_replicas(call, write));
+    if (write.replicas < replicas_) {
+      keys_.push_back({.writes = {&write}, .is_whole_partition = true});
+    }
+  }
+  begin_pass(call, kWaitWindowKeys);
+  advance(call);
+}
+
+void Wait::begin_pass(Call& call, size_t window) {
+  pass_began_ms_ = call.now_ms();
+  attempt_ms_ = std::min(until_ms_ - std::min(until_ms_, pass_began_ms_), kWaitAttemptMs);
+  attainable_ = replicas_;
+  next_ = 0;
+  window_ = window;
+}
+
+void Wait::advance(Call& call) {
+  pump_.run([&] { return step(call); });
+}
+
+/// Asks about the next key or ends the pass. Returns false if there is nothing to do for now.
+bool Wait::step(Call& call) {
+  if (next_ < keys_.size() && in_flight_ < window_) {
+    if (const size_t index = next_++; keys_[index].replicas() < attainable_) {
+      ask(call, index);
+    }
+    return true;
+  }
+  if (in_flight_ != 0 || has_replied_) {
+    return false;
+  }
+  end_pass(call);
+  return true;
+}
+
+void Wait::ask(Call& call, size_t index) {
+  const std::vector<Write*>& writes = keys_[index].writes;
+  Operation operation;
+  operation.kind = OpKind::kWaitForReplicas;
+  operation.key =
+      call.hub().gateway().layout().client_key(writes.front()->database, writes.front()->key);
+  const bool is_whole = keys_[index].is_whole_partition;
+  operation.flags = !is_whole ? 0
+                    : call.session().write_history().has_sloppy_writes()
+                        ? op_flag::kWholePartition | op_flag::kAwaitsHints
+                        : op_flag::kWholePartition;
+  operation.set_replicas_wanted(attainable_);
+  if (call.spec().id == CommandId::kWaitaof) {
+    operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
+  }
+  // A later write by the same actor implies the earlier ones.
+  std::map<ActorId, Stamp> latest;
+  for (const Write* write : writes) {
+    if (!write->dot.is_zero()) {
+      latest[write->dot.actor] = std::max(latest[write->dot.actor], write->dot.stamp);
+    }
+  }
+  for (const auto& [actor, stamp] : latest) {
+    operation.context.covered.add_dot({stamp, actor});
+  }
+  const uint64_t now_ms = call.now_ms();
+  const uint64_t left_ms = until_ms_ - std::min(until_ms_, now_ms);
+  const uint64_t least_ms = now_ms == pass_began_ms_ ? 1 : kWaitOvertimeMs;
+  operation.quorum.timeout_ms = static_cast<uint32_t>(
+      std::clamp(left_ms, least_ms, is_whole ? kWaitPartitionAttemptMs : kWaitAttemptMs));
+  ++in_flight_;
+  if (free_parts_.empty()) {
+    free_parts_.push_back(static_cast<uint32_t>(key_of_part_.size()));
+    key_of_part_.emplace_back();
+  }
+  const uint32_t part = free_parts_.back();
+  free_parts_.pop_back();
+  key_of_part_[part] = index;
+  call.ask(operation, part);
+}
+
+void Wait::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
+  const AwaitedKey& key = keys_[key_of_part_[part]];
+  free_parts_.push_back(part);
+  for (Write* write : key.writes) {
+    write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
+  }
+  attainable_ = std::min<int64_t>(attainable_, key.replicas());
+  --in_flight_;
+  window_ = kWaitWindowKeys;
+  advance(call);
+}
+
+void Wait::end_pass(Call& call) {
+  const uint64_t now_ms = call.now_ms();
+  // Try again only if this pass used over half of its timeout. A quicker answer means that no
+  // more replicas were left to wait for, so the count would not grow. The comparison is strict,
+  // because the clock does not advance between passes that are answered at once.
+  const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
+  const bool may_grow = is_wanted && now_ms - pass_began_ms_ > attempt_ms_ / 2;
+  if (attainable_ < replicas_ && now_ms < until_ms_ && may_grow) {
+    return begin_pass(call, /*window=*/1);  // One key shows whether more replicas are reachable.
+  }
+  has_replied_ = true;
+  uint8_t lowest = UINT8_MAX;
+  for (const Write& write : call.session().write_history().writes()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  for (const auto& [partition, write] : call.session().write_history().watermarks()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  call.session().write_history().note_wait(lowest >= call.hub().gateway().cluster()->replicas / 2);
+  write_wait_reply(call, lowest);
+}
+
 /// Runs WAIT or WAITAOF, whose last argument is the timeout.
 void wait_for_replicas(Call& call, int64_t replicas) {
   const auto timeout_ms = resp::parse_int64(call.args().back());
@@ -222,21 +605,6 @@ void run_waitaof(Call& call) {
         "'durability group' and a storage engine that syncs to disk.");
   }
   wait_for_replicas(call, replicas);
-}
-
-/// Builds the table row of EXPIRE or one of its variants.
-constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::string_view since,
-                                     std::string_view summary, std::string_view syntax) {
-  return {.name = name,
-          .id = id,
-          .run = run_expire,
-          .arity = -3,
-          .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-          .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-          .since = since,
-          .complexity = "O(1)",
-          .summary = summary,
-          .syntax = syntax};
 }
 
 constexpr CommandSpec kKeysCommands[] = {
@@ -382,6 +750,58 @@ constexpr CommandSpec kKeysCommands[] = {
      .summary = "Like WAIT, but counts the replicas that have synced the writes to disk.",
      .syntax = "numlocal numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
+    {.name = "copy",
+     .id = CommandId::kCopy,
+     .run = run_copy,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}, {KeyFlag::kOw, KeyFlag::kUpdate}),
+     .since = "6.2.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites},
+     .summary = "Copies the value and expiry of a key to another.",
+     .syntax = "source destination [DB destination-db] [REPLACE]"},
+    {.name = "move",
+     .id = CommandId::kMove,
+     .run = run_move,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Moves a key to another database.",
+     .syntax = "key db"},
+    {.name = "rename",
+     .id = CommandId::kRename,
+     .run = run_async<rename_key>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kUpdate}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Renames a key.",
+     .syntax = "key newkey"},
+    {.name = "renamenx",
+     .id = CommandId::kRenamenx,
+     .run = run_async<rename_key>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kInsert}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Renames a key unless the new name exists.",
+     .syntax = "key newkey"},
 };
 
 }  // namespace

@@ -2,21 +2,22 @@
 #include <cerrno>
 #include <cmath>
 #include <cstdlib>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
-#include <deque>
-#include <tuple>
 #include "protocol/command/errors.h"
 #include "replication/types/items.h"
 #include "replication/types/string/string_read.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 
 namespace kindred::commands {
 

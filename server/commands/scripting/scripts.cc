@@ -1,15 +1,105 @@
+#include <algorithm>
+#include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "protocol/command/command_table.h"
+#include "protocol/command/errors.h"
+#include "protocol/rdb/functions.h"
+#include "protocol/resp/glob.h"
+#include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
+#include "server/scripting/runtime/runner.h"
+#include "server/scripting/shared_catalog.h"
+#include "server/session/diagnostics/ring_view.h"
+#include "server/session/hub.h"
+#include "server/session/scripting/worker_scripts.h"
+#include "server/session/task.h"
 #include "server/session/transactions/procedure_call.h"
 
 namespace kindred::commands {
-
 namespace {
+
+// --- the busy scripts of all nodes ---
+
+void kill_busy_scripts(Call& call, bool of_functions) {
+  const auto request = [of_functions](session::NodeService& service, ClientToken token) {
+    service.poll(token, {.kind = notifications::PollQuery::Kind::kKillScripts,
+                         .number = of_functions ? 1U : 0U});
+  };
+  request_strings(call, request, [of_functions](Call& later, std::vector<std::string>& packed) {
+    const notifications::Tally tally = notifications::unpack_tally(packed);
+    if (tally.contains(notifications::kill_result::kKilled)) {
+      later.reply().ok();
+    } else if (tally.contains(notifications::kill_result::kOtherKind)) {
+      later.error(session::busy_error(!of_functions));
+    } else {
+      later.error("NOTBUSY No scripts in execution right now.");
+    }
+  });
+}
+
+/// Implements FUNCTION STATS, which reports the longest-running function in the cluster.
+class FunctionStats final : public session::Task {
+ public:
+  void start(Call& call) override {
+    table_ = call.hub().scripts().catalog().table();
+    call.call_service([](session::NodeService& service, ClientToken token) {
+      service.poll(token, {.kind = notifications::PollQuery::Kind::kBusyFunctions});
+    });
+  }
+
+  void keys_done(Call& call, std::vector<std::string>& packed) override {
+    uint64_t longest_ms = 0;
+    std::string_view described;
+    const notifications::Tally tally = notifications::unpack_tally(packed);
+    for (const auto& [description, ms] : tally) {
+      if (ms >= longest_ms) {
+        longest_ms = ms;
+        described = description;
+      }
+    }
+    resp::ReplyWriter& reply = call.reply();
+    reply.map(2);
+    reply.bulk("running_script");
+    if (described.empty()) {
+      reply.null();
+    } else {
+      reply.map(3);
+      reply.raw(described);
+      session::write_number_field(reply, "duration_ms", longest_ms);
+    }
+    reply.bulk("engines");
+    reply.map(1);
+    reply.bulk("LUA");
+    reply.map(2);
+    session::write_number_field(reply, "libraries_count", table_->libraries.size());
+    session::write_number_field(reply, "functions_count", table_->functions.size());
+  }
+
+ private:
+  std::shared_ptr<const catalog::LibraryTable> table_;  // The libraries when the command started.
+};
+
+void run_script_kill(Call& call) {
+  kill_busy_scripts(call, /*of_functions=*/false);
+}
+
+void run_function_kill(Call& call) {
+  kill_busy_scripts(call, /*of_functions=*/true);
+}
+
+void run_function_stats(Call& call) {
+  call.start(std::make_unique<FunctionStats>());
+}
+
+// --- SCRIPT ---
 
 /// Delays the reply to SCRIPT LOAD or SCRIPT FLUSH until all reachable nodes have received the
 /// change, because the client may connect to any of them next.
@@ -168,6 +258,433 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
 };
 
+// --- FUNCTION ---
+
+using Pause = scripting::ScriptRunner::Pause;
+
+/// FUNCTION LOAD fails if a library's code runs for this many time slices of one millisecond. That
+/// is ample, because the code only has to register its functions.
+constexpr int kLoadTimeSlicesMax = 500;
+
+/// Replies with an error and returns true if too few members are up to change the libraries.
+bool reject_without_majority(Call& call) {
+  const std::vector<session::MemberStatus> members = call.service().member_statuses();
+  const auto up = std::ranges::count(members, true, &session::MemberStatus::up);
+  if (up > std::ssize(members) / 2) {
+    return false;
+  }
+  call.error("NOMAJORITY a change of the libraries needs a majority of the " +
+             std::to_string(members.size()) + " members, up=" + std::to_string(up) +
+             ", nothing was applied; check RING MEMBERS");
+  return true;
+}
+
+/// Persists and replicates a change of the libraries, and then replies OK.
+void replicate_libraries(Call& call, catalog::CatalogUpdate update) {
+  const auto shared = std::make_shared<const catalog::CatalogUpdate>(std::move(update));
+  request_status(call, [shared](session::NodeService& service, ClientToken token) {
+    service.replicate_libraries(token, shared);
+  });
+}
+
+/// Returns the timestamp for a library change that this node makes now.
+catalog::CatalogStamp stamp_of(Call& call) {
+  return {call.service().cluster_now_ms(), call.service().self()};
+}
+
+/// Implements FUNCTION LOAD and FUNCTION RESTORE. It runs each library's code to discover its
+/// functions, and then adds either all the libraries or none.
+class LoadLibraries final : public session::Task {
+ public:
+  enum class From : uint8_t { kText, kDump };
+
+  /// `libraries` have no function lists yet. The task fills those in by running each library's
+  /// code.
+  LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
+                catalog::Catalog::Policy policy, From from);
+  ~LoadLibraries() override;
+
+  void start(Call& call) override;
+  void number_done(Call& call, uint64_t number) override;
+  void status_done(Call& call, std::string& error) override;
+
+ private:
+  void advance(Call& call);
+  bool take_functions(Call& call);
+  void add(Call& call);
+  std::string name_for_error(const std::string& name) const;
+
+  session::WorkerScripts& scripts_;
+  scripting::ScriptRunner* runner_ = nullptr;
+  std::vector<std::shared_ptr<catalog::Library>> libraries_;
+  catalog::Catalog::Policy policy_;
+  From from_;
+  size_t next_ = 0;      // The index of the library that is loading.
+  int time_slices_ = 0;  // The number of time slices that this library has used.
+};
+
+LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
+                             catalog::Catalog::Policy policy, From from)
+    : scripts_(call.hub().scripts()),
+      libraries_(std::move(libraries)),
+      policy_(policy),
+      from_(from) {}
+
+LoadLibraries::~LoadLibraries() {
+  if (runner_ != nullptr) {
+    scripts_.engine().recycle(runner_);
+  }
+}
+
+void LoadLibraries::start(Call& call) {
+  runner_ = scripts_.engine().take_runner();
+  if (runner_ == nullptr) {
+    return call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
+  }
+  advance(call);
+}
+
+void LoadLibraries::number_done(Call& call, uint64_t) {
+  advance(call);
+}
+
+void LoadLibraries::advance(Call& call) {
+  scripting::ScriptRunner& runner = *runner_;
+  while (next_ < libraries_.size()) {
+    if (time_slices_ == 0) {
+      runner.start_load(libraries_[next_]);
+    }
+    if (runner.resume() != Pause::kEnd) {
+      if (++time_slices_ == kLoadTimeSlicesMax) {
+        runner.abort("FUNCTION LOAD timeout");
+      }
+      call.yield_task();
+      return;
+    }
+    if (!take_functions(call)) {
+      return;
+    }
+    if (next_ < libraries_.size()) {
+      call.yield_task();
+      return;
+    }
+  }
+  add(call);
+}
+
+bool LoadLibraries::take_functions(Call& call) {
+  scripting::ScriptRunner& runner = *runner_;
+  if (const std::string error = runner.error(); !error.empty()) {
+    call.error("ERR " + error);
+    return false;
+  }
+  libraries_[next_]->functions = runner.take_functions();
+  if (libraries_[next_]->functions.empty()) {
+    call.error("ERR No functions registered");
+    return false;
+  }
+  ++next_;
+  time_slices_ = 0;
+  return true;
+}
+
+/// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
+std::string LoadLibraries::name_for_error(const std::string& name) const {
+  return from_ == From::kText ? "'" + name + "'" : name;
+}
+
+void LoadLibraries::add(Call& call) {
+  if (reject_without_majority(call)) {
+    return;
+  }
+  catalog::Catalog::Change change = scripts_.catalog().with_lock([&](catalog::Catalog& catalog) {
+    return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
+  });
+  if (!change.library.empty()) {
+    call.error("ERR Library " + name_for_error(change.library) + " already exists");
+  } else if (!change.function.empty()) {
+    call.error("ERR Function " + change.function + " already exists");
+  } else if (!change.fits) {
+    call.error(
+        "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
+  } else {
+    call.call_service([&](session::NodeService& service, ClientToken token) {
+      service.replicate_libraries(
+          token, std::make_shared<catalog::CatalogUpdate>(std::move(change.update)));
+    });
+  }
+}
+
+void LoadLibraries::status_done(Call& call, std::string& error) {
+  if (!error.empty()) {
+    call.error(error);
+  } else if (from_ == From::kText) {
+    call.reply().bulk(libraries_.front()->name);
+  } else {
+    call.reply().ok();
+  }
+}
+
+using Policy = catalog::Catalog::Policy;
+
+/// The maximum size of a function library's source. Sending a larger one to the other nodes would
+/// delay other cluster messages.
+constexpr size_t kLibraryBytesMax = size_t{1} << 20;
+
+/// Parses a library's source. On failure, writes an error reply and returns null.
+std::shared_ptr<catalog::Library> read_library(Call& call, std::string_view body) {
+  std::string error;
+  std::shared_ptr<catalog::Library> library = scripts::make_library(body, &error);
+  if (library == nullptr) {
+    call.error("ERR " + error);
+  } else if (body.size() > kLibraryBytesMax) {
+    call.error("ERR the library '" + library->name + "' is larger than 1 MB");
+    return nullptr;
+  }
+  return library;
+}
+
+void run_function_load(Call& call) {
+  const size_t last = call.arg_count() - 1;
+  Policy policy = Policy::kAppend;
+  for (size_t i = 2; i < last; ++i) {
+    if (!is_word(call.arg(i), "replace")) {
+      return call.error("ERR Unknown option given: " + std::string(call.arg(i)));
+    }
+    policy = Policy::kReplace;
+  }
+  std::shared_ptr<catalog::Library> library = read_library(call, call.arg(last));
+  if (library == nullptr) {
+    return;
+  }
+  scripting::SharedCatalog& libraries = call.hub().scripts().catalog();
+  if (policy == Policy::kAppend && libraries.table()->libraries.contains(library->name) &&
+      !libraries.with_lock([&](const catalog::Catalog& catalog) {
+        return catalog.was_loaded_elsewhere(*library, call.service().self());
+      })) {
+    return call.error("ERR Library '" + library->name + "' already exists");
+  }
+  call.start(std::make_unique<LoadLibraries>(call, std::vector{std::move(library)}, policy,
+                                             LoadLibraries::From::kText));
+}
+
+void run_function_delete(Call& call) {
+  if (reject_without_majority(call)) {
+    return;
+  }
+  auto update = call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
+    return catalog.delete_library(call.arg(2), stamp_of(call));
+  });
+  if (update) {
+    replicate_libraries(call, std::move(*update));
+  } else {
+    call.error("ERR Library not found");
+  }
+}
+
+void run_function_flush(Call& call) {
+  if (call.arg_count() > 3) {
+    call.error(subcommand_arity_error(*find_command("function"), call.arg(1)));
+  } else if (call.arg_count() == 3 && !is_word(call.arg(2), "sync") &&
+             !is_word(call.arg(2), "async")) {
+    call.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  } else if (!reject_without_majority(call)) {
+    replicate_libraries(call,
+                        call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
+                          return catalog.flush_libraries(stamp_of(call));
+                        }));
+  }
+}
+
+void run_function_dump(Call& call) {
+  const auto table = call.hub().scripts().catalog().table();
+  std::vector<std::string_view> bodies;
+  bodies.reserve(table->libraries.size());
+  for (const auto& [name, library] : table->libraries) {
+    bodies.push_back(library->body);
+  }
+  call.reply().bulk(rdb::encode_functions(bodies));
+}
+
+void run_function_restore(Call& call) {
+  if (call.arg_count() > 4) {
+    return call.error(subcommand_arity_error(*find_command("function"), call.arg(1)));
+  }
+  Policy policy = Policy::kAppend;
+  if (call.arg_count() == 4 && is_word(call.arg(3), "flush")) {
+    policy = Policy::kFlush;
+  } else if (call.arg_count() == 4 && is_word(call.arg(3), "replace")) {
+    policy = Policy::kReplace;
+  } else if (call.arg_count() == 4 && !is_word(call.arg(3), "append")) {
+    return call.error(
+        "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+  }
+  std::string error;
+  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax, &error);
+  if (!bodies) {
+    return call.error("ERR " + error);
+  }
+  std::vector<std::shared_ptr<catalog::Library>> libraries;
+  libraries.reserve(bodies->size());
+  for (const std::string& body : *bodies) {
+    libraries.push_back(read_library(call, body));
+    if (libraries.back() == nullptr) {
+      return;
+    }
+  }
+  call.start(std::make_unique<LoadLibraries>(call, std::move(libraries), policy,
+                                             LoadLibraries::From::kDump));
+}
+
+void write_function(resp::ReplyWriter& reply, const catalog::LibraryFunction& function) {
+  reply.map(3);
+  session::write_text_field(reply, "name", function.name);
+  reply.bulk("description");
+  write_bulk_or_null(reply, function.description);
+  reply.bulk("flags");
+  const std::vector<std::string_view> flags = scripts::names_of(function.flags);
+  reply.set(flags.size());
+  for (const std::string_view flag : flags) {
+    reply.simple_string(flag);
+  }
+}
+
+void write_library(resp::ReplyWriter& reply, const catalog::Library& library, bool with_code) {
+  reply.map(with_code ? 4 : 3);
+  session::write_text_field(reply, "library_name", library.name);
+  session::write_text_field(reply, "engine", "LUA");
+  reply.bulk("functions");
+  reply.array(library.functions.size());
+  for (const catalog::LibraryFunction& function : library.functions) {
+    write_function(reply, function);
+  }
+  if (with_code) {
+    session::write_text_field(reply, "library_code", library.body);
+  }
+}
+
+void run_function_list(Call& call) {
+  std::optional<std::string_view> pattern;
+  bool with_code = false;
+  for (size_t i = 2; i < call.arg_count(); ++i) {
+    if (!with_code && is_word(call.arg(i), "withcode")) {
+      with_code = true;
+    } else if (!pattern && is_word(call.arg(i), "libraryname")) {
+      if (++i == call.arg_count()) {
+        return call.error("ERR library name argument was not given");
+      }
+      pattern = call.arg(i);
+    } else {
+      return call.error("ERR Unknown argument " + std::string(call.arg(i)));
+    }
+  }
+  const auto table = call.hub().scripts().catalog().table();
+  std::vector<const catalog::Library*> wanted;
+  wanted.reserve(table->libraries.size());
+  resp::GlobMatcher glob(resp::GlobCase::kInsensitive);
+  for (const auto& [name, library] : table->libraries) {
+    const resp::GlobMatch match = glob.match(pattern.value_or("*"), name);
+    if (match == resp::GlobMatch::kTooCostly) {
+      return call.error(resp::kGlobTooCostlyError);
+    }
+    if (match == resp::GlobMatch::kYes) {
+      wanted.push_back(library.get());
+    }
+  }
+  call.reply().array(wanted.size());
+  for (const catalog::Library* library : wanted) {
+    write_library(call.reply(), *library, with_code);
+  }
+}
+
+constexpr CommandSpec kFunctionSubcommands[] = {
+    {.name = "function|delete",
+     .run = run_function_delete,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Deletes a library and its functions on every node.",
+     .syntax = "library-name",
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
+    {.name = "function|dump",
+     .run = run_function_dump,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(N) where N is the number of functions",
+     .summary = "Serializes all libraries for FUNCTION RESTORE on Kindred or Redis."},
+    {.name = "function|flush",
+     .run = run_function_flush,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(N) where N is the number of functions",
+     .summary = "Deletes all libraries on every node.",
+     .syntax = "[ASYNC | SYNC]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
+    help_subcommand("function|help", "7.0.0"),
+    {.name = "function|kill",
+     .run = run_function_kill,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Stops busy functions on any node, unless their writes are already visible.",
+     .tips = "request_policy:all_shards response_policy:one_succeeded",
+     .audited = true},
+    {.name = "function|list",
+     .run = run_function_list,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(N) where N is the number of functions",
+     .summary = "Lists the libraries and their functions.",
+     .syntax = "[LIBRARYNAME library-name-pattern] [WITHCODE]",
+     .tips = "nondeterministic_output_order"},
+    {.name = "function|load",
+     .run = run_function_load,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Loads a library of functions on every node.",
+     .syntax = "[REPLACE] function-code",
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
+    {.name = "function|restore",
+     .run = run_function_restore,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript},
+     .since = "7.0.0",
+     .complexity = "O(N) where N is the number of functions in the payload",
+     .summary = "Restores libraries from a FUNCTION DUMP payload produced by Kindred or Redis.",
+     .syntax = "serialized-value [FLUSH | APPEND | REPLACE]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .audited = true},
+    {.name = "function|stats",
+     .run = run_function_stats,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Reports the longest-running busy function, and counts libraries and functions.",
+     .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
+};
+
 constexpr CommandSpec kScriptsCommands[] = {
     {.name = "eval",
      .id = CommandId::kEval,
@@ -222,6 +739,35 @@ constexpr CommandSpec kScriptsCommands[] = {
      .since = "2.6.0",
      .summary = "Manages Lua scripts.",
      .subcommands = kScriptSubcommands},
+    {.name = "fcall",
+     .id = CommandId::kFcall,
+     .run = session::run_as_procedure,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
+               CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}, 2),
+     .since = "7.0.0",
+     .complexity = "Depends on the function",
+     .summary = "Runs a function.",
+     .syntax = "function numkeys [key ...] [arg ...]"},
+    {.name = "fcall_ro",
+     .id = CommandId::kFcallRo,
+     .run = session::run_as_procedure,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
+               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 2),
+     .since = "7.0.0",
+     .complexity = "Depends on the function",
+     .summary = "Runs a read-only function.",
+     .syntax = "function numkeys [key ...] [arg ...]"},
+    {.name = "function",
+     .arity = -2,
+     .since = "7.0.0",
+     .summary = "Manages function libraries.",
+     .subcommands = kFunctionSubcommands},
 };
 
 }  // namespace

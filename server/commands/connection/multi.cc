@@ -1,7 +1,3 @@
-// Implements EXEC. The queued commands that access keys are sent to a partition leader, which runs
-// them atomically. The session then sends their replies to the client and runs the remaining
-// commands, such as PING, itself.
-
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -9,14 +5,77 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "replication/types/execution/fingerprint.h"
+#include "server/commands/common/async.h"
+#include "server/session/call.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/queue_plan.h"
 
 namespace kindred::commands {
-
 namespace {
+
+// --- MULTI and DISCARD ---
+
+void run_multi(Call& call) {
+  session::Transaction& transaction = call.session().transaction();
+  if (transaction.queueing()) {
+    return call.error(error_text::kNestedMulti);
+  }
+  transaction.begin();
+  call.reply().ok();
+}
+
+void run_discard(Call& call) {
+  session::Transaction& transaction = call.session().transaction();
+  if (!transaction.queueing()) {
+    return call.error(error_text::kDiscardWithoutMulti);
+  }
+  transaction.clear();
+  call.session().watches().clear();
+  call.reply().ok();
+}
+
+// --- WATCH, which records a fingerprint of each key for EXEC to compare ---
+
+Async<> watch_keys(Call& call) {
+  std::vector<Operation> reads;
+  for (size_t i = 1; i < call.arg_count(); ++i) {
+    reads.push_back(call.operation(OpKind::kRead, i));
+    reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
+  }
+  const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
+  if (any_failed(call, outcomes)) {
+    co_return;
+  }
+  for (size_t i = 0; i < outcomes.size(); ++i) {
+    call.session().watches().add(call.key(i + 1),
+                                 types::version_fingerprint(outcomes[i], call.now_ms()));
+  }
+  call.reply().ok();
+}
+
+void run_watch(Call& call) {
+  if (call.session().transaction().queueing()) {
+    return call.error("ERR WATCH inside MULTI is not allowed");
+  }
+  if (call.arg_count() - 1 > session::kPartsMax) {
+    return call.error("ERR WATCH takes at most " + std::to_string(session::kPartsMax) + " keys");
+  }
+  run_async<watch_keys>(call);
+}
+
+void run_unwatch(Call& call) {
+  call.session().watches().clear();
+  call.reply().ok();
+}
+
+// --- EXEC ---
+
+// The queued commands that access keys are sent to a partition leader, which runs them atomically.
+// The session then sends their replies to the client and runs the remaining commands, such as PING,
+// itself.
 
 /// Writes the array header of EXEC's reply and makes the session step through the MULTI queue. The
 /// replies of the queued commands become the array's elements.
@@ -308,7 +367,46 @@ void run_exec(Call& call) {
   }
 }
 
-constexpr CommandSpec kExecCommands[] = {
+constexpr CommandSpec kTransactionsCommands[] = {
+    {.name = "discard",
+     .id = CommandId::kDiscard,
+     .run = run_discard,
+     .arity = 1,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of queued commands",
+     .summary = "Discards the queued commands and ends the transaction."},
+    {.name = "multi",
+     .id = CommandId::kMulti,
+     .run = run_multi,
+     .arity = 1,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .since = "1.2.0",
+     .complexity = "O(1)",
+     .summary = "Starts a transaction. Later commands are queued until EXEC."},
+    {.name = "unwatch",
+     .run = run_unwatch,
+     .waits_for_all = true,
+     .arity = 1,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .since = "2.2.0",
+     .complexity = "O(1)",
+     .summary = "Stops watching all keys."},
+    {.name = "watch",
+     .id = CommandId::kWatch,
+     .run = run_watch,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .keys = key_range(1, -1, {KeyFlag::kRo}),
+     .since = "2.2.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Makes the next EXEC abort if any of the keys is modified first.",
+     .syntax = "key [key ...]"},
     {.name = "exec",
      .id = CommandId::kExec,
      .run = run_exec,
@@ -323,8 +421,8 @@ constexpr CommandSpec kExecCommands[] = {
 
 }  // namespace
 
-std::span<const CommandSpec> exec_commands() {
-  return kExecCommands;
+std::span<const CommandSpec> transactions_commands() {
+  return kTransactionsCommands;
 }
 
 }  // namespace kindred::commands
