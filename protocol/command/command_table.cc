@@ -217,6 +217,10 @@ const CommandSpec* find_command_by_full_name(std::string_view full_name) {
   return find_subcommand(*command, full_name.substr(separator + 1));
 }
 
+const CommandSpec& container_of(const CommandSpec& subcommand) {
+  return *find_command(subcommand.name.substr(0, subcommand.name.find('|')));
+}
+
 std::string_view short_name(const CommandSpec& spec) {
   return spec.name.substr(spec.name.find('|') + 1);
 }

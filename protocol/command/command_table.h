@@ -32,6 +32,9 @@ const CommandSpec* find_requested(std::span<const std::string_view> request);
 // Finds a command ("get") or a subcommand ("config|get") by its full name, or returns null.
 const CommandSpec* find_command_by_full_name(std::string_view full_name);
 
+// Returns the parent command of a subcommand.
+const CommandSpec& container_of(const CommandSpec& subcommand);
+
 // Returns the name without the parent command, for example "get" for "config|get".
 std::string_view short_name(const CommandSpec& spec);
 

@@ -118,35 +118,25 @@ void run_acl_getuser(Call& call) {
 }
 
 void run_acl_setuser(Call& call) {
-  access::UserChange change;
-  change.kind = access::UserChange::Kind::kSet;
-  change.name = call.arg(2);
-  change.words = words_from(call, 3);
-  change_users(call, change);
+  change_users(call,
+               {access::UserChange::Kind::kSet, std::string(call.arg(2)), words_from(call, 3)});
 }
 
 void run_acl_deluser(Call& call) {
-  access::UserChange change;
-  change.kind = access::UserChange::Kind::kDelete;
-  change.words = words_from(call, 2);
-  change_users(call, change);
+  change_users(call, {access::UserChange::Kind::kDelete, {}, words_from(call, 2)});
 }
 
 void run_acl_load(Call& call) {
-  access::UserChange change;
-  change.kind = access::UserChange::Kind::kLoad;
-  change_users(call, change);
+  change_users(call, {access::UserChange::Kind::kLoad, {}, {}});
 }
 
 void run_acl_save(Call& call) {
-  access::UserChange change;
-  change.kind = access::UserChange::Kind::kSave;
-  change_users(call, change);
+  change_users(call, {access::UserChange::Kind::kSave, {}, {}});
 }
 
 void run_acl_cat(Call& call) {
   if (call.arg_count() > 3) {
-    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+    return call.error(subcommand_error(call));
   }
   std::vector<std::string> names;
   if (call.arg_count() == 2) {
@@ -195,42 +185,28 @@ void run_acl_dryrun(Call& call) {
 }
 
 void run_acl_genpass(Call& call) {
-  int64_t bits = kPasswordBits;
-  if (call.arg_count() > 3) {
-    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+  ArgumentReader args(call, 2);
+  args.require(args.left() <= 1, subcommand_error(call));
+  const int64_t bits = args.has_more() ? args.integer() : kPasswordBits;
+  args.require(bits > 0 && bits <= kPasswordBitsMax,
+               "ERR ACL GENPASS argument must be the number of bits for the output password, a "
+               "positive number up to 4096");
+  if (!args.failed()) {
+    call.reply().bulk(access::random_password(static_cast<unsigned>(bits)));
   }
-  if (call.arg_count() == 3) {
-    const auto given = integer_argument(call, 2);
-    if (!given) {
-      return;
-    }
-    bits = *given;
-  }
-  if (bits <= 0 || bits > kPasswordBitsMax) {
-    return call.error(
-        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive "
-        "number up to 4096");
-  }
-  call.reply().bulk(access::random_password(static_cast<unsigned>(bits)));
 }
 
 void run_acl_log(Call& call) {
   access::AccessLog& log = call.hub().access_log();
-  if (call.arg_count() > 3) {
-    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+  ArgumentReader args(call, 2);
+  args.require(args.left() <= 1, subcommand_error(call));
+  if (args.is_ok() && args.take("reset")) {
+    log.clear();
+    return call.reply().ok();
   }
-  size_t limit = 10;
-  if (call.arg_count() == 3) {
-    if (is_word(call.arg(2), "reset")) {
-      log.clear();
-      call.reply().ok();
-      return;
-    }
-    const auto given = integer_argument(call, 2);
-    if (!given) {
-      return;
-    }
-    limit = static_cast<size_t>(std::max<int64_t>(*given, 0));
+  const size_t limit = args.has_more() ? std::max<int64_t>(args.integer(), 0) : 10;
+  if (args.failed()) {
+    return;
   }
   const std::vector<access::AccessLog::Entry> entries = log.entries(limit);
   resp::ReplyWriter& reply = call.reply();

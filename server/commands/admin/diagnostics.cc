@@ -277,22 +277,18 @@ void run_memory_purge(Call& call) {
 }
 
 void run_memory_usage(Call& call) {
-  for (size_t i = 3; i < call.arg_count(); i += 2) {
-    if (!is_word(call.arg(i), "samples") || i + 1 >= call.arg_count()) {
-      return call.error(error_text::kSyntax);
-    }
-    const auto samples = integer_argument(call, i + 1);
-    if (!samples) {
-      return;
-    }
-    if (*samples < 0) {
-      return call.error(error_text::kSyntax);
-    }
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    args.require(args.take("samples", 1));
+    args.require(args.integer() >= 0);
+  }
+  if (args.failed()) {
+    return;
   }
   call.slot().key = call.arg(2);
   Operation read = measure_operation(call, call.key(2));
-  read.flags |=
-      op_flag::kWantState;  // Concurrent versions must be measured before they are resolved.
+  // Concurrent versions must be measured before they are resolved.
+  read.flags |= op_flag::kWantState;
   call.submit(read, render_memory);
 }
 
@@ -374,17 +370,14 @@ void render_slowlog_length(Call& call, std::vector<std::string>& workers) {
 }
 
 void run_slowlog_get(Call& call) {
-  if (call.arg_count() > 3) {
-    return call.error(subcommand_arity_error(*find_command("slowlog"), call.arg(1)));
-  }
-  size_t count = 10;
-  if (call.arg_count() == 3) {
-    const auto given = resp::parse_int64(call.arg(2));
-    if (!given || *given < -1) {
-      return call.error("ERR count should be greater than or equal to -1");
-    }
-    // A count of -1 becomes SIZE_MAX, which selects all entries.
-    count = static_cast<size_t>(*given);
+  ArgumentReader args(call, 2);
+  args.require(args.left() <= 1, subcommand_error(call));
+  // A count of -1 becomes SIZE_MAX, which selects all entries.
+  const size_t count =
+      args.has_more() ? args.integer_at_least(-1, "ERR count should be greater than or equal to -1")
+                      : 10;
+  if (args.failed()) {
+    return;
   }
   const auto merged = std::make_shared<MergedSlowLog>();
   const auto collect = [merged](session::SessionHub& hub) {

@@ -58,23 +58,21 @@ void run_time(Call& call) {
 void run_shutdown(Call& call) {
   bool save = false;
   bool nosave = false;
-  bool abort = false;
-  for (const std::string_view option : call.args().subspan(1)) {
-    if (is_word(option, "save")) {
+  ArgumentReader args(call, 1);
+  // A shutdown cannot be aborted once it has started.
+  args.require(args.left() != 1 || !args.take("abort"), "ERR No shutdown in progress.");
+  while (args.has_more()) {
+    if (args.take("save")) {
       save = true;
-    } else if (is_word(option, "nosave")) {
+    } else if (args.take("nosave")) {
       nosave = true;
-    } else if (is_word(option, "abort")) {
-      abort = true;
-    } else if (!is_word(option, "now") && !is_word(option, "force")) {
-      return call.error(error_text::kSyntax);
+    } else {
+      args.require(args.take("now") || args.take("force"));
     }
   }
-  if ((save && nosave) || (abort && call.arg_count() > 2)) {
-    return call.error(error_text::kSyntax);
-  }
-  if (abort) {  // A shutdown cannot be aborted once it has started.
-    return call.error("ERR No shutdown in progress.");
+  args.require(!save || !nosave);
+  if (args.failed()) {
+    return;
   }
   call.no_reply();
   call.service().shut_down();
@@ -190,25 +188,12 @@ void run_command_count(Call& call) {
   write_command_count(call.reply(), call.hub().settings().renames);
 }
 
-void run_command_docs(Call& call) {
-  if (has_too_many_names(call)) {
-    return;
+/// Handles COMMAND DOCS, INFO and LIST.
+template <auto kWrite>
+void describe_commands(Call& call) {
+  if (!has_too_many_names(call)) {
+    kWrite(call.args().subspan(2), call.reply(), call.hub().settings().renames);
   }
-  write_command_docs(call.args().subspan(2), call.reply(), call.hub().settings().renames);
-}
-
-void run_command_info(Call& call) {
-  if (has_too_many_names(call)) {
-    return;
-  }
-  write_command_info(call.args().subspan(2), call.reply(), call.hub().settings().renames);
-}
-
-void run_command_list(Call& call) {
-  if (has_too_many_names(call)) {
-    return;
-  }
-  write_command_list(call.args().subspan(2), call.reply(), call.hub().settings().renames);
 }
 
 void run_command_getkeys(Call& call) {
@@ -230,7 +215,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
      .complexity = "O(1)",
      .summary = "Returns how many commands there are."},
     {.name = "command|docs",
-     .run = run_command_docs,
+     .run = describe_commands<write_command_docs>,
      .arity = -2,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
@@ -259,7 +244,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
      .syntax = "command [arg ...]"},
     help_subcommand("command|help", "5.0.0", {AclCategory::kConnection}),
     {.name = "command|info",
-     .run = run_command_info,
+     .run = describe_commands<write_command_info>,
      .arity = -2,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
@@ -269,7 +254,7 @@ constexpr CommandSpec kCommandSubcommands[] = {
      .syntax = "[command-name ...]",
      .tips = "nondeterministic_output_order"},
     {.name = "command|list",
-     .run = run_command_list,
+     .run = describe_commands<write_command_list>,
      .arity = -2,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
@@ -296,12 +281,12 @@ void run_save(Call& call) {
 /// SCHEDULE is ignored. In Redis it defers the save during an AOF rewrite, which Kindred never
 /// does.
 void run_bgsave(Call& call) {
-  const bool valid =
-      call.arg_count() == 1 || (call.arg_count() == 2 && is_word(call.arg(1), "schedule"));
-  if (!valid) {
-    return call.error(error_text::kSyntax);
+  ArgumentReader args(call, 1);
+  args.take("schedule");
+  args.require(args.left() == 0);
+  if (!args.failed()) {
+    start_save(call, /*in_background=*/true);
   }
-  start_save(call, /*in_background=*/true);
 }
 
 /// Does nothing, because there is no append-only file. Storage engines compact their own logs.
@@ -455,8 +440,7 @@ constexpr CommandSpec kServerCommands[] = {
 }  // namespace
 
 void run_help(Call& call) {
-  const std::string_view name = call.spec().name;
-  write_help(*find_command(name.substr(0, name.find('|'))), call.reply());
+  write_help(container_of(call.spec()), call.reply());
 }
 
 void run_ring_backup(Call& call) {

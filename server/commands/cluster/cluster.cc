@@ -165,14 +165,10 @@ std::string cluster_info_text(const SlotMapView& view, session::NodeService& ser
 
 /// Parses a hash slot number. On failure, writes an error reply and returns nullopt.
 std::optional<uint16_t> slot_argument(Call& call, size_t index) {
-  const auto slot = integer_argument(call, index);
-  if (!slot) {
-    return std::nullopt;
-  }
-  if (*slot < 0 || *slot >= kSlotCount) {
-    return reject_arguments(call, "ERR Invalid slot");
-  }
-  return static_cast<uint16_t>(*slot);
+  ArgumentReader args(call, index);
+  const int64_t slot = args.integer();
+  args.require(slot >= 0 && slot < kSlotCount, "ERR Invalid slot");
+  return args.checked(static_cast<uint16_t>(slot));
 }
 
 ServiceRequest keys_in_slot(uint16_t slot, uint32_t limit) {

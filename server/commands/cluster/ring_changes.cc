@@ -52,7 +52,8 @@ std::optional<session::RingRequest> ring_request(Call& call, session::RingReques
   const size_t nodes = end - first;
   const bool is_forced = request.kind == session::RingRequest::kRecover;
   if (nodes < nodes_min || (nodes > nodes_max && !is_forced)) {
-    return reject_arguments(call, "ERR syntax error; see RING HELP");
+    call.error("ERR syntax error; see RING HELP");
+    return std::nullopt;
   }
   if (is_forced) {
     const auto lost = call.args().subspan(first, nodes);

@@ -31,14 +31,11 @@ std::optional<uint64_t> sole_number_option(Call& call, std::string_view word, ui
   if (call.arg_count() == 2) {
     return otherwise;
   }
-  if (call.arg_count() != 4 || !is_word(call.arg(2), word)) {
-    return reject_arguments(call, "ERR syntax error; see RING HELP");
-  }
-  const auto number = integer_argument(call, 3);
-  if (number && *number < 0) {
-    return reject_arguments(call, "ERR value is out of range, must be positive");
-  }
-  return number;
+  ArgumentReader args(call, 2);
+  args.require(args.left() == 2 && args.take(word), "ERR syntax error; see RING HELP");
+  const int64_t number = args.integer();
+  args.require(number >= 0, "ERR value is out of range, must be positive");
+  return args.checked(static_cast<uint64_t>(number));
 }
 
 void write_history(Call& call, session::SurveyResult& result, uint64_t asked_ms) {

@@ -1,6 +1,6 @@
 #include "server/commands/common/elements.h"
 
-#include <limits>
+#include <algorithm>
 #include <memory>
 #include <string>
 
@@ -23,33 +23,23 @@ struct PageOptions {
   bool names_only = false;  // NOVALUES, or Valkey's NOSCORES.
 };
 
-/// Parses the options. Returns the error text, or an empty string on success.
-std::string_view read_page_options(KeyCall& call, uint8_t type, PageOptions* options) {
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(call.arg(i), "count")) {
-      const auto count = resp::parse_int64(call.arg(++i));
-      if (!count) {
-        return error_text::kNotAnInteger;
-      }
-      options->count = *count;
-    } else if (has_value && is_word(call.arg(i), "match")) {
-      options->pattern = call.arg(++i);
-    } else if (is_word(call.arg(i), "novalues")) {
-      if (type != kTypeHash) {
-        return "ERR NOVALUES option can only be used in HSCAN";
-      }
-      options->names_only = true;
-    } else if (type == kTypeSortedSet && is_word(call.arg(i), "noscores")) {
-      options->names_only = true;
+PageOptions read_page_options(ArgumentReader& args, uint8_t type) {
+  PageOptions options;
+  while (args.has_more()) {
+    if (args.take("count", 1)) {
+      options.count = args.integer();
+      args.require(options.count >= 1);
+    } else if (args.take("match", 1)) {
+      options.pattern = args.next();
+    } else if (args.take("novalues")) {
+      args.require(type == kTypeHash, "ERR NOVALUES option can only be used in HSCAN");
+      options.names_only = true;
     } else {
-      return error_text::kSyntax;
-    }
-    if (options->count < 1) {
-      return error_text::kSyntax;
+      args.require(type == kTypeSortedSet && args.take("noscores"));
+      options.names_only = true;
     }
   }
-  return {};
+  return options;
 }
 
 }  // namespace
@@ -108,10 +98,19 @@ void reply_for_each(KeyCall& call, uint8_t type, types::Names names,
 }
 
 std::optional<int64_t> pop_count_argument(KeyCall& call) {
-  const auto count = call.arg_count() > 2 ? resp::parse_int64(call.arg(2)) : 1;
-  return count.value_or(-1) >= 0
-             ? count
-             : reject_arguments(call, "ERR value is out of range, must be positive");
+  ArgumentReader args(call, 2);
+  args.require(args.left() <= 1);
+  return args.checked(args.has_more()
+                          ? args.integer_at_least(0, "ERR value is out of range, must be positive")
+                          : 1);
+}
+
+int64_t read_directed_count(ArgumentReader& args) {
+  const int64_t count = args.integer();
+  args.require(count != INT64_MIN,
+               "ERR value is out of range, value must between -9223372036854775807 and "
+               "9223372036854775807");
+  return count;
 }
 
 void remove_elements(KeyCall& call, uint8_t type, session::CommandEvent event) {
@@ -125,35 +124,29 @@ void pick_elements(KeyCall& call, uint8_t type, std::string_view values_word) {
   if (call.arg_count() == 2) {
     return elements.pick(1, call.seed(), ElementReply(call, kOneName));
   }
-  const auto count = integer_argument(call, 2);
-  if (!count) {
+  ArgumentReader args(call, 2);
+  const int64_t count = read_directed_count(args);
+  const bool with_values = args.take(values_word);
+  args.require(args.left() == 0);
+  args.require(!with_values || (count >= -INT64_MAX / 2 && count <= INT64_MAX / 2),
+               "ERR value is out of range");
+  if (args.failed()) {
     return;
   }
-  constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
-  if (*count < -kMax) {
-    return call.error(kCountOutOfRange);
-  }
-  const bool with_values = call.arg_count() == 4 && is_word(call.arg(3), values_word);
-  if (call.arg_count() > 4 || (call.arg_count() == 4 && !with_values)) {
-    return call.error(error_text::kSyntax);
-  }
-  if (with_values && (*count < -kMax / 2 || *count > kMax / 2)) {
-    return call.error("ERR value is out of range");
-  }
   const ElementFormat pairs = {ElementFormat::Shape::kPairs, true, true, type == kTypeSortedSet};
-  elements.pick(*count, call.seed(), ElementReply(call, with_values ? pairs : kNameArray));
+  elements.pick(count, call.seed(), ElementReply(call, with_values ? pairs : kNameArray));
 }
 
 void scan_elements(KeyCall& call, uint8_t type) {
-  const auto cursor = cursor_argument(call, 2);
-  if (!cursor) {
+  ArgumentReader args(call, 2);
+  const uint64_t cursor = read_cursor(args);
+  if (args.failed()) {
     return;
   }
   // Redis checks the key before the options.
-  PageOptions options;
-  if (const auto error = read_page_options(call, type, &options);
-      call.key().holds(type) && !error.empty()) {
-    return call.error(error);
+  const PageOptions options = read_page_options(args, type);
+  if (call.key().holds(type) && args.failed()) {
+    return;
   }
   const types::TypeTraits& traits = types::data_type(type).traits();
   const bool with_values = traits.has_values && !options.names_only;
@@ -178,7 +171,7 @@ void scan_elements(KeyCall& call, uint8_t type) {
     items += with_values ? 2 : 1;
   };
   const uint64_t next = types::NamedElements(call.key(), type)
-                            .scan(*cursor, static_cast<size_t>(std::max<int64_t>(options.count, 1)),
+                            .scan(cursor, static_cast<size_t>(std::max<int64_t>(options.count, 1)),
                                   write_if_matching);
   if (match == resp::GlobMatch::kTooCostly) {
     call.discard_reply();

@@ -7,14 +7,11 @@
 #include "replication/types/collections/named_elements.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
+#include "server/commands/common/options.h"
 
 namespace kindred::commands {
 
 // Replies and handlers that the commands of hashes, sets, sorted sets and lists share.
-
-/// Redis's error for a count of INT64_MIN, which cannot be negated.
-inline constexpr std::string_view kCountOutOfRange =
-    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
 
 /// The form in which a reply lists elements.
 struct ElementFormat {
@@ -69,6 +66,9 @@ void reply_for_each(KeyCall& call, uint8_t type, types::Names names,
 /// Parses the optional count in argument 2 of a pop. On failure, writes an error reply and returns
 /// nullopt.
 [[nodiscard]] std::optional<int64_t> pop_count_argument(KeyCall& call);
+
+/// Reads an integer whose sign gives a direction, so that it must be possible to negate it.
+int64_t read_directed_count(ArgumentReader& args);
 
 /// Implements HLEN, SCARD, ZCARD and XLEN.
 template <uint8_t kType>

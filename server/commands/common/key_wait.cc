@@ -1,14 +1,10 @@
 #include "server/commands/common/key_wait.h"
 
 #include <algorithm>
-#include <cmath>
-#include <limits>
 #include <numeric>
 #include <utility>
 
 #include "protocol/record/key.h"
-#include "replication/types/floats.h"
-#include "server/commands/common/replies.h"
 #include "server/session/admission.h"
 
 namespace kindred::commands {
@@ -220,20 +216,6 @@ void KeyWait::render_end(Call& call) {
   } else {
     render_timeout_(call);
   }
-}
-
-std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
-  long double seconds = 0;
-  if (!types::parse_long_double(call.arg(index), &seconds)) {
-    return reject_arguments(call, "ERR timeout is not a float or out of range");
-  }
-  const long double ms = std::ceil(seconds * 1000);
-  constexpr long double kMsMax = std::numeric_limits<int64_t>::max();
-  if (ms < 0 || ms > kMsMax - static_cast<long double>(call.now_ms())) {
-    return reject_arguments(call,
-                            ms < 0 ? "ERR timeout is negative" : "ERR timeout is out of range");
-  }
-  return static_cast<uint64_t>(ms);
 }
 
 }  // namespace kindred::commands

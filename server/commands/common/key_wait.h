@@ -3,7 +3,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -100,9 +99,5 @@ class KeyWait final : public session::Waiter {
   std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.
   std::vector<Stamp> seen_;      // The highest timestamp seen in each key.
 };
-
-/// Parses a timeout in seconds and returns it in milliseconds. On failure, writes an error reply
-/// and returns nullopt.
-[[nodiscard]] std::optional<uint64_t> wait_seconds(Call& call, size_t index);
 
 }  // namespace kindred::commands

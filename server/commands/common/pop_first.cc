@@ -30,40 +30,6 @@ struct PopOptions {
   std::optional<uint64_t> timeout_ms = {};  // It makes the command blocking. 0 waits forever.
 };
 
-/// Parses "numkeys key [key ...] side [COUNT count]", starting at index `at`. `begin` and `end` are
-/// the lowercase names of the two sides. On failure, writes an error reply and returns nullopt.
-std::optional<PopOptions> pop_options(Call& call, size_t at, std::string_view begin,
-                                      std::string_view end) {
-  const auto keys = resp::parse_int64(call.arg(at));
-  if (!keys || *keys <= 0) {
-    return reject_arguments(call, "ERR numkeys should be greater than 0");
-  }
-  PopOptions options;
-  options.first_key = at + 1;
-  options.keys = static_cast<size_t>(*keys);
-  const size_t after = call.arg_count() - options.first_key;
-  if (options.keys >= after) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  const size_t side = options.first_key + options.keys;
-  options.is_from_end = is_word(call.arg(side), end);
-  if (!options.is_from_end && !is_word(call.arg(side), begin)) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  const size_t left = call.arg_count() - side - 1;
-  if (left != 0 && (left != 2 || !is_word(call.arg(side + 1), "count"))) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  if (left == 2) {
-    const auto count = resp::parse_int64(call.arg(side + 2));
-    if (!count || *count <= 0) {
-      return reject_arguments(call, "ERR count should be greater than 0");
-    }
-    options.count = *count;
-  }
-  return options;
-}
-
 /// Pops elements from the first non-empty key, and optionally blocks until there is one. Each key
 /// is tried separately, and its leader checks that the earlier keys of its group are still empty.
 class PopFirst {
@@ -244,14 +210,13 @@ Async<> pop_first(Call& call, PopOptions options) {
 }
 
 /// A blocking command has its timeout in argument `timeout_index`.
-void start_pop(Call& call, PopOptions options, size_t timeout_index) {
+void start_pop(Call& call, ArgumentReader& args, PopOptions options, size_t timeout_index) {
   if (call.spec().has(CommandFlag::kBlocking)) {
-    options.timeout_ms = wait_seconds(call, timeout_index);
-    if (!options.timeout_ms) {
-      return;
-    }
+    options.timeout_ms = read_timeout_seconds(args.at(timeout_index), call.now_ms());
   }
-  start_async(call, [options](Call& lasting) { return pop_first(lasting, options); });
+  if (!args.failed()) {
+    start_async(call, [options](Call& lasting) { return pop_first(lasting, options); });
+  }
 }
 
 }  // namespace
@@ -282,20 +247,23 @@ void pop_step(KeyCall& call) {
 }
 
 void run_multi_pop(Call& call, uint8_t type) {
-  const size_t at = call.spec().has(CommandFlag::kBlocking) ? 2 : 1;
-  auto options = type == kTypeList ? pop_options(call, at, "left", "right")
-                                   : pop_options(call, at, "min", "max");
-  if (options) {
-    options->type = type;
-    start_pop(call, *options, 1);
+  ArgumentReader args(call, call.spec().has(CommandFlag::kBlocking) ? 2 : 1);
+  PopOptions options{.type = type, .first_key = args.position() + 1};
+  options.keys = args.next(args.integer_at_least(1, "ERR numkeys should be greater than 0")).size();
+  options.is_from_end =
+      type == kTypeList ? args.either("right", "left") : args.either("max", "min");
+  if (args.has_more()) {
+    args.require(args.left() == 2 && args.take("count"));
+    options.count = args.integer_at_least(1, "ERR count should be greater than 0");
   }
+  start_pop(call, args, options, 1);
 }
 
 void run_blocking_pop(Call& call, uint8_t type, bool is_from_end) {
-  start_pop(
-      call,
-      {.type = type, .keys = call.arg_count() - 2, .is_from_end = is_from_end, .is_flat = true},
-      call.arg_count() - 1);
+  ArgumentReader args(call, 1);
+  start_pop(call, args,
+            {.type = type, .keys = args.left() - 1, .is_from_end = is_from_end, .is_flat = true},
+            call.arg_count() - 1);
 }
 
 }  // namespace kindred::commands

@@ -4,7 +4,6 @@
 #include <iterator>
 
 #include "protocol/command/errors.h"
-#include "replication/types/string/bitfield.h"
 #include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
 #include "server/session/transactions/procedure_effects.h"
@@ -102,25 +101,6 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
   }
   *value = sibling->value.bytes();
   return StringRead::kFound;
-}
-
-void render_bitfield_results(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  std::vector<types::BitfieldResult> results;
-  if (!types::decode_results(outcome.value.bytes(), &results)) {
-    return call.error("ERR could not decode the response from the coordinating node");
-  }
-  resp::ReplyWriter& reply = call.reply();
-  reply.array(results.size());
-  for (const types::BitfieldResult& result : results) {
-    if (result) {
-      reply.integer(*result);
-    } else {
-      reply.null();
-    }
-  }
 }
 
 bool find_string(Call& call, Outcome& outcome, Value* value) {

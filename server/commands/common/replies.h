@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "replication/types/mutation.h"
-#include "replication/types/string/bitfield.h"
 #include "server/session/call.h"
 
 namespace kindred::commands {
@@ -25,12 +24,6 @@ void write_bulks(resp::ReplyWriter& reply, const Strings& strings) {
 /// Writes a bulk string, or null if there is none.
 inline void write_bulk_or_null(resp::ReplyWriter& reply, std::optional<std::string_view> text) {
   text ? reply.bulk(*text) : reply.null();
-}
-
-/// Writes an error reply and returns nullopt, for use in the return statement of a parser.
-inline std::nullopt_t reject_arguments(session::Arguments& call, std::string_view error) {
-  call.error(error);
-  return std::nullopt;
 }
 
 /// Replies with what `write` produces from about `bytes` of data. As for Call::compute(), `write`
@@ -74,9 +67,6 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
 /// Extracts the string from a successful read into an owned value. Returns false if the key is
 /// missing or has another type.
 bool find_string(Call& call, Outcome& outcome, Value* value);
-
-/// Writes the reply to BITFIELD.
-void render_bitfield_results(Call& call, Outcome& outcome);
 
 /// Returns how many reads a command should have in flight, given the largest result so far in
 /// bytes. That bounds the memory of the results that the command has not counted yet.

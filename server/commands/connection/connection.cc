@@ -37,19 +37,16 @@ bool authenticate(Call& call, std::string_view name, std::string_view password) 
   return true;
 }
 
-/// Checks a name that CLIENT LIST, SLOWLOG and the log will repeat. If it is not valid, writes an
-/// error reply about `what` and returns false.
-bool check_client_name(Call& call, std::string_view name, std::string_view what = "Client names") {
+/// Checks a name that CLIENT LIST, SLOWLOG and the log will repeat. The error is about `what`.
+void check_client_name(ArgumentReader& args, std::string_view name,
+                       std::string_view what = "Client names") {
   constexpr size_t kClientNameBytesMax = 1024;
-  const bool is_printable =
-      std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
-  if (is_printable && name.size() <= kClientNameBytesMax) {
-    return true;
+  if (!std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; })) {
+    args.fail("ERR " + std::string(what) +
+              " cannot contain spaces, newlines or special characters.");
+  } else if (name.size() > kClientNameBytesMax) {
+    args.fail("ERR " + std::string(what) + " cannot be longer than 1024 characters.");
   }
-  call.error("ERR " + std::string(what) +
-             (is_printable ? " cannot be longer than 1024 characters."
-                           : " cannot contain spaces, newlines or special characters."));
-  return false;
 }
 
 void render_hello(Call& call) {
@@ -70,30 +67,6 @@ void render_hello(Call& call) {
   }
   reply.bulk("modules");
   reply.array(0);
-}
-
-/// The argument indexes of HELLO's options, or 0 for an option that is absent.
-struct HelloOptions {
-  size_t auth = 0;  // The index of the user name, which the password follows.
-  size_t name = 0;
-};
-
-std::optional<HelloOptions> hello_options(Call& call) {
-  HelloOptions options;
-  for (size_t i = 2; i < call.arg_count();) {
-    const size_t more = call.arg_count() - 1 - i;
-    if (is_word(call.arg(i), "auth") && more >= 2) {
-      options.auth = i + 1;
-      i += 3;
-    } else if (is_word(call.arg(i), "setname") && more >= 1) {
-      options.name = i + 1;
-      i += 2;
-    } else {
-      return reject_arguments(
-          call, "ERR Syntax error in HELLO option '" + std::string(call.arg(i)) + "'");
-    }
-  }
-  return options;
 }
 
 void run_ping(Call& call) {
@@ -143,32 +116,32 @@ void run_auth(Call& call) {
 
 void run_hello(Call& call) {
   session::Session& session = call.session();
-  resp::RespVersion version = session.resp_version();
-  if (call.arg_count() > 1) {
-    const auto wanted = resp::parse_int64(call.arg(1));
-    if (!wanted) {
-      return call.error(error_text::kProtoNotAnInteger);
+  ArgumentReader args(call, 1);
+  const int64_t version = args.has_more() ? args.integer(error_text::kProtoNotAnInteger)
+                                          : static_cast<int64_t>(session.resp_version());
+  args.require(version == 2 || version == 3, error_text::kNoProto);
+  std::span<const std::string_view> login;  // The user name and the password.
+  std::optional<std::string_view> name;
+  while (args.has_more()) {
+    if (args.take("auth", 2)) {
+      login = args.next(2);
+    } else if (args.take("setname", 1)) {
+      name = args.next();
+    } else {
+      args.fail("ERR Syntax error in HELLO option '" + std::string(args.next()) + "'");
     }
-    if (*wanted != 2 && *wanted != 3) {
-      return call.error(error_text::kNoProto);
-    }
-    version = *wanted == 3 ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2;
   }
-  const auto options = hello_options(call);
-  if (!options || (options->name != 0 && !check_client_name(call, call.arg(options->name)))) {
-    return;
-  }
-  if (options->auth != 0 &&
-      !authenticate(call, call.arg(options->auth), call.arg(options->auth + 1))) {
+  check_client_name(args, name.value_or(""));
+  if (args.failed() || (!login.empty() && !authenticate(call, login[0], login[1]))) {
     return;
   }
   if (session.login_needed() && !session.info().is_sentinel) {
     return call.error(error_text::kHelloNoAuth);
   }
-  if (options->name != 0) {
-    session.info().name = call.arg(options->name);
+  if (name) {
+    session.info().name = *name;
   }
-  session.replies().writer().set_version(version);
+  session.replies().writer().set_version(static_cast<resp::RespVersion>(version));
   render_hello(call);
 }
 
@@ -182,31 +155,28 @@ void run_client_id(Call& call) {
 
 void run_client_getname(Call& call) {
   const std::string& name = call.session().info().name;
-  if (name.empty()) {
-    call.reply().null();
-  } else {
-    call.reply().bulk(name);
-  }
+  name.empty() ? call.reply().null() : call.reply().bulk(name);
 }
 
 void run_client_setname(Call& call) {
-  if (check_client_name(call, call.arg(2))) {
+  ArgumentReader args(call, 2);
+  check_client_name(args, call.arg(2));
+  if (!args.failed()) {
     call.session().info().name = call.arg(2);
     call.reply().ok();
   }
 }
 
 void run_client_setinfo(Call& call) {
-  const bool is_name = is_word(call.arg(2), "lib-name");
-  if (!is_name && !is_word(call.arg(2), "lib-ver")) {
-    return call.error("ERR Unrecognized option '" + std::string(call.arg(2)) + "'");
+  ArgumentReader args(call, 2);
+  const bool is_name = args.either("lib-name", "lib-ver",
+                                   "ERR Unrecognized option '" + std::string(call.arg(2)) + "'");
+  check_client_name(args, call.arg(3), call.arg(2));
+  if (!args.failed()) {
+    session::ClientInfo& info = call.session().info();
+    (is_name ? info.lib_name : info.lib_version) = call.arg(3);
+    call.reply().ok();
   }
-  if (!check_client_name(call, call.arg(3), call.arg(2))) {
-    return;
-  }
-  session::ClientInfo& info = call.session().info();
-  (is_name ? info.lib_name : info.lib_version) = call.arg(3);
-  call.reply().ok();
 }
 
 void run_client_reply(Call& call) {
@@ -229,67 +199,51 @@ void run_client_reply(Call& call) {
 // --- CLIENT NO-EVICT, NO-TOUCH, UNBLOCK, PAUSE and UNPAUSE ---
 
 void run_client_noevict(Call& call) {
-  const bool is_on = is_word(call.arg(2), "on");
-  if (!is_on && !is_word(call.arg(2), "off")) {
-    return call.error(error_text::kSyntax);
+  ArgumentReader args(call, 2);
+  if (const bool is_on = args.either("on", "off"); !args.failed()) {
+    call.session().info().evictable = !is_on;
+    call.reply().ok();
   }
-  call.session().info().evictable = !is_on;
-  call.reply().ok();
 }
 
 void run_client_notouch(Call& call) {
-  if (is_word(call.arg(2), "on") || is_word(call.arg(2), "off")) {
-    call.session().info().no_touch = is_word(call.arg(2), "on");
+  ArgumentReader args(call, 2);
+  if (const bool is_on = args.either("on", "off"); !args.failed()) {
+    call.session().info().no_touch = is_on;
     call.reply().ok();
-  } else {
-    call.error(error_text::kSyntax);
   }
 }
 
 void run_client_unblock(Call& call) {
-  const bool has_reason = call.arg_count() == 4;
-  if (call.arg_count() > 4) {
-    return call.error(arity_error(call.spec()));
+  ArgumentReader args(call, 3);
+  args.require(args.left() <= 1, arity_error(call.spec()));
+  const bool sends_error =
+      args.has_more() &&
+      args.either("error", "timeout", "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  const auto client = static_cast<uint64_t>(args.at(2).integer());
+  if (args.failed()) {
+    return;
   }
-  if (has_reason && !is_word(call.arg(3), "timeout") && !is_word(call.arg(3), "error")) {
-    return call.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  }
-  const bool sends_error = has_reason && is_word(call.arg(3), "error");
-  if (const auto id = integer_argument(call, 2); id) {
-    const session::WaitEnd end =
-        sends_error ? session::WaitEnd::kUnblocked : session::WaitEnd::kTimeout;
-    const auto unblock = [client = static_cast<uint64_t>(*id), end](session::SessionHub& hub) {
-      return std::string(hub.unblock_client(client, end) ? "1" : "");
-    };
-    // The blocked client may belong to any worker thread.
-    query_workers(call, unblock, [](Call& later, std::vector<std::string>& workers) {
-      later.reply().integer(std::count(workers.begin(), workers.end(), "1"));
-    });
-  }
+  const auto end = sends_error ? session::WaitEnd::kUnblocked : session::WaitEnd::kTimeout;
+  const auto unblock = [client, end](session::SessionHub& hub) {
+    return std::string(hub.unblock_client(client, end) ? "1" : "");
+  };
+  // The blocked client may belong to any worker thread.
+  query_workers(call, unblock, [](Call& later, std::vector<std::string>& workers) {
+    later.reply().integer(std::count(workers.begin(), workers.end(), "1"));
+  });
 }
 
 void run_client_pause(Call& call) {
-  if (call.arg_count() > 4) {
-    return call.error(subcommand_arity_error(*find_command("client"), call.arg(1)));
+  ArgumentReader args(call, 3);
+  args.require(args.left() <= 1, subcommand_error(call));
+  const bool only_writes =
+      args.has_more() && args.either("write", "all", "ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const uint64_t for_ms = read_timeout_ms(args.at(2), call.service().mono_us() / 1000);
+  if (!args.failed()) {
+    update_workers(
+        call, [for_ms, only_writes](session::SessionHub& hub) { hub.pause(for_ms, only_writes); });
   }
-  const bool only_writes = call.arg_count() == 4 && is_word(call.arg(3), "write");
-  if (call.arg_count() == 4 && !only_writes && !is_word(call.arg(3), "all")) {
-    return call.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
-  }
-  const auto timeout_ms = resp::parse_int64(call.arg(2));
-  const auto now_ms = static_cast<int64_t>(call.service().mono_us() / 1000);
-  if (!timeout_ms) {
-    return call.error(error_text::kTimeoutNotAnInteger);
-  }
-  if (*timeout_ms < 0) {
-    return call.error(error_text::kTimeoutNegative);
-  }
-  if (*timeout_ms > INT64_MAX - now_ms) {
-    return call.error("ERR timeout is out of range");
-  }
-  const auto for_ms = static_cast<uint64_t>(*timeout_ms);
-  update_workers(
-      call, [for_ms, only_writes](session::SessionHub& hub) { hub.pause(for_ms, only_writes); });
 }
 
 void run_client_unpause(Call& call) {
@@ -349,62 +303,43 @@ class StartTracking final : public session::Task {
   bool is_on_ = false;
 };
 
-/// Parses the options, and stores the PREFIX arguments in `prefixes` unchecked. On failure, writes
-/// an error reply and returns nullopt.
-std::optional<session::TrackingOptions> tracking_options(Call& call,
-                                                         std::vector<std::string>* prefixes) {
+/// Reads the options, and stores the PREFIX arguments in `prefixes` unchecked.
+session::TrackingOptions read_tracking_options(ArgumentReader& args,
+                                               std::vector<std::string>* prefixes) {
   session::TrackingOptions options;
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    const std::string_view word = call.arg(i);
-    const bool has_value = i + 1 < call.arg_count();
-    if (is_word(word, "redirect") && has_value) {
-      if (options.redirect != 0) {
-        return reject_arguments(call, "ERR A client can only redirect to a single other client");
-      }
-      const auto id = integer_argument(call, ++i);
-      if (!id || *id <= 0) {
-        id ? call.error(kNoTarget) : void();
-        return std::nullopt;
-      }
-      options.redirect = static_cast<uint64_t>(*id);
-    } else if (is_word(word, "prefix") && has_value) {
-      prefixes->emplace_back(call.arg(++i));
-    } else if (is_word(word, "bcast")) {
-      options.broadcasts = true;
-    } else if (is_word(word, "optin")) {
-      options.opts_in = true;
-    } else if (is_word(word, "optout")) {
-      options.opts_out = true;
-    } else if (is_word(word, "noloop")) {
-      options.no_loop = true;
+  const Keyword<bool*> modes[] = {{"bcast", &options.broadcasts},
+                                  {"optin", &options.opts_in},
+                                  {"optout", &options.opts_out},
+                                  {"noloop", &options.no_loop}};
+  while (args.has_more()) {
+    if (args.take("redirect", 1)) {
+      args.require(options.redirect == 0,
+                   "ERR A client can only redirect to a single other client");
+      const int64_t id = args.integer();
+      args.require(id > 0, kNoTarget);
+      options.redirect = static_cast<uint64_t>(id);
+    } else if (args.take("prefix", 1)) {
+      prefixes->emplace_back(args.next());
+    } else if (const auto mode = args.take(modes)) {
+      **mode = true;
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
   return options;
 }
 
-/// Returns the error for an invalid combination of options, or an empty string. `before` holds the
-/// client's current options, or is null if tracking is off.
-std::string modes_error(const session::TrackingOptions& options, bool has_prefixes,
-                        const session::TrackingOptions* before) {
-  if (has_prefixes && !options.broadcasts) {
-    return "ERR PREFIX option requires BCAST mode to be enabled";
-  }
-  if (before != nullptr && before->broadcasts != options.broadcasts) {
-    return "ERR You can't switch BCAST mode on/off" + std::string(kNoSwitch);
-  }
-  if (options.broadcasts && (options.opts_in || options.opts_out)) {
-    return "ERR OPTIN and OPTOUT are not compatible with BCAST";
-  }
-  if (options.opts_in && options.opts_out) {
-    return "ERR You can't use both OPTIN and OPTOUT";
-  }
-  if (before != nullptr &&
-      ((options.opts_in && before->opts_out) || (options.opts_out && before->opts_in))) {
-    return "ERR You can't switch OPTIN/OPTOUT mode" + std::string(kNoSwitch);
-  }
-  return {};
+/// Checks the combination of options. `tracker` is null if tracking is off so far.
+void check_modes(ArgumentReader& args, const session::TrackingOptions& options,
+                 const session::Tracker* tracker) {
+  const session::TrackingOptions& before = tracker != nullptr ? tracker->options : options;
+  args.require(before.broadcasts == options.broadcasts,
+               "ERR You can't switch BCAST mode on/off" + std::string(kNoSwitch));
+  args.require(!options.broadcasts || !(options.opts_in || options.opts_out),
+               "ERR OPTIN and OPTOUT are not compatible with BCAST");
+  args.require(!options.opts_in || !options.opts_out, "ERR You can't use both OPTIN and OPTOUT");
+  args.require(!(options.opts_in && before.opts_out) && !(options.opts_out && before.opts_in),
+               "ERR You can't switch OPTIN/OPTOUT mode" + std::string(kNoSwitch));
 }
 
 /// Returns an entry that starts with `prefix` or is itself a prefix of it, or null if there is
@@ -422,19 +357,18 @@ std::string overlap_error(const std::string& one, const char* which, const std::
          std::string(kNoOverlap);
 }
 
-std::string add_prefixes(const std::vector<std::string>& given, Prefixes* known) {
+void add_prefixes(ArgumentReader& args, const std::vector<std::string>& given, Prefixes* known) {
   Prefixes added;
   for (const std::string& prefix : given) {
     if (const std::string* other = overlapping(*known, prefix)) {
-      return overlap_error(prefix, "an existing", *other);
+      return args.fail(overlap_error(prefix, "an existing", *other));
     }
     if (const std::string* other = overlapping(added, prefix)) {
-      return overlap_error(*other, "another provided", prefix);
+      return args.fail(overlap_error(*other, "another provided", prefix));
     }
     added.insert(prefix);
   }
   known->merge(given.empty() ? Prefixes{""} : std::move(added));
-  return {};
 }
 
 int64_t redirect_of(const session::Tracker* tracker) {
@@ -462,29 +396,24 @@ std::vector<std::string_view> tracking_flags(const session::Tracker& tracker) {
 }
 
 void run_client_tracking(Call& call) {
+  ArgumentReader args(call, 3);
   std::vector<std::string> prefixes;
-  auto options = tracking_options(call, &prefixes);
-  if (!options) {
-    return;
-  }
-  if (is_word(call.arg(2), "off")) {
+  session::TrackingOptions options = read_tracking_options(args, &prefixes);
+  if (!args.at(2).either("on", "off") && args.is_ok()) {
     call.hub().tracking().stop(call.session());
     return call.reply().ok();
   }
-  if (!is_word(call.arg(2), "on")) {
-    return call.error(error_text::kSyntax);
-  }
   const session::Tracker* tracker = call.session().tracker();
-  std::string error =
-      modes_error(*options, !prefixes.empty(), tracker != nullptr ? &tracker->options : nullptr);
-  if (error.empty() && options->broadcasts) {
-    options->prefixes = tracker != nullptr ? tracker->options.prefixes : Prefixes();
-    error = add_prefixes(prefixes, &options->prefixes);
+  args.require(prefixes.empty() || options.broadcasts,
+               "ERR PREFIX option requires BCAST mode to be enabled");
+  check_modes(args, options, tracker);
+  if (options.broadcasts) {
+    options.prefixes = tracker != nullptr ? tracker->options.prefixes : Prefixes();
+    add_prefixes(args, prefixes, &options.prefixes);
   }
-  if (!error.empty()) {
-    return call.error(error);
+  if (!args.failed()) {
+    call.start(std::make_unique<StartTracking>(std::move(options)));
   }
-  call.start(std::make_unique<StartTracking>(std::move(*options)));
 }
 
 void run_client_trackinginfo(Call& call) {
@@ -530,17 +459,6 @@ void run_client_caching(Call& call) {
 
 // --- CLIENT LIST and CLIENT KILL ---
 
-/// Returns whether `text` is one of Redis's client types. Only "normal" and "pubsub" occur in
-/// Kindred.
-bool is_client_type(std::string_view text) {
-  for (const std::string_view type : {"normal", "master", "slave", "replica", "pubsub"}) {
-    if (is_word(text, type)) {
-      return true;
-    }
-  }
-  return false;
-}
-
 /// The filters of CLIENT KILL and CLIENT LIST. An empty filter matches every client.
 struct ClientFilter {
   std::vector<uint64_t> ids;  // Sorted.
@@ -563,99 +481,66 @@ struct ClientFilter {
   }
 };
 
-bool take_type(Call& call, std::string_view type, ClientFilter* filter) {
-  if (!is_client_type(type)) {
-    call.error("ERR Unknown client type '" + std::string(type) + "'");
-    return false;
-  }
-  const bool is_supported = is_word(type, "normal") || is_word(type, "pubsub");
-  filter->matches_nothing |=
-      !is_supported || (filter->is_subscriber && *filter->is_subscriber != is_word(type, "pubsub"));
-  filter->is_subscriber = is_word(type, "pubsub");
-  return true;
-}
-
-/// Parses one filter of CLIENT KILL. On failure, writes an error reply and returns false.
-bool take_kill_pair(Call& call, std::string_view name, std::string_view value,
-                    ClientFilter* filter) {
-  if (is_word(name, "id")) {
-    const auto id = resp::parse_int64(value);
-    if (!id || *id < 1) {
-      call.error("ERR client-id should be greater than 0");
-      return false;
-    }
-    filter->ids.assign(1, static_cast<uint64_t>(*id));
-  } else if (is_word(name, "maxage")) {
-    const auto age_s = resp::parse_int64(value);
-    if (!age_s || *age_s < 1) {
-      call.error(age_s ? "ERR maxage should be greater than 0"
-                       : "ERR maxage is not an integer or out of range");
-      return false;
-    }
-    const uint64_t now_ms = call.now_ms();
-    filter->created_by_ms = now_ms - std::min(now_ms / 1000, static_cast<uint64_t>(*age_s)) * 1000;
-  } else if (is_word(name, "type")) {
-    return take_type(call, value, filter);
-  } else if (is_word(name, "addr")) {
-    filter->peer_address = value;
-  } else if (is_word(name, "laddr")) {
-    filter->local_address = value;
-  } else if (is_word(name, "user")) {
-    if (call.hub().users().find(value) == nullptr) {
-      call.error("ERR No such user '" + std::string(value) + "'");
-      return false;
-    }
-    filter->user = value;
-  } else if (is_word(name, "skipme") && (is_word(value, "yes") || is_word(value, "no"))) {
-    filter->skip_me = is_word(value, "yes");
+/// Reads one of Redis's client types. Only "normal" and "pubsub" occur in Kindred.
+void read_client_type(ArgumentReader& args, ClientFilter* filter) {
+  if (const auto is_subscriber = args.take<bool>({{"pubsub", true}, {"normal", false}})) {
+    filter->matches_nothing |= filter->is_subscriber == !*is_subscriber;
+    filter->is_subscriber = is_subscriber;
+  } else if (args.take("master") || args.take("slave") || args.take("replica")) {
+    filter->matches_nothing = true;
   } else {
-    call.error(error_text::kSyntax);
-    return false;
+    args.fail("ERR Unknown client type '" + std::string(args.next()) + "'");
   }
-  return true;
 }
 
 std::optional<ClientFilter> kill_filter(Call& call) {
   ClientFilter filter;
-  if (call.arg_count() == 3) {
-    filter.peer_address = call.arg(2);
+  ArgumentReader args(call, 2);
+  if (args.left() == 1) {
+    filter.peer_address = args.next();
     filter.skip_me = false;
-    return filter;
   }
-  if (call.arg_count() % 2 != 0) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  for (size_t i = 2; i < call.arg_count(); i += 2) {
-    if (!take_kill_pair(call, call.arg(i), call.arg(i + 1), &filter)) {
-      return std::nullopt;
+  args.require(args.left() % 2 == 0);
+  while (args.has_more()) {
+    if (args.take("id")) {
+      filter.ids.assign(1, args.integer_at_least(1, "ERR client-id should be greater than 0"));
+    } else if (args.take("maxage")) {
+      const int64_t age_s = args.integer("ERR maxage is not an integer or out of range");
+      args.require(age_s >= 1, "ERR maxage should be greater than 0");
+      const uint64_t now_ms = call.now_ms();
+      filter.created_by_ms = now_ms - std::min(now_ms / 1000, static_cast<uint64_t>(age_s)) * 1000;
+    } else if (args.take("type")) {
+      read_client_type(args, &filter);
+    } else if (args.take("addr")) {
+      filter.peer_address = args.next();
+    } else if (args.take("laddr")) {
+      filter.local_address = args.next();
+    } else if (args.take("user")) {
+      filter.user = args.next();
+      args.require(call.hub().users().find(filter.user) != nullptr,
+                   "ERR No such user '" + filter.user + "'");
+    } else if (args.take("skipme")) {
+      filter.skip_me = args.either("yes", "no");
+    } else {
+      args.fail();
     }
   }
-  return filter;
+  return args.checked(std::move(filter));
 }
 
 std::optional<ClientFilter> list_filter(Call& call) {
   ClientFilter filter;
-  if (call.arg_count() == 2) {
-    return filter;
-  }
-  if (call.arg_count() == 4 && is_word(call.arg(2), "type")) {
-    if (!take_type(call, call.arg(3), &filter)) {
-      return std::nullopt;
-    }
-    return filter;
-  }
-  if (call.arg_count() > 3 && is_word(call.arg(2), "id")) {
-    for (size_t i = 3; i < call.arg_count(); ++i) {
-      const auto id = resp::parse_int64(call.arg(i));
-      if (!id) {
-        return reject_arguments(call, "ERR Invalid client ID");
-      }
-      filter.ids.push_back(static_cast<uint64_t>(*id));
+  ArgumentReader args(call, 2);
+  if (args.left() == 2 && args.take("type")) {
+    read_client_type(args, &filter);
+  } else if (args.take("id", 1)) {
+    while (args.has_more()) {
+      filter.ids.push_back(static_cast<uint64_t>(args.integer("ERR Invalid client ID")));
     }
     std::ranges::sort(filter.ids);
-    return filter;
   }
-  return reject_arguments(call, error_text::kSyntax);
+  args.require(args.left() == 0);
+  return args.checked(std::move(filter));
 }
 
 /// Returns the CLIENT LIST lines of one worker thread.

@@ -4,9 +4,9 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
+#include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 
 // Implements the pub/sub commands.
@@ -149,7 +149,7 @@ void run_publish(Call& call) {
 
 void run_pubsub_channels(Call& call) {
   if (call.arg_count() > 3) {
-    return call.error(subcommand_arity_error(*find_command("pubsub"), call.arg(1)));
+    return call.error(subcommand_error(call));
   }
   const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
   call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kChannels,

@@ -21,192 +21,129 @@ namespace kindred::commands {
 
 namespace {
 
-constexpr std::string_view kBadBitOffset = "ERR bit offset is not an integer or out of range";
-constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
-constexpr std::string_view kBadBitType =
-    "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
-    "is.";
-
-/// Parses a bit offset. If `takes_hash` is set, "#n" means n times `bits`. On failure, writes an
-/// error reply and returns nullopt.
-std::optional<uint64_t> bit_offset(Call& call, std::string_view text, unsigned bits,
-                                   bool takes_hash) {
-  const bool hash = takes_hash && !text.empty() && text.front() == '#';
-  const auto number = resp::parse_int64(hash ? text.substr(1) : text);
+/// Reads a bit offset. If `takes_hash` is set, "#n" means n times `bits`.
+uint64_t read_bit_offset(Call& call, ArgumentReader& args, unsigned bits, bool takes_hash) {
+  const std::string_view text = args.next();
+  const bool hash = takes_hash && text.starts_with('#');
+  const int64_t number = resp::parse_int64(hash ? text.substr(1) : text).value_or(-1);
   uint64_t offset = 0;
-  const bool valid =
-      number && *number >= 0 &&
-      !__builtin_mul_overflow(static_cast<uint64_t>(*number), hash ? bits : 1U, &offset) &&
-      offset / 8 < call.hub().settings().value_bytes_max();
-  if (!valid) {
-    return reject_arguments(call, kBadBitOffset);
-  }
+  args.require(
+      number >= 0 &&
+          !__builtin_mul_overflow(static_cast<uint64_t>(number), hash ? bits : 1U, &offset) &&
+          offset / 8 < call.hub().settings().value_bytes_max(),
+      "ERR bit offset is not an integer or out of range");
   return offset;
 }
 
 // --- SETBIT, GETBIT, BITFIELD ---
 
-void render_first_result(Call& call, Outcome& outcome) {
+/// Replies with an array for BITFIELD, and with the only result for SETBIT and GETBIT.
+template <bool kIsArray>
+void render_bit_results(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
   std::vector<types::BitfieldResult> results;
-  if (!types::decode_results(outcome.value.bytes(), &results) || results.empty()) {
+  if (!types::decode_results(outcome.value.bytes(), &results) || (!kIsArray && results.empty())) {
     return call.error("ERR could not decode the response from the coordinating node");
   }
-  call.reply().integer(results.front().value_or(0));
+  if (!kIsArray) {
+    return call.reply().integer(results.front().value_or(0));
+  }
+  call.reply().array(results.size());
+  for (const types::BitfieldResult& result : results) {
+    result ? call.reply().integer(*result) : call.reply().null();
+  }
 }
 
-/// Parses a BITFIELD type such as "i16" or "u8" into its signedness and width.
-bool parse_bitfield_type(Call& call, std::string_view text, types::BitfieldOp* op) {
-  const bool is_signed = !text.empty() && text.front() == 'i';
-  const bool known = is_signed || (!text.empty() && text.front() == 'u');
-  const auto bits = known ? resp::parse_int64(text.substr(1)) : std::nullopt;
-  if (!bits || *bits < 1 || *bits > (is_signed ? 64 : 63)) {
-    call.error(kBadBitType);
-    return false;
-  }
-  op->is_signed = is_signed;
-  op->bits = static_cast<uint8_t>(*bits);
-  return true;
+/// Reads a BITFIELD type such as "i16" or "u8" into its signedness and width.
+void read_bitfield_type(ArgumentReader& args, types::BitfieldOp* op) {
+  const std::string_view text = args.next();
+  op->is_signed = text.starts_with('i');
+  const int64_t bits =
+      op->is_signed || text.starts_with('u') ? resp::parse_int64(text.substr(1)).value_or(0) : 0;
+  args.require(bits >= 1 && bits <= (op->is_signed ? 64 : 63),
+               "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not "
+               "supported but i64 is.");
+  op->bits = static_cast<uint8_t>(bits);
 }
 
-std::optional<types::BitfieldOp::Overflow> overflow_word(std::string_view text) {
-  if (is_word(text, "wrap")) {
-    return types::BitfieldOp::Overflow::kWrap;
-  }
-  if (is_word(text, "sat")) {
-    return types::BitfieldOp::Overflow::kSaturate;
-  }
-  if (is_word(text, "fail")) {
-    return types::BitfieldOp::Overflow::kFail;
-  }
-  return std::nullopt;
-}
-
-/// Parses the subcommands of BITFIELD.
-class BitfieldParser {
- public:
-  std::optional<std::vector<types::BitfieldOp>> read(Call& call) {
-    for (size_t i = 2; i < call.arg_count();) {
-      const size_t taken = parse(call, i);
-      if (taken == 0) {
-        return std::nullopt;
-      }
-      i += taken;
+/// Reads the subcommands of BITFIELD.
+std::vector<types::BitfieldOp> read_bitfield_ops(Call& call, ArgumentReader& args) {
+  using Overflow = types::BitfieldOp::Overflow;
+  std::vector<types::BitfieldOp> ops;
+  Overflow overflow = Overflow::kWrap;
+  while (args.has_more()) {
+    if (args.take("overflow", 1)) {
+      overflow = args.one_of<Overflow>(
+          {{"wrap", Overflow::kWrap}, {"sat", Overflow::kSaturate}, {"fail", Overflow::kFail}},
+          "ERR Invalid OVERFLOW type specified");
+      continue;
     }
-    const bool read_only = call.spec().id == CommandId::kBitfieldRo;
-    if (read_only && types::bytes_written(ops_) > 0) {
-      return reject_arguments(call, "ERR BITFIELD_RO only supports the GET subcommand");
-    }
-    return std::move(ops_);
-  }
-
- private:
-  /// Parses the subcommand at `index`. Returns the number of arguments consumed, or 0 after writing
-  /// an error reply.
-  size_t parse(Call& call, size_t index) {
-    const std::string_view word = call.arg(index);
-    const size_t more = call.arg_count() - 1 - index;
-    types::BitfieldOp op;
-    size_t count = 0;
-    if (is_word(word, "get") && more >= 2) {
-      count = 3;
-    } else if (is_word(word, "set") && more >= 3) {
+    types::BitfieldOp op{.overflow = overflow};
+    if (args.take("set", 3)) {
       op.kind = types::BitfieldOp::Kind::kSet;
-      count = 4;
-    } else if (is_word(word, "incrby") && more >= 3) {
+    } else if (args.take("incrby", 3)) {
       op.kind = types::BitfieldOp::Kind::kIncrement;
-      count = 4;
-    } else if (is_word(word, "overflow") && more >= 1) {
-      return parse_overflow(call, call.arg(index + 1));
     } else {
-      call.error(error_text::kSyntax);
-      return 0;
+      args.require(args.take("get", 2));
     }
-    op.overflow = overflow_;
-    if (!parse_bitfield_type(call, call.arg(index + 1), &op)) {
-      return 0;
-    }
-    const auto offset = bit_offset(call, call.arg(index + 2), op.bits, true);
-    if (!offset) {
-      return 0;
-    }
-    op.offset_bits = *offset;
-    if (op.writes()) {
-      const auto value = integer_argument(call, index + 3);
-      if (!value) {
-        return 0;
-      }
-      op.value = *value;
-    }
-    ops_.push_back(op);
-    return count;
+    read_bitfield_type(args, &op);
+    op.offset_bits = read_bit_offset(call, args, op.bits, true);
+    op.value = op.writes() ? args.integer() : 0;
+    ops.push_back(op);
   }
-
-  size_t parse_overflow(Call& call, std::string_view text) {
-    const auto overflow = overflow_word(text);
-    if (!overflow) {
-      call.error("ERR Invalid OVERFLOW type specified");
-      return 0;
-    }
-    overflow_ = *overflow;
-    return 2;
-  }
-
-  std::vector<types::BitfieldOp> ops_;
-  types::BitfieldOp::Overflow overflow_ = types::BitfieldOp::Overflow::kWrap;
-};
+  args.require(args.spec().id != CommandId::kBitfieldRo ||
+                   std::ranges::none_of(ops, &types::BitfieldOp::writes),
+               "ERR BITFIELD_RO only supports the GET subcommand");
+  return ops;
+}
 
 // --- BITCOUNT, BITPOS ---
 
-/// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any.
-std::string_view parse_bit_range(KeyCall& call, size_t index, types::BitRange* range) {
-  const size_t given = call.arg_count() - std::min(index, call.arg_count());
-  if (given > 3) {
-    return error_text::kSyntax;
-  }
+/// Reads [start [end [BYTE|BIT]]]. As in Redis, the unit is checked before the end.
+types::BitRange read_bit_range(ArgumentReader& args) {
+  const size_t first = args.position();
+  const size_t given = args.left();
+  args.require(given <= 3);
+  types::BitRange range;
   if (given >= 1) {
-    const auto start = resp::parse_int64(call.arg(index));
-    if (!start) {
-      return error_text::kNotAnInteger;
-    }
-    range->first = *start;
+    range.first = args.integer();
   }
-  if (given == 3) {
-    range->is_in_bits = is_word(call.arg(index + 2), "bit");
-    if (!range->is_in_bits && !is_word(call.arg(index + 2), "byte")) {
-      return error_text::kSyntax;
-    }
-  }
+  range.is_in_bits = given == 3 && args.at(first + 2).either("bit", "byte");
   if (given >= 2) {
-    const auto end = resp::parse_int64(call.arg(index + 1));
-    if (!end) {
-      return error_text::kNotAnInteger;
-    }
-    range->last = *end;
-    range->is_end_given = true;
+    range.last = args.at(first + 1).integer();
+    range.is_end_given = true;
   }
-  return {};
+  return range;
 }
 
 // --- BITOP ---
 
-std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
+types::BitwiseOp read_bitwise_op(ArgumentReader& args) {
   using enum types::BitwiseOp;
-  constexpr std::pair<std::string_view, types::BitwiseOp> kOperators[] = {
+  constexpr Keyword<types::BitwiseOp> kOperators[] = {
       {"and", kAnd},   {"or", kOr},       {"xor", kXor},     {"not", kNot},
       {"diff", kDiff}, {"diff1", kDiff1}, {"andor", kAndOr}, {"one", kOne}};
-  for (const auto& [name, op] : kOperators) {
-    if (is_word(text, name)) {
-      return op;
-    }
+  const std::string_view word = args.peek();
+  const types::BitwiseOp op = args.one_of(kOperators);
+  const bool has_one_source = args.left() == 2;
+  args.require(op != kNot || has_one_source,
+               "ERR BITOP NOT must be called with a single source key.");
+  if (types::BitCombination::separates_first(op) && has_one_source) {
+    args.fail("ERR BITOP " + resp::upper_case(word) +
+              " must be called with at least two source keys.");
   }
-  return std::nullopt;
+  return op;
 }
 
 /// Implements BITOP. It holds only the result so far and one source, and reads each key once.
-Async<> combine_bits(Call& call, types::BitwiseOp op) {
+Async<> bitop(Call& call) {
+  ArgumentReader args(call, 1);
+  const types::BitwiseOp op = read_bitwise_op(args);
+  if (args.failed()) {
+    co_return;
+  }
   constexpr size_t kFirstSource = 3;
   const auto bits = std::make_shared<types::BitCombination>(op);  // Background jobs share it.
   const Repeats repeats(call.args().subspan(kFirstSource));
@@ -243,97 +180,74 @@ Async<> combine_bits(Call& call, types::BitwiseOp op) {
 }
 
 void run_setbit(Call& call) {
-  const auto offset = bit_offset(call, call.arg(2), 1, false);
-  if (!offset) {
-    return;
+  constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
+  ArgumentReader args(call, 2);
+  types::BitfieldOp op{.kind = types::BitfieldOp::Kind::kSet};
+  op.offset_bits = read_bit_offset(call, args, 1, false);
+  op.value = args.integer(kBadBit);
+  args.require(op.value == 0 || op.value == 1, kBadBit);
+  if (!args.failed()) {
+    const std::string program = types::encode_bitfield({&op, 1});
+    call.submit(call.modification(types::string_change::EditBits{.program = program}),
+                render_bit_results<false>);
   }
-  const auto bit = resp::parse_int64(call.arg(3));
-  if (!bit || (*bit != 0 && *bit != 1)) {
-    return call.error(kBadBit);
-  }
-  types::BitfieldOp op;
-  op.kind = types::BitfieldOp::Kind::kSet;
-  op.offset_bits = *offset;
-  op.value = *bit;
-  const std::string program = types::encode_bitfield({&op, 1});
-  call.submit(call.modification(types::string_change::EditBits{.program = program}),
-              render_first_result);
 }
 
 void run_getbit(Call& call) {
-  const auto offset = bit_offset(call, call.arg(2), 1, false);
-  if (offset) {
-    const types::BitfieldOp bit{.offset_bits = *offset};
+  ArgumentReader args(call, 2);
+  const types::BitfieldOp bit{.offset_bits = read_bit_offset(call, args, 1, false)};
+  if (!args.failed()) {
     call.submit(
         step_operation(call, call.key(1), read_bitfield_step, types::encode_bitfield({&bit, 1})),
-        render_first_result);
+        render_bit_results<false>);
   }
 }
 
 void run_bitfield_command(Call& call) {
-  auto ops = BitfieldParser().read(call);
-  if (!ops) {
+  ArgumentReader args(call, 2);
+  const std::vector<types::BitfieldOp> ops = read_bitfield_ops(call, args);
+  if (args.failed()) {
     return;
   }
-  const std::string program = types::encode_bitfield(*ops);
-  if (types::bytes_written(*ops) > 0) {
+  const std::string program = types::encode_bitfield(ops);
+  if (types::bytes_written(ops) > 0) {
     // Each write may fill a whole chunk of a sparse string.
     const uint64_t chunk_bytes = types::PagingLimits().chunk_bytes;
     std::set<uint64_t> chunks;
-    for (const types::BitfieldOp& op : *ops) {
+    for (const types::BitfieldOp& op : ops) {
       if (op.writes()) {
         chunks.insert(op.first_byte() / chunk_bytes);
       }
     }
     if (!call.lacks_memory_for((chunks.size() - 1) * chunk_bytes)) {
       call.submit(call.modification(types::string_change::EditBits{.program = program}),
-                  render_bitfield_results);
+                  render_bit_results<true>);
     }
     return;
   }
   call.submit(step_operation(call, call.key(1), read_bitfield_step, program),
-              render_bitfield_results);
+              render_bit_results<true>);
 }
 
 void bitcount(KeyCall& call) {
-  types::BitRange range;
-  const std::string_view error = parse_bit_range(call, 2, &range);
-  if (!error.empty() || call.arg_count() == 3) {
-    return call.error(error.empty() ? error_text::kSyntax : error);
+  ArgumentReader args(call, 2);
+  const types::BitRange range = read_bit_range(args);
+  args.require(call.arg_count() != 3);
+  if (!args.failed()) {
+    const auto string = call.key().string();
+    call.reply().integer(string ? types::bit_count(*string, range) : 0);
   }
-  const auto string = call.key().string();
-  call.reply().integer(string ? types::bit_count(*string, range) : 0);
 }
 
 void bitpos(KeyCall& call) {
-  const auto bit = integer_argument(call, 2);
-  if (!bit) {
-    return;
+  ArgumentReader args(call, 2);
+  const int64_t bit = args.integer();
+  args.require(bit == 0 || bit == 1, "ERR The bit argument must be 1 or 0.");
+  const types::BitRange range = read_bit_range(args);
+  if (!args.failed()) {
+    const auto string = call.key().string();
+    call.reply().integer(string ? types::bit_position(*string, range, bit == 1) : -bit);
   }
-  if (*bit != 0 && *bit != 1) {
-    return call.error("ERR The bit argument must be 1 or 0.");
-  }
-  types::BitRange range;
-  if (const std::string_view error = parse_bit_range(call, 3, &range); !error.empty()) {
-    return call.error(error);
-  }
-  const auto string = call.key().string();
-  call.reply().integer(string ? types::bit_position(*string, range, *bit == 1) : -*bit);
-}
-
-void run_bitop(Call& call) {
-  const auto op = bitwise_word(call.arg(1));
-  if (!op) {
-    return call.error(error_text::kSyntax);
-  }
-  if (*op == types::BitwiseOp::kNot && call.arg_count() != 4) {
-    return call.error("ERR BITOP NOT must be called with a single source key.");
-  }
-  if (types::BitCombination::separates_first(*op) && call.arg_count() == 4) {
-    return call.error("ERR BITOP " + resp::upper_case(call.arg(1)) +
-                      " must be called with at least two source keys.");
-  }
-  start_async(call, [op](Call& lasting) { return combine_bits(lasting, *op); });
 }
 
 constexpr CommandSpec kBitmapsCommands[] = {
@@ -371,7 +285,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .summary = "Reads integer fields from a string.",
      .syntax = "key [GET encoding offset ...]"},
     {.name = "bitop",
-     .run = run_bitop,
+     .run = run_async<bitop>,
      .waits_for_all = true,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},

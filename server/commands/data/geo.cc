@@ -32,37 +32,23 @@ void write_coordinate(double degrees, resp::ReplyWriter& reply) {
   }
 }
 
-/// Parses a longitude and latitude starting at argument `index`. On failure, writes an error reply
-/// and returns nullopt.
-std::optional<types::GeoPoint> point_argument(Arguments& call, size_t index) {
-  const auto longitude = resp::parse_double(call.arg(index));
-  const auto latitude = longitude ? resp::parse_double(call.arg(index + 1)) : std::nullopt;
-  if (!latitude) {
-    return reject_arguments(call, error_text::kNotAFloat);
-  }
-  const types::GeoPoint point{*longitude, *latitude};
+/// Reads a longitude and a latitude.
+types::GeoPoint read_point(ArgumentReader& args) {
+  types::GeoPoint point;
+  point.longitude = args.number();
+  point.latitude = args.number();
   if (!types::is_on_map(point)) {
-    return reject_arguments(call, "ERR invalid longitude,latitude pair " +
-                                      std::to_string(point.longitude) + "," +
-                                      std::to_string(point.latitude));
+    args.fail("ERR invalid longitude,latitude pair " + std::to_string(point.longitude) + "," +
+              std::to_string(point.latitude));
+    return {};
   }
   return point;
 }
 
-/// Parses a distance unit and returns its length in metres. On failure, writes an error reply and
-/// returns nullopt.
-std::optional<double> unit_argument(Arguments& call, size_t index) {
-  struct Unit {
-    std::string_view name;
-    double metres;
-  };
-  constexpr Unit kUnits[] = {{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}};
-  for (const auto& [name, metres] : kUnits) {
-    if (is_word(call.arg(index), name)) {
-      return metres;
-    }
-  }
-  return reject_arguments(call, "ERR unsupported unit provided. please use M, KM, FT, MI");
+/// Reads a distance unit and returns its length in metres.
+double read_unit(ArgumentReader& args) {
+  return args.one_of<double>({{"m", 1}, {"km", 1000}, {"ft", 0.3048}, {"mi", 1609.34}},
+                             "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 /// Writes a distance rounded to four decimals, as Redis does.
@@ -83,45 +69,35 @@ void write_point(const types::GeoPoint& point, resp::ReplyWriter& reply) {
 }
 
 void geoadd(KeyCall& call) {
+  using namespace types::score_flag;
+  constexpr Keyword<uint64_t> kWords[] = {
+      {"nx", kIfAbsent}, {"xx", kIfPresent}, {"ch", kCountChanged}};
+  ArgumentReader args(call, 2);
   uint64_t flags = 0;
-  size_t first = 2;
-  for (; first < call.arg_count(); ++first) {
-    const std::string_view word = call.arg(first);
-    const uint64_t flag = is_word(word, "nx")   ? types::score_flag::kIfAbsent
-                          : is_word(word, "xx") ? types::score_flag::kIfPresent
-                          : is_word(word, "ch") ? types::score_flag::kCountChanged
-                                                : 0;
-    if (flag == 0) {
-      break;
-    }
-    flags |= flag;
+  while (const auto flag = args.take(kWords)) {
+    flags |= *flag;
   }
-  const size_t left = call.arg_count() - first;
-  const bool is_both =
-      (flags & types::score_flag::kIfAbsent) != 0 && (flags & types::score_flag::kIfPresent) != 0;
-  if (left == 0 || left % 3 != 0 || is_both) {
-    return call.error(error_text::kSyntax);
-  }
+  args.require(args.left() > 0 && args.left() % 3 == 0);
+  args.require((flags & kIfAbsent) == 0 || (flags & kIfPresent) == 0);
   std::vector<types::ScoredMember> members;
-  for (size_t i = first; i < call.arg_count(); i += 3) {
-    const auto point = point_argument(call, i);
-    if (!point) {
-      return;
-    }
-    members.push_back({call.arg(i + 2), types::geo_score(*point)});
+  while (args.has_more()) {
+    const double score = types::geo_score(read_point(args));
+    members.push_back({args.next(), score});
+  }
+  if (args.failed()) {
+    return;
   }
   const types::SortedSet::Added result = types::SortedSet(call.key()).add(members, flags);
   call.notify("zadd", result.is_written);
-  call.reply().integer(static_cast<int64_t>(
-      (flags & types::score_flag::kCountChanged) != 0 ? result.changed : result.added));
+  call.reply().integer(
+      static_cast<int64_t>((flags & kCountChanged) != 0 ? result.changed : result.added));
 }
 
 void geodist(KeyCall& call) {
-  if (call.arg_count() > 5) {
-    return call.error(error_text::kSyntax);
-  }
-  const auto unit = call.arg_count() == 5 ? unit_argument(call, 4) : std::optional(1.0);
-  if (!unit) {
+  ArgumentReader args(call, 4);
+  args.require(args.left() <= 1);
+  const double unit = args.has_more() ? read_unit(args) : 1;
+  if (args.failed()) {
     return;
   }
   std::vector<types::GeoPoint> points;
@@ -130,7 +106,7 @@ void geodist(KeyCall& call) {
       points.push_back(types::geo_point(types::score_of(*score)));
     }
   });
-  points.size() == 2 ? write_distance(types::distance_m(points[0], points[1]) / *unit, call.reply())
+  points.size() == 2 ? write_distance(types::distance_m(points[0], points[1]) / unit, call.reply())
                      : call.reply().null();
 }
 
@@ -165,222 +141,121 @@ bool is_search(CommandId id) {
   return id == CommandId::kGeosearch || id == CommandId::kGeosearchstore;
 }
 
-std::optional<double> length_argument(Arguments& call, size_t index, std::string_view name) {
-  const auto length = resp::parse_double(call.arg(index));
-  if (!length) {
-    call.error("ERR need numeric " + std::string(name));
-  }
-  return length;
+/// Reads a radius and its unit.
+void read_circle(ArgumentReader& args, types::GeoSearch* search) {
+  search->radius = args.number("ERR need numeric radius");
+  args.require(*search->radius >= 0, "ERR radius cannot be negative");
+  search->unit_m = read_unit(args);
 }
 
-/// Parses a radius and its unit. On failure, this and the parsers below write an error reply and
-/// return false.
-bool read_circle(Arguments& call, size_t index, types::GeoSearch* search) {
-  search->radius = length_argument(call, index, "radius");
-  if (!search->radius) {
-    return false;
-  }
-  if (*search->radius < 0) {
-    call.error("ERR radius cannot be negative");
-    return false;
-  }
-  const auto unit = unit_argument(call, index + 1);
-  search->unit_m = unit.value_or(1);
-  return unit.has_value();
+void read_box(ArgumentReader& args, types::GeoSearch* search) {
+  search->width = args.number("ERR need numeric width");
+  search->height = args.number("ERR need numeric height");
+  args.require(search->width >= 0 && search->height >= 0, "ERR height or width cannot be negative");
+  search->unit_m = read_unit(args);
 }
 
-bool read_box(Arguments& call, size_t index, types::GeoSearch* search) {
-  const auto width = length_argument(call, index, "width");
-  const auto height = width ? length_argument(call, index + 1, "height") : std::nullopt;
-  if (!height) {
-    return false;
-  }
-  if (*width < 0 || *height < 0) {
-    call.error("ERR height or width cannot be negative");
-    return false;
-  }
-  search->width = *width;
-  search->height = *height;
-  const auto unit = unit_argument(call, index + 2);
-  search->unit_m = unit.value_or(1);
-  return unit.has_value();
-}
-
-bool read_point(Arguments& call, size_t index, types::GeoSearch* search) {
-  const auto point = point_argument(call, index);
-  search->center = point.value_or(types::GeoPoint());
-  return point.has_value();
-}
-
-/// Parses the number of vertices and their coordinates, and returns how many arguments they take.
-std::optional<size_t> read_polygon(Arguments& call, size_t index, types::GeoSearch* search) {
-  const auto count = resp::parse_int64(call.arg(index));
-  if (!count) {
-    return reject_arguments(call, "ERR invalid number of vertices");
-  }
-  if (*count < 3 || static_cast<size_t>(*count) > (call.arg_count() - index - 1) / 2) {
-    return reject_arguments(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
-  }
+/// Reads the number of vertices and their coordinates.
+void read_polygon(ArgumentReader& args, types::GeoSearch* search) {
   constexpr int64_t kVerticesMax = 10'000;  // Each member is compared with each edge.
-  if (*count > kVerticesMax) {
-    return reject_arguments(
-        call, "ERR GEOSEARCH BYPOLYGON may have at most 10000 vertices; simplify the polygon");
+  const int64_t count = args.integer("ERR invalid number of vertices");
+  args.require(count >= 3 && static_cast<size_t>(count) <= args.left() / 2,
+               "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+  args.require(count <= kVerticesMax,
+               "ERR GEOSEARCH BYPOLYGON may have at most 10000 vertices; simplify the polygon");
+  while (args.is_ok() && std::ssize(search->polygon) < count) {
+    search->polygon.push_back(read_point(args));
   }
-  for (size_t at = index + 1; std::ssize(search->polygon) < *count; at += 2) {
-    const auto vertex = point_argument(call, at);
-    if (!vertex) {
-      return std::nullopt;
-    }
-    search->polygon.push_back(*vertex);
+  if (args.is_ok()) {
+    search->center = types::centroid_of(search->polygon);
   }
-  search->center = types::centroid_of(search->polygon);
-  return 1 + 2 * search->polygon.size();
 }
 
-bool read_count(Arguments& call, size_t index, types::GeoSearch* search) {
-  const auto count = integer_argument(call, index);
-  if (count && *count <= 0) {
-    call.error("ERR COUNT must be > 0");
-    return false;
-  }
-  search->count = count.value_or(0);
-  return count.has_value();
-}
-
-/// Parses an option that takes no value. Returns false if `word` is not such an option.
-bool parse_search_flag(std::string_view word, SearchOptions* options) {
-  if (is_word(word, "withdist")) {
-    options->details |= kDistance;
-  } else if (is_word(word, "withhash")) {
-    options->details |= kScore;
-  } else if (is_word(word, "withcoord")) {
-    options->details |= kPoint;
-  } else if (is_word(word, "any")) {
-    options->search.is_any = true;
-  } else if (is_word(word, "asc")) {
-    options->search.order = types::GeoSearch::Order::kNearest;
-  } else if (is_word(word, "desc")) {
-    options->search.order = types::GeoSearch::Order::kFarthest;
-  } else {
-    return false;
-  }
-  return true;
-}
-
-/// Parses the option at `index` and returns how many values it consumed. On failure, writes an
-/// error reply and returns nullopt.
-std::optional<size_t> read_option(Arguments& call, size_t index, SearchOptions* options) {
+/// Reads an option that gives the centre or the shape of the area.
+void read_area_option(ArgumentReader& args, SearchOptions* options) {
   types::GeoSearch& search = options->search;
-  const CommandId id = call.spec().id;
-  const std::string_view word = call.arg(index);
-  const size_t left = call.arg_count() - index - 1;
-  const auto taken = [](bool is_read, size_t count) {
-    return is_read ? std::optional(count) : std::nullopt;
-  };
-  if (parse_search_flag(word, options)) {
-    return 0;
-  }
-  if (is_word(word, "count") && left >= 1) {
-    return taken(read_count(call, index + 1, &search), 1);
-  }
-  if (id == CommandId::kGeosearchstore && is_word(word, "storedist")) {
-    options->stores_distances = true;
-    return 0;
-  }
-  if (call.spec().keys.store_from != 0 && left >= 1 &&
-      (is_word(word, "store") || is_word(word, "storedist"))) {
-    options->store_at = index + 1;
-    options->stores_distances = is_word(word, "storedist");
-    return 1;
-  }
-  if (!is_search(id) || !search.polygon.empty()) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  if (is_word(word, "bypolygon") && left >= 1 && !options->has_center && !options->has_shape) {
+  args.require(is_search(args.spec().id) && search.polygon.empty());
+  if (!options->has_center && !options->has_shape && args.take("bypolygon", 1)) {
     options->has_center = options->has_shape = true;
-    return read_polygon(call, index + 1, &search);
-  }
-  if (is_word(word, "frommember") && left >= 1 && (!options->has_center || search.member)) {
-    search.member = call.arg(index + 1);
+    read_polygon(args, &search);
+  } else if ((!options->has_center || search.member) && args.take("frommember", 1)) {
     options->has_center = true;
-    return 1;
-  }
-  if (is_word(word, "fromlonlat") && left >= 2 && !search.member) {
+    search.member = args.next();
+  } else if (!search.member && args.take("fromlonlat", 2)) {
     options->has_center = true;
-    return taken(read_point(call, index + 1, &search), 2);
-  }
-  if (is_word(word, "byradius") && left >= 2 && (!options->has_shape || search.radius)) {
+    search.center = read_point(args);
+  } else if ((!options->has_shape || search.radius) && args.take("byradius", 2)) {
     options->has_shape = true;
-    return taken(read_circle(call, index + 1, &search), 2);
-  }
-  if (is_word(word, "bybox") && left >= 3 && !search.radius) {
+    read_circle(args, &search);
+  } else if (!search.radius && args.take("bybox", 3)) {
     options->has_shape = true;
-    return taken(read_box(call, index + 1, &search), 3);
-  }
-  return reject_arguments(call, error_text::kSyntax);
-}
-
-/// Checks for missing and conflicting options. On failure, writes an error reply and returns false.
-bool are_compatible(Arguments& call, const SearchOptions& options) {
-  const bool searches = is_search(call.spec().id);
-  if (options.store_at != 0 && options.details != 0) {
-    call.error(std::string("ERR ") + (searches ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS") +
-               " is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
-  } else if (searches && !options.has_center) {
-    call.error("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " +
-               std::string(call.arg(0)));
-  } else if (searches && !options.has_shape) {
-    call.error("ERR exactly one of BYRADIUS and BYBOX can be specified for " +
-               std::string(call.arg(0)));
-  } else if (options.search.is_any && options.search.count == 0) {
-    call.error("ERR the ANY argument requires COUNT argument");
+    read_box(args, &search);
   } else {
-    return true;
-  }
-  return false;
-}
-
-/// Parses the positional arguments, such as GEORADIUS's centre and radius. Returns the index of the
-/// first option.
-std::optional<size_t> read_fixed(Arguments& call, SearchOptions* options) {
-  switch (call.spec().id) {
-    case CommandId::kGeosearch:
-      return 2;
-    case CommandId::kGeosearchstore:
-      options->store_at = 1;
-      return 3;
-    case CommandId::kGeoradius:
-    case CommandId::kGeoradiusRo:
-      return read_point(call, 2, &options->search) && read_circle(call, 4, &options->search)
-                 ? std::optional<size_t>(6)
-                 : std::nullopt;
-    default:
-      options->search.member = call.arg(2);
-      return read_circle(call, 3, &options->search) ? std::optional<size_t>(5) : std::nullopt;
+    args.fail();
   }
 }
 
+void read_search_option(ArgumentReader& args, SearchOptions* options) {
+  using Order = types::GeoSearch::Order;
+  constexpr Keyword<GeoDetail> kDetails[] = {
+      {"withdist", kDistance}, {"withhash", kScore}, {"withcoord", kPoint}};
+  constexpr Keyword<Order> kOrders[] = {{"asc", Order::kNearest}, {"desc", Order::kFarthest}};
+  const bool may_store = args.spec().keys.store_from != 0;
+  if (const auto detail = args.take(kDetails)) {
+    options->details |= *detail;
+  } else if (const auto order = args.take(kOrders)) {
+    options->search.order = *order;
+  } else if (args.take("any")) {
+    options->search.is_any = true;
+  } else if (args.take("count", 1)) {
+    options->search.count = args.integer();
+    args.require(options->search.count > 0, "ERR COUNT must be > 0");
+  } else if (args.spec().id == CommandId::kGeosearchstore && args.take("storedist")) {
+    options->stores_distances = true;
+  } else if (const bool is_distance = is_word(args.peek(), "storedist");
+             may_store && (args.take("store", 1) || args.take("storedist", 1))) {
+    options->store_at = args.skip();
+    options->stores_distances = is_distance;
+  } else {
+    read_area_option(args, options);
+  }
+}
+
+/// On failure, writes an error reply and returns nullopt.
 std::optional<SearchOptions> search_options(Arguments& call) {
+  const CommandId id = call.spec().id;
+  ArgumentReader args(call, 2);
   SearchOptions options;
-  auto index = read_fixed(call, &options);
-  if (!index) {
-    return std::nullopt;
-  }
-  while (*index < call.arg_count()) {
-    const auto taken = read_option(call, *index, &options);
-    if (!taken) {
-      return std::nullopt;
-    }
-    *index += 1 + *taken;
-  }
-  if (!are_compatible(call, options)) {
-    return std::nullopt;
-  }
   types::GeoSearch& search = options.search;
+  if (id == CommandId::kGeosearchstore) {
+    options.store_at = 1;
+    args.skip();
+  } else if (id == CommandId::kGeoradius || id == CommandId::kGeoradiusRo) {
+    search.center = read_point(args);
+    read_circle(args, &search);
+  } else if (id != CommandId::kGeosearch) {
+    search.member = args.next();
+    read_circle(args, &search);
+  }
+  while (args.has_more()) {
+    read_search_option(args, &options);
+  }
+  if (options.store_at != 0 && options.details != 0) {
+    args.fail(std::string("ERR ") +
+              (is_search(id) ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS") +
+              " is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
+  } else if (is_search(id) && !options.has_center) {
+    args.fail("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " +
+              std::string(call.arg(0)));
+  } else if (is_search(id) && !options.has_shape) {
+    args.fail("ERR exactly one of BYRADIUS and BYBOX can be specified for " +
+              std::string(call.arg(0)));
+  }
+  args.require(!search.is_any || search.count != 0, "ERR the ANY argument requires COUNT argument");
   if (search.count != 0 && search.order == types::GeoSearch::Order::kNone && !search.is_any) {
     search.order = types::GeoSearch::Order::kNearest;
   }
-  return options;
+  return args.checked(std::move(options));
 }
 
 void write_geo_match(const SearchOptions& options, const types::GeoMatch& match,

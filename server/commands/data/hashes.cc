@@ -151,136 +151,102 @@ class FieldCommand {
  public:
   /// `expiry` applies unless the arguments give another.
   FieldCommand(KeyCall& call, FieldAction action, int64_t expiry = types::kNoFieldTtl)
-      : time(expiry), call_(call), action_(action), rest_(call.args().subspan(2)) {}
+      : time(expiry), call_(call), action_(action), args_(call, 2) {}
 
   int64_t time;             // An expiry time, kNoFieldTtl or kKeepFieldTtl.
   uint64_t conditions = 0;  // The field_flag bits.
   types::Names fields;      // The names or, for HSETEX, the names and values.
 
   void read_time(TimeArgument kind) {
-    if (rest_.empty()) {
-      return fail("ERR missing expire time");
-    }
-    const auto given = resp::parse_int64(next());
-    if (!given || *given < 0) {
-      return fail(given ? "ERR invalid expire time, must be >= 0" : error_text::kNotAnInteger);
-    }
-    time = absolute_ms(*given, kind, call_.now_ms()).value_or(INT64_MAX);
+    args_.require(args_.left() > 0, "ERR missing expire time");
+    const int64_t given = args_.integer();
+    args_.require(given >= 0, "ERR invalid expire time, must be >= 0");
+    time = absolute_ms(given, kind, call_.now_ms()).value_or(INT64_MAX);
     if (time > kFieldTimeArgumentMax) {
-      fail("ERR invalid expire time in '" + std::string(call_.spec().name) + "' command");
+      args_.fail(invalid_expire_error(call_.spec()));
     }
   }
 
-  /// Reads the FIELDS clause of a command without options. Its arity guarantees three arguments.
+  /// Reads the FIELDS clause of a command without options.
   void read_only_fields() {
-    if (!is_word(next(), "fields")) {
-      return fail("ERR Mandatory argument FIELDS is missing or not at the right position");
-    }
-    const int64_t count = resp::parse_int64(next()).value_or(0);
-    if (count < 1) {
-      return fail("ERR Number of fields must be a positive integer");
-    }
-    if (static_cast<uint64_t>(count) != rest_.size()) {
-      return fail("ERR The `numfields` parameter must match the number of arguments");
-    }
-    fields = rest_;
+    args_.require(args_.take("fields"),
+                  "ERR Mandatory argument FIELDS is missing or not at the right position");
+    const int64_t count =
+        args_.integer_at_least(1, "ERR Number of fields must be a positive integer");
+    args_.require(static_cast<uint64_t>(count) == args_.left(),
+                  "ERR The `numfields` parameter must match the number of arguments");
+    fields = args_.next(args_.left());
   }
 
   /// Reads options and a FIELDS clause, in any order.
   void read_options_and_fields() {
-    while (!rest_.empty() && error_.empty()) {
-      const std::string_view word = next();
-      if (is_word(word, "fields")) {
+    while (args_.has_more()) {
+      if (args_.take("fields")) {
         read_counted_fields();
-      } else if (!read_condition(word) && !read_expiry_option(word)) {
+      } else if (!read_condition() && !read_expiry_option()) {
         constexpr size_t kQuotedBytesMax = 128;
-        fail("ERR unknown argument: " +
-             std::string(word.substr(0, std::min(word.find('\0'), kQuotedBytesMax))));
+        const std::string_view word = args_.next();
+        args_.fail("ERR unknown argument: " +
+                   std::string(word.substr(0, std::min(word.find('\0'), kQuotedBytesMax))));
       }
     }
-    if (fields.empty()) {
-      fail("ERR missing FIELDS argument");
-    }
-    if (!deferred_error_.empty()) {
-      fail(deferred_error_);
-    }
+    args_.require(!fields.empty(), "ERR missing FIELDS argument");
+    // Redis reports this only if the other arguments are valid.
+    args_.require(!has_conflict_, kManyConditions);
   }
 
   /// Writes the first error, if any, and returns whether there was one.
   [[nodiscard]] bool has_failed() {
-    if (error_.empty()) {
-      return false;
-    }
     // Of these commands, Redis checks the arguments before the key only for HSETEX.
-    if (!sets_values()) {
+    if (!args_.is_ok() && !sets_values()) {
       call_.key().holds(kTypeHash);
     }
-    call_.error(error_);
-    return true;
+    return args_.failed();
   }
 
  private:
   bool sets_values() const { return action_ == FieldAction::kSet; }
   bool is_hexpire() const { return action_ == FieldAction::kExpire; }
 
-  std::string_view next() { return std::exchange(rest_, rest_.subspan(1)).front(); }
-  void fail(std::string_view error) {
-    if (error_.empty()) {
-      error_ = error;
-    }
-  }
-
   void read_counted_fields() {
-    if (!fields.empty()) {
-      return fail("ERR FIELDS keyword specified multiple times");
+    args_.require(fields.empty(), "ERR FIELDS keyword specified multiple times");
+    args_.require(!is_hexpire() || args_.left() >= 2,
+                  "ERR FIELDS requires at least numfields and one field argument");
+    if (args_.left() == 0) {
+      args_.fail(arity_error(call_.spec()));
     }
-    if (is_hexpire() && rest_.size() < 2) {
-      return fail("ERR FIELDS requires at least numfields and one field argument");
-    }
-    if (rest_.empty()) {
-      return fail(arity_error(call_.spec()));
-    }
-    const int64_t count = resp::parse_int64(next()).value_or(0);
-    if (count < 1 || count > INT32_MAX) {
-      return fail(is_hexpire() ? "ERR Parameter `numFields` should be greater than 0"
-                               : "ERR invalid number of fields");
-    }
+    const std::string_view bad_count = is_hexpire()
+                                           ? "ERR Parameter `numFields` should be greater than 0"
+                                           : "ERR invalid number of fields";
+    const int64_t count = args_.integer_at_least(1, bad_count);
+    args_.require(count <= INT32_MAX, bad_count);
     const size_t words = static_cast<size_t>(count) * (sets_values() ? 2 : 1);
-    if (words > rest_.size()) {
-      return fail("ERR wrong number of arguments");
-    }
-    fields = rest_.first(words);
-    rest_ = rest_.subspan(words);
+    args_.require(words <= args_.left(), "ERR wrong number of arguments");
+    fields = args_.next(words);
   }
 
-  /// Returns false if `word` is not one of the command's conditions.
-  bool read_condition(std::string_view word) {
-    const auto* condition = std::ranges::find_if(kFieldConditions, [&](const FieldCondition& one) {
-      return one.action == action_ && is_word(word, one.word);
-    });
-    if (condition == std::end(kFieldConditions)) {
-      return false;
-    }
-    if ((conditions & condition->excludes) != 0) {
-      if (is_hexpire()) {
-        deferred_error_ = condition->conflict;
-      } else {
-        fail(condition->conflict);
+  /// Returns false if the next argument is not one of the command's conditions.
+  bool read_condition() {
+    for (const FieldCondition& condition : kFieldConditions) {
+      if (condition.action == action_ && args_.take(condition.word)) {
+        has_conflict_ |= (conditions & condition.excludes) != 0;
+        args_.require(!has_conflict_ || is_hexpire(), condition.conflict);
+        conditions |= condition.flag;
+        return true;
       }
     }
-    conditions |= condition->flag;
-    return true;
+    return false;
   }
 
-  /// Returns false if `word` is not one of the command's expiry options.
-  bool read_expiry_option(std::string_view word) {
-    const std::optional<TimeArgument> kind = expiry_word(word);
-    if (is_hexpire() || !(kind || is_word(word, sets_values() ? "keepttl" : "persist"))) {
+  /// Returns false if the next argument is not one of the command's expiry options.
+  bool read_expiry_option() {
+    const auto kind = is_hexpire() ? std::nullopt : args_.take(kExpiryWords);
+    if (is_hexpire() || !(kind || args_.take(sets_values() ? "keepttl" : "persist"))) {
       return false;
     }
     if (std::exchange(has_expiry_option_, true)) {
-      fail(std::string("ERR Only one of EX, PX, EXAT, PXAT or ") +
-           (sets_values() ? "KEEPTTL" : "PERSIST") + " arguments can be specified");
+      args_.fail(std::string("ERR Only one of EX, PX, EXAT, PXAT or ") +
+                 (sets_values() ? "KEEPTTL" : "PERSIST") + " arguments can be specified");
     } else if (kind) {
       read_time(*kind);
     } else {
@@ -291,10 +257,9 @@ class FieldCommand {
 
   KeyCall& call_;
   FieldAction action_;
-  std::span<const std::string_view> rest_;
+  ArgumentReader args_;
   bool has_expiry_option_ = false;
-  std::string error_;
-  std::string_view deferred_error_;  // Redis reports this only if the other arguments are valid.
+  bool has_conflict_ = false;
 };
 
 void notify_field_changes(KeyCall& call, int64_t changes) {
@@ -397,11 +362,6 @@ void hsetex(KeyCall& call) {
     call.reply().integer(changes != 0 ? 1 : 0);
   }
 }
-
-constexpr TimeArgument kTtlInSeconds{.in_seconds = true, .is_absolute = false};
-constexpr TimeArgument kTtlInMs{.in_seconds = false, .is_absolute = false};
-constexpr TimeArgument kUnixTimeInSeconds{.in_seconds = true, .is_absolute = true};
-constexpr TimeArgument kUnixTimeInMs{.in_seconds = false, .is_absolute = true};
 
 constexpr char kCostPerField[] =
     "O(log N) for each element given, where N is the size of the collection";

@@ -101,22 +101,12 @@ void write_registers(Call& call, std::string_view payload) {
   }
 }
 
-void write_encoding(Call& call, std::string_view payload) {
-  call.reply().simple_string(types::HyperLogLog::is_dense_payload(payload) ? "dense" : "sparse");
-}
-
-struct DebugWord {
-  std::string_view word;
-  void (*write)(Call& call, std::string_view payload);
-};
-constexpr DebugWord kDebugWords[] = {{"getreg", write_registers}, {"encoding", write_encoding}};
-
 Async<> pfdebug(Call& call) {
-  const std::string_view word = call.arg(1);
-  const auto found = std::find_if(std::begin(kDebugWords), std::end(kDebugWords),
-                                  [word](const DebugWord& one) { return is_word(word, one.word); });
-  if (found == std::end(kDebugWords)) {
-    co_return call.error("ERR Unknown PFDEBUG subcommand '" + std::string(word) + "'");
+  ArgumentReader args(call, 1);
+  const bool wants_registers = args.either(
+      "getreg", "encoding", "ERR Unknown PFDEBUG subcommand '" + std::string(call.arg(1)) + "'");
+  if (args.failed()) {
+    co_return;
   }
   const Outcome outcome = co_await execute(call, call.operation(OpKind::kRead, 2));
   std::string_view payload;
@@ -125,8 +115,10 @@ Async<> pfdebug(Call& call) {
     call.error("ERR The specified key does not exist");
   } else if (read == StringRead::kFound && !types::HyperLogLog::is_payload(payload)) {
     call.error(kNotAHyperLogLog);
+  } else if (read == StringRead::kFound && wants_registers) {
+    write_registers(call, payload);
   } else if (read == StringRead::kFound) {
-    found->write(call, payload);
+    call.reply().simple_string(types::HyperLogLog::is_dense_payload(payload) ? "dense" : "sparse");
   }
 }
 

@@ -1,4 +1,3 @@
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -35,9 +34,10 @@ void push(KeyCall& call) {
 }
 
 void linsert(KeyCall& call) {
-  const bool is_after = is_word(call.arg(2), "after");
-  if (!is_after && !is_word(call.arg(2), "before")) {
-    return call.error(error_text::kSyntax);
+  ArgumentReader args(call, 2);
+  const bool is_after = args.either("after", "before");
+  if (args.failed()) {
+    return;
   }
   const int64_t length = List(call.key()).insert(call.arg(3), is_after, call.arg(4), call.seed());
   call.notify("linsert", length > 0);
@@ -90,87 +90,61 @@ void llen(KeyCall& call) {
 }
 
 void lrange(KeyCall& call) {
-  const auto first = integer_argument(call, 2);
-  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
-    List(call.key()).visit_range(*first, *last, ElementReply(call, kNameArray));
+  ArgumentReader args(call, 2);
+  const int64_t first = args.integer();
+  const int64_t last = args.integer();
+  if (!args.failed()) {
+    List(call.key()).visit_range(first, last, ElementReply(call, kNameArray));
   }
 }
 
 void ltrim(KeyCall& call) {
-  const auto first = integer_argument(call, 2);
-  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
-    call.notify("ltrim", List(call.key()).trim(*first, *last) > 0);  // Even if nothing was removed.
+  ArgumentReader args(call, 2);
+  const int64_t first = args.integer();
+  const int64_t last = args.integer();
+  if (!args.failed()) {
+    call.notify("ltrim", List(call.key()).trim(first, last) > 0);  // Even if nothing was removed.
     call.reply().ok();
   }
 }
 
-/// Parses an integer whose sign gives a direction, so that it must be possible to negate it.
-std::optional<int64_t> directed_argument(KeyCall& call, size_t index) {
-  const auto number = integer_argument(call, index);
-  return number == std::numeric_limits<int64_t>::min() ? reject_arguments(call, kCountOutOfRange)
-                                                       : number;
-}
-
 void lrem(KeyCall& call) {
-  if (const auto count = directed_argument(call, 2)) {
-    const size_t removed = List(call.key()).remove(*count, call.arg(3));
+  ArgumentReader args(call, 2);
+  const int64_t count = read_directed_count(args);
+  if (!args.failed()) {
+    const size_t removed = List(call.key()).remove(count, call.arg(3));
     call.notify("lrem", removed > 0);
     call.reply().integer(static_cast<int64_t>(removed));
   }
 }
 
-struct FindOptions {
+void lpos(KeyCall& call) {
   int64_t rank = 1;
   std::optional<int64_t> count;
   int64_t compared_max = 0;
-};
-
-std::optional<FindOptions> find_options(KeyCall& call) {
-  FindOptions options;
-  for (size_t i = 3; i < call.arg_count(); i += 2) {
-    const std::string_view word = call.arg(i);
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(word, "rank")) {
-      const auto rank = directed_argument(call, i + 1);
-      if (!rank) {
-        return std::nullopt;
-      }
-      if (*rank == 0) {
-        return reject_arguments(
-            call,
-            "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
-            "use negative to start from the end of the list");
-      }
-      options.rank = *rank;
-    } else if (has_value && (is_word(word, "count") || is_word(word, "maxlen"))) {
-      const bool is_count = is_word(word, "count");
-      const auto number = resp::parse_int64(call.arg(i + 1));
-      if (!number || *number < 0) {
-        return reject_arguments(
-            call, is_count ? "ERR COUNT can't be negative" : "ERR MAXLEN can't be negative");
-      }
-      if (is_count) {
-        options.count = *number;
-      } else {
-        options.compared_max = *number;
-      }
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    if (args.take("rank", 1)) {
+      rank = read_directed_count(args);
+      args.require(rank != 0,
+                   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second "
+                   "... or use negative to start from the end of the list");
+    } else if (args.take("count", 1)) {
+      count = args.integer_at_least(0, "ERR COUNT can't be negative");
+    } else if (args.take("maxlen", 1)) {
+      compared_max = args.integer_at_least(0, "ERR MAXLEN can't be negative");
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  return options;
-}
-
-void lpos(KeyCall& call) {
-  const auto options = find_options(call);
-  if (!options) {
+  if (args.failed()) {
     return;
   }
   const std::vector<size_t> indexes =
       List(call.key())
-          .find(call.arg(2), {options->rank, static_cast<size_t>(options->count.value_or(1)),
-                              static_cast<size_t>(options->compared_max)});
-  (options->count ? kNameArray : kOneName).write_header(indexes.size(), call.reply());
+          .find(call.arg(2),
+                {rank, static_cast<size_t>(count.value_or(1)), static_cast<size_t>(compared_max)});
+  (count ? kNameArray : kOneName).write_header(indexes.size(), call.reply());
   for (const size_t index : indexes) {
     call.reply().integer(static_cast<int64_t>(index));
   }
@@ -286,22 +260,18 @@ void start_blocking_move(Call& call, uint64_t timeout_ms) {
 void run_move_element(Call& call) {
   const bool blocks = call.spec().has(CommandFlag::kBlocking);
   const bool has_sides = call.arg_count() > 4;
-  const auto is_side = [&call](size_t index) {
-    return is_word(call.arg(index), "left") || is_word(call.arg(index), "right");
-  };
-  if (has_sides && !(is_side(3) && is_side(4))) {
-    return call.error(error_text::kSyntax);
-  }
-  const auto timeout_ms = blocks ? wait_seconds(call, call.arg_count() - 1) : 0;
-  if (!timeout_ms) {
+  ArgumentReader args(call, 3);
+  const bool is_from_first = has_sides && args.either("left", "right");
+  const bool is_to_first = !has_sides || args.either("left", "right");
+  const uint64_t timeout_ms = blocks ? read_timeout_seconds(args, call.now_ms()) : 0;
+  if (args.failed()) {
     return;
   }
   if (blocks && !call.session().internal().is_in_procedure) {
-    return start_blocking_move(call, *timeout_ms);
+    return start_blocking_move(call, timeout_ms);
   }
-  start_async(call, [has_sides](Call& lasting) {
-    return move_element(lasting, has_sides && is_word(lasting.arg(3), "left"),
-                        !has_sides || is_word(lasting.arg(4), "left"));
+  start_async(call, [is_from_first, is_to_first](Call& lasting) {
+    return move_element(lasting, is_from_first, is_to_first);
   });
 }
 

@@ -44,9 +44,6 @@ void smismember(KeyCall& call) {
 }
 
 void spop(KeyCall& call) {
-  if (call.arg_count() > 3) {
-    return call.error(error_text::kSyntax);
-  }
   if (const auto count = pop_count_argument(call)) {
     ElementReply reply(call, call.arg_count() == 2 ? kOneName : kNameSet);
     call.notify("spop",
@@ -106,26 +103,19 @@ void run_algebra(Call& call) {
 }
 
 void run_sintercard(Call& call) {
-  const auto keys = resp::parse_int64(call.arg(1));
-  if (!keys || *keys <= 0) {
-    return call.error("ERR numkeys should be greater than 0");
+  CombineOptions options{.first = 2, .only_counts = true};
+  ArgumentReader args(call, 1);
+  options.count = args.integer_at_least(1, "ERR numkeys should be greater than 0");
+  args.require(options.count <= args.left(),
+               "ERR Number of keys can't be greater than number of args");
+  for (args.next(options.count); args.has_more();) {
+    args.require(args.take("limit", 1));
+    const int64_t limit = args.integer_at_least(0, "ERR LIMIT can't be negative");
+    options.limit = limit == 0 ? SIZE_MAX : static_cast<size_t>(limit);
   }
-  const auto count = static_cast<size_t>(*keys);
-  if (count > call.arg_count() - 2) {
-    return call.error("ERR Number of keys can't be greater than number of args");
+  if (!args.failed()) {
+    combine_keys(call, std::move(options));
   }
-  size_t limit = SIZE_MAX;
-  for (size_t i = 2 + count; i < call.arg_count(); i += 2) {
-    if (!is_word(call.arg(i), "limit") || i + 1 == call.arg_count()) {
-      return call.error(error_text::kSyntax);
-    }
-    const auto given = resp::parse_int64(call.arg(i + 1));
-    if (!given || *given < 0) {
-      return call.error("ERR LIMIT can't be negative");
-    }
-    limit = *given == 0 ? SIZE_MAX : static_cast<size_t>(*given);
-  }
-  combine_keys(call, {.first = 2, .count = count, .only_counts = true, .limit = limit});
 }
 
 constexpr CommandSpec kSetsCommands[] = {

@@ -1,5 +1,7 @@
+#include <bit>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
@@ -19,58 +21,15 @@ namespace {
 using types::SortedSet;
 using SortedEvent = session::CommandEvent;
 
-struct AddOptions {
-  uint64_t flags = 0;
-  size_t first = 2;  // The argument index of the first score.
-};
-
-std::optional<AddOptions> add_options(KeyCall& call) {
-  struct Word {
-    std::string_view word;
-    uint64_t flag;
-  };
-  constexpr Word kWords[] = {
-      {"nx", types::score_flag::kIfAbsent},     {"xx", types::score_flag::kIfPresent},
-      {"gt", types::score_flag::kIfGreater},    {"lt", types::score_flag::kIfLess},
-      {"ch", types::score_flag::kCountChanged}, {"incr", types::score_flag::kIncrement}};
-  AddOptions options;
-  for (; options.first < call.arg_count(); ++options.first) {
-    uint64_t flag = 0;
-    for (const auto& [word, meant] : kWords) {
-      flag |= is_word(call.arg(options.first), word) ? meant : 0;
-    }
-    if (flag == 0) {
-      break;
-    }
-    options.flags |= flag;
-  }
-  const auto has = [&options](uint64_t flag) { return (options.flags & flag) != 0; };
-  const size_t left = call.arg_count() - options.first;
-  if (left == 0 || left % 2 != 0) {
-    call.error(error_text::kSyntax);
-  } else if (has(types::score_flag::kIfAbsent) && has(types::score_flag::kIfPresent)) {
-    call.error("ERR XX and NX options at the same time are not compatible");
-  } else if ((has(types::score_flag::kIfGreater) && has(types::score_flag::kIfLess)) ||
-             (has(types::score_flag::kIfAbsent) &&
-              (has(types::score_flag::kIfGreater) || has(types::score_flag::kIfLess)))) {
-    call.error("ERR GT, LT, and/or NX options at the same time are not compatible");
-  } else if (has(types::score_flag::kIncrement) && left != 2) {
-    call.error("ERR INCR option supports a single increment-element pair");
-  } else {
-    return options;
-  }
-  return std::nullopt;
-}
-
-/// Executes ZADD or ZINCRBY, whose pairs of a score and a member start at argument `first`.
-void add_scored_members(KeyCall& call, size_t first, uint64_t flags) {
+/// Executes ZADD or ZINCRBY, whose remaining arguments are pairs of a score and a member.
+void add_scored_members(KeyCall& call, ArgumentReader& args, uint64_t flags) {
   std::vector<types::ScoredMember> members;
-  for (size_t i = first; i < call.arg_count(); i += 2) {
-    const auto score = resp::parse_double(call.arg(i));
-    if (!score) {
-      return call.error(error_text::kNotAFloat);
-    }
-    members.push_back({call.arg(i + 1), *score});
+  while (args.has_more()) {
+    const double score = args.number();
+    members.push_back({args.next(), score});
+  }
+  if (args.failed()) {
+    return;
   }
   const SortedSet::Added result = SortedSet(call.key()).add(members, flags);
   const bool increments = (flags & types::score_flag::kIncrement) != 0;
@@ -86,13 +45,28 @@ void add_scored_members(KeyCall& call, size_t first, uint64_t flags) {
 }
 
 void zadd(KeyCall& call) {
-  if (const auto options = add_options(call)) {
-    add_scored_members(call, options->first, options->flags);
+  using namespace types::score_flag;
+  constexpr Keyword<uint64_t> kWords[] = {{"nx", kIfAbsent},     {"xx", kIfPresent},
+                                          {"gt", kIfGreater},    {"lt", kIfLess},
+                                          {"ch", kCountChanged}, {"incr", kIncrement}};
+  ArgumentReader args(call, 2);
+  uint64_t flags = 0;
+  while (const auto flag = args.take(kWords)) {
+    flags |= *flag;
   }
+  args.require(args.left() > 0 && args.left() % 2 == 0);
+  args.require((flags & kIfAbsent) == 0 || (flags & kIfPresent) == 0,
+               "ERR XX and NX options at the same time are not compatible");
+  args.require(std::popcount(flags & (kIfGreater | kIfLess | kIfAbsent)) <= 1,
+               "ERR GT, LT, and/or NX options at the same time are not compatible");
+  args.require((flags & kIncrement) == 0 || args.left() == 2,
+               "ERR INCR option supports a single increment-element pair");
+  add_scored_members(call, args, flags);
 }
 
 void zincrby(KeyCall& call) {
-  add_scored_members(call, 2, types::score_flag::kIncrement);
+  ArgumentReader args(call, 2);
+  add_scored_members(call, args, types::score_flag::kIncrement);
 }
 
 void zscore(KeyCall& call) {
@@ -143,26 +117,26 @@ void zscan(KeyCall& call) {
 
 // --- ranges ---
 
-/// Parses a score bound such as "(1.5" or "-inf". Returns false if it is not a number.
-bool read_score_bound(std::string_view text, double* score, bool* is_open) {
-  *is_open = !text.empty() && text.front() == '(';
+/// Reads a score bound such as "(1.5" or "-inf".
+void read_score_bound(ArgumentReader& args, double* score, bool* is_open) {
+  const std::string_view text = args.next();
+  *is_open = text.starts_with('(');
   const auto number = resp::parse_double(text.substr(*is_open ? 1 : 0));
+  args.require(number.has_value(), "ERR min or max is not a float");
   *score = number.value_or(0);
-  return number.has_value();
 }
 
-bool read_name_bound(std::string_view text, types::SortedRange::NameBound* bound) {
-  if (text == "-" || text == "+") {
-    bound->is_lowest = text == "-";
-    bound->is_highest = text == "+";
-    return true;
+void read_name_bound(ArgumentReader& args, types::SortedRange::NameBound* bound) {
+  const std::string_view text = args.next();
+  bound->is_lowest = text == "-";
+  bound->is_highest = text == "+";
+  if (text.starts_with('[') || text.starts_with('(')) {
+    bound->is_open = text.front() == '(';
+    bound->name = text.substr(1);
+  } else {
+    args.require(bound->is_lowest || bound->is_highest,
+                 "ERR min or max not valid string range item");
   }
-  if (text.empty() || (text.front() != '[' && text.front() != '(')) {
-    return false;
-  }
-  bound->is_open = text.front() == '(';
-  bound->name = text.substr(1);
-  return true;
 }
 
 bool is_reversed(CommandId id) {
@@ -191,33 +165,18 @@ types::SortedRange::By range_by(CommandId id) {
   }
 }
 
-/// Parses the range bounds in arguments `low` and `high`. On failure, writes an error reply and
-/// returns false.
-bool read_bounds(KeyCall& call, size_t low, size_t high, types::SortedRange* range) {
-  switch (range->by) {
-    case types::SortedRange::By::kRank: {
-      const auto first = integer_argument(call, low);
-      const auto last = first ? integer_argument(call, high) : std::nullopt;
-      range->first = first.value_or(0);
-      range->last = last.value_or(0);
-      return last.has_value();
-    }
-    case types::SortedRange::By::kScore:
-      if (!read_score_bound(call.arg(low), &range->low, &range->is_low_open) ||
-          !read_score_bound(call.arg(high), &range->high, &range->is_high_open)) {
-        call.error("ERR min or max is not a float");
-        return false;
-      }
-      return true;
-    case types::SortedRange::By::kName:
-      if (!read_name_bound(call.arg(low), &range->from) ||
-          !read_name_bound(call.arg(high), &range->to)) {
-        call.error("ERR min or max not valid string range item");
-        return false;
-      }
-      return true;
+/// Reads the range bounds in arguments `low` and `high`.
+void read_bounds(ArgumentReader& args, size_t low, size_t high, types::SortedRange* range) {
+  if (range->by == types::SortedRange::By::kRank) {
+    range->first = args.at(low).integer();
+    range->last = args.at(high).integer();
+  } else if (range->by == types::SortedRange::By::kScore) {
+    read_score_bound(args.at(low), &range->low, &range->is_low_open);
+    read_score_bound(args.at(high), &range->high, &range->is_high_open);
+  } else {
+    read_name_bound(args.at(low), &range->from);
+    read_name_bound(args.at(high), &range->to);
   }
-  return false;
 }
 
 struct RangeOptions {
@@ -232,45 +191,36 @@ std::optional<RangeOptions> range_options(KeyCall& call, size_t key_index) {
   types::SortedRange& range = options.range;
   range.by = range_by(id);
   range.is_reversed = is_reversed(id);
-  for (size_t i = key_index + 3; i < call.arg_count(); ++i) {
-    const std::string_view word = call.arg(i);
+  ArgumentReader args(call, key_index + 3);
+  while (args.has_more()) {
     const bool takes_kind = is_general(id) && range.by == types::SortedRange::By::kRank;
-    if (id != CommandId::kZrangestore && is_word(word, "withscores")) {
+    if (id != CommandId::kZrangestore && args.take("withscores")) {
       options.with_scores = true;
-    } else if (is_word(word, "limit") && i + 2 < call.arg_count()) {
-      const auto skipped = integer_argument(call, i + 1);
-      const auto count = skipped ? integer_argument(call, i + 2) : std::nullopt;
-      if (!count) {
-        return std::nullopt;
-      }
-      range.skipped = *skipped;
-      range.count = *count;
-      i += 2;
-    } else if (is_general(id) && !range.is_reversed && is_word(word, "rev")) {
+    } else if (args.take("limit", 2)) {
+      range.skipped = args.integer();
+      range.count = args.integer();
+    } else if (is_general(id) && !range.is_reversed && args.take("rev")) {
       range.is_reversed = true;
-    } else if (takes_kind && is_word(word, "bylex")) {
+    } else if (takes_kind && args.take("bylex")) {
       range.by = types::SortedRange::By::kName;
-    } else if (takes_kind && is_word(word, "byscore")) {
+    } else if (takes_kind && args.take("byscore")) {
       range.by = types::SortedRange::By::kScore;
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  if (range.count != -1 && range.by == types::SortedRange::By::kRank) {
-    return reject_arguments(
-        call,
-        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
-  }
-  if (options.with_scores && range.by == types::SortedRange::By::kName) {
-    return reject_arguments(call,
-                            "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
-  }
+  args.require(
+      range.count == -1 || range.by != types::SortedRange::By::kRank,
+      "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+  args.require(!options.with_scores || range.by != types::SortedRange::By::kName,
+               "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
   size_t low = key_index + 1;
   size_t high = key_index + 2;
   if (range.is_reversed && range.by != types::SortedRange::By::kRank) {
     std::swap(low, high);  // A reversed range gives the upper bound first.
   }
-  return read_bounds(call, low, high, &range) ? std::optional(options) : std::nullopt;
+  read_bounds(args, low, high, &range);
+  return args.checked(options);
 }
 
 /// Handles ZRANGE and its deprecated variants.
@@ -304,7 +254,9 @@ void count_or_remove_range(KeyCall& call) {
   using By = types::SortedRange::By;
   types::SortedRange range;
   range.by = range_by(call.spec().id);
-  if (!read_bounds(call, 2, 3, &range)) {
+  ArgumentReader args(call, 2);
+  read_bounds(args, 2, 3, &range);
+  if (args.failed()) {
     return;
   }
   if (!call.spec().has(CommandFlag::kWrite)) {
@@ -321,9 +273,6 @@ void count_or_remove_range(KeyCall& call) {
 // --- pops ---
 
 void zpop(KeyCall& call) {
-  if (call.arg_count() > 3) {
-    return call.error(error_text::kSyntax);
-  }
   const auto count = pop_count_argument(call);
   if (!count) {
     return;
@@ -348,88 +297,52 @@ void run_bzpop(Call& call) {
 
 // --- union, intersection and difference ---
 
-bool is_union(CommandId id) {
-  return id == CommandId::kZunion || id == CommandId::kZunionstore;
-}
-
-bool is_difference(CommandId id) {
-  return id == CommandId::kZdiff || id == CommandId::kZdiffstore;
-}
-
-/// Parses the options that follow the keys. On failure, writes an error reply and returns false.
-bool parse_combine_options(Call& call, size_t index, CombineOptions* options) {
-  const CommandId id = call.spec().id;
-  const bool stores = call.spec().has(CommandFlag::kWrite);
-  for (size_t i = index; i < call.arg_count(); ++i) {
-    const size_t left = call.arg_count() - i - 1;
-    if (!is_difference(id) && id != CommandId::kZintercard && left >= options->count &&
-        is_word(call.arg(i), "weights")) {
-      options->weights.clear();
-      for (size_t key = 0; key < options->count; ++key) {
-        const auto weight = resp::parse_double(call.arg(++i));
-        if (!weight) {
-          call.error("ERR weight value is not a float");
-          return false;
-        }
-        options->weights.push_back(*weight);
+/// Reads the options that follow the keys.
+void read_combine_options(ArgumentReader& args, CombineOptions* options) {
+  constexpr Keyword<Aggregate> kAggregates[] = {{"sum", Aggregate::kSum},
+                                                {"min", Aggregate::kMin},
+                                                {"max", Aggregate::kMax},
+                                                {"count", Aggregate::kCount}};
+  const bool has_scores = !options->only_counts;
+  const bool aggregates = has_scores && options->operation != SetOperation::kDifference;
+  while (args.has_more()) {
+    if (aggregates && args.take("weights", options->count)) {
+      options->weights.resize(options->count);
+      for (double& weight : options->weights) {
+        weight = args.number("ERR weight value is not a float");
       }
-    } else if (!is_difference(id) && id != CommandId::kZintercard && left >= 1 &&
-               is_word(call.arg(i), "aggregate")) {
-      const std::string_view how = call.arg(++i);
-      if (!is_word(how, "sum") && !is_word(how, "min") && !is_word(how, "max") &&
-          !is_word(how, "count")) {
-        call.error(error_text::kSyntax);
-        return false;
-      }
-      options->aggregate = is_word(how, "sum")   ? Aggregate::kSum
-                           : is_word(how, "min") ? Aggregate::kMin
-                           : is_word(how, "max") ? Aggregate::kMax
-                                                 : Aggregate::kCount;
-    } else if (!stores && id != CommandId::kZintercard && is_word(call.arg(i), "withscores")) {
+    } else if (aggregates && args.take("aggregate", 1)) {
+      options->aggregate = args.one_of(kAggregates);
+    } else if (has_scores && !args.spec().has(CommandFlag::kWrite) && args.take("withscores")) {
       options->with_scores = true;
-    } else if (id == CommandId::kZintercard && left >= 1 && is_word(call.arg(i), "limit")) {
-      const auto limit = resp::parse_int64(call.arg(++i));
-      if (!limit || *limit < 0) {
-        call.error("ERR LIMIT can't be negative");
-        return false;
-      }
-      options->limit = *limit == 0 ? options->limit : static_cast<size_t>(*limit);
+    } else if (options->only_counts && args.take("limit", 1)) {
+      const int64_t limit = args.integer_at_least(0, "ERR LIMIT can't be negative");
+      options->limit = limit == 0 ? options->limit : static_cast<size_t>(limit);
     } else {
-      call.error(error_text::kSyntax);
-      return false;
+      args.fail();
     }
   }
-  return true;
-}
-
-std::optional<CombineOptions> combine_options(Call& call) {
-  const size_t count_at = call.spec().has(CommandFlag::kWrite) ? 2 : 1;
-  const auto count = integer_argument(call, count_at);
-  if (!count) {
-    return std::nullopt;
-  }
-  if (*count < 1) {
-    return reject_arguments(call, "ERR at least 1 input key is needed for '" +
-                                      std::string(call.spec().name) + "' command");
-  }
-  const CommandId id = call.spec().id;
-  CombineOptions options{.type = kTypeSortedSet, .only_counts = id == CommandId::kZintercard};
-  options.operation = is_union(id)        ? SetOperation::kUnion
-                      : is_difference(id) ? SetOperation::kDifference
-                                          : SetOperation::kIntersection;
-  options.first = count_at + 1;
-  options.count = static_cast<size_t>(*count);
-  if (options.count > call.arg_count() - options.first) {
-    return reject_arguments(call, error_text::kSyntax);
-  }
-  return parse_combine_options(call, options.first + options.count, &options)
-             ? std::optional(options)
-             : std::nullopt;
 }
 
 void run_combine(Call& call) {
-  if (auto options = combine_options(call); options) {
-    combine_keys(call, std::move(*options));
+  const CommandId id = call.spec().id;
+  CombineOptions options{.type = kTypeSortedSet, .only_counts = id == CommandId::kZintercard};
+  if (id == CommandId::kZunion || id == CommandId::kZunionstore) {
+    options.operation = SetOperation::kUnion;
+  } else if (id == CommandId::kZdiff || id == CommandId::kZdiffstore) {
+    options.operation = SetOperation::kDifference;
+  }
+  ArgumentReader args(call, call.spec().has(CommandFlag::kWrite) ? 2 : 1);
+  const int64_t count = args.integer();
+  if (count < 1) {
+    args.fail("ERR at least 1 input key is needed for '" + std::string(call.spec().name) +
+              "' command");
+  }
+  options.first = args.position();
+  options.count = args.next(static_cast<size_t>(count)).size();
+  read_combine_options(args, &options);
+  if (!args.failed()) {
+    combine_keys(call, std::move(options));
   }
 }
 

@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <limits>
 #include <map>
 #include <memory>
 #include <numeric>
@@ -13,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "replication/types/packing.h"
@@ -70,41 +68,33 @@ std::optional<types::StreamId> parse_stream_id(std::string_view text,
   return ms && sequence ? std::optional(types::StreamId{*ms, *sequence}) : std::nullopt;
 }
 
-std::optional<types::StreamId> stream_id_argument(session::Arguments& call, size_t index) {
-  const auto id = parse_stream_id(call.arg(index));
-  if (!id) {
-    call.error(kInvalidStreamId);
-  }
-  return id;
+types::StreamId read_stream_id(ArgumentReader& args) {
+  const auto id = parse_stream_id(args.next());
+  args.require(id.has_value(), kInvalidStreamId);
+  return id.value_or(types::StreamId{});
 }
 
 enum class RangeEnd : uint8_t { kLowest, kHighest };
 
 /// Reads one bound of a range. It may also be "-", "+", or an exclusive id such as "(5-1".
-std::optional<types::StreamId> range_end_argument(session::Arguments& call, size_t index,
-                                                  RangeEnd end) {
-  const std::string_view text = call.arg(index);
+types::StreamId read_range_end(ArgumentReader& args, RangeEnd end) {
+  const std::string_view text = args.next();
   const bool is_lowest = end == RangeEnd::kLowest;
   if (terminated(text) == "-") {
-    return types::StreamId{};
+    return {};
   }
   if (terminated(text) == "+") {
     return types::kHighestStreamId;
   }
   const bool is_open = text.size() > 1 && text.front() == '(';
-  const auto id = parse_stream_id(is_open ? text.substr(1) : text, is_lowest ? 0 : UINT64_MAX);
-  if (!id) {
-    return reject_arguments(call, kInvalidStreamId);
+  auto id = parse_stream_id(is_open ? text.substr(1) : text, is_lowest ? 0 : UINT64_MAX);
+  args.require(id.has_value(), kInvalidStreamId);
+  if (id && is_open) {
+    id = is_lowest ? types::id_after(*id) : types::id_before(*id);
+    args.require(id.has_value(), is_lowest ? "ERR invalid start ID for the interval"
+                                           : "ERR invalid end ID for the interval");
   }
-  if (!is_open) {
-    return id;
-  }
-  const auto next = is_lowest ? types::id_after(*id) : types::id_before(*id);
-  if (!next) {
-    call.error(is_lowest ? "ERR invalid start ID for the interval"
-                         : "ERR invalid end ID for the interval");
-  }
-  return next;
+  return id.value_or(types::StreamId{});
 }
 
 /// Parses a list of ids, or returns nullopt if one is invalid. The command looks up `group`, if it
@@ -181,157 +171,102 @@ std::string no_group_of_key_error(std::string_view key, std::string_view group) 
 
 // --- commands on entries ---
 
-std::optional<types::IdToAdd> parse_id_to_add(std::string_view text) {
+types::IdToAdd read_id_to_add(ArgumentReader& args) {
+  const std::string_view text = args.next();
   if (text == "*") {
-    return types::IdToAdd{{}, /*is_any=*/true};
+    return {{}, /*is_any=*/true};
   }
   const size_t hyphen = text.find('-');
   const bool has_any_sequence = hyphen != std::string_view::npos && text.substr(hyphen) == "-*";
   const auto id = parse_stream_id(has_any_sequence ? text.substr(0, hyphen) : text);
-  if (!id) {
-    return std::nullopt;
-  }
-  return types::IdToAdd{*id, /*is_any=*/false, has_any_sequence};
+  args.require(id.has_value(), kInvalidStreamId);
+  return {id.value_or(types::StreamId{}), /*is_any=*/false, has_any_sequence};
 }
 
-/// Parses KEEPREF, DELREF or ACKED. Returns nullopt for any other word.
-std::optional<types::References> reference_policy(std::string_view word) {
-  if (is_word(word, "delref")) {
-    return types::References::kDrop;
-  }
-  if (is_word(word, "acked")) {
-    return types::References::kOnlyAcknowledged;
-  }
-  return is_word(word, "keepref") ? std::optional(types::References::kKeep) : std::nullopt;
-}
+constexpr Keyword<types::References> kReferenceWords[] = {
+    {"keepref", types::References::kKeep},
+    {"delref", types::References::kDrop},
+    {"acked", types::References::kOnlyAcknowledged}};
 
 /// The options of XADD and XTRIM.
 struct TrimOptions {
   types::StreamTrim trim;
   bool only_if_present = false;
-  std::optional<types::References> policy;  // See reference_policy().
-  size_t end = 0;                           // The index of the first argument after the options.
+  types::IdToAdd id = {};
 };
 
-/// Parses the threshold that follows MAXLEN or MINID.
-bool read_trim(KeyCall& call, size_t* index, types::StreamTrim::By by, types::StreamTrim* trim) {
-  if (trim->by != types::StreamTrim::By::kNothing) {
-    call.error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
-    return false;
-  }
+/// Reads the threshold that follows MAXLEN or MINID.
+void read_threshold(ArgumentReader& args, types::StreamTrim::By by, types::StreamTrim* trim) {
+  args.require(trim->by == types::StreamTrim::By::kNothing,
+               "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
   trim->by = by;
-  size_t at = *index + 1;
-  const bool has_sign = at + 1 < call.arg_count() && (call.arg(at) == "~" || call.arg(at) == "=");
-  trim->is_approximate = has_sign && call.arg(at) == "~";
-  at += has_sign ? 1 : 0;
-  *index = at;
+  trim->is_approximate = args.take<bool>({{"~", true}, {"=", false}}, 1).value_or(false);
   if (by == types::StreamTrim::By::kId) {
-    const auto id = stream_id_argument(call, at);
-    trim->id = id.value_or(types::StreamId{});
-    return id.has_value();
+    trim->id = read_stream_id(args);
+  } else {
+    const int64_t length = args.integer();
+    args.require(length >= 0, "ERR The MAXLEN argument must be >= 0.");
+    trim->length = static_cast<uint64_t>(length);
   }
-  const auto length = integer_argument(call, at);
-  if (length && *length < 0) {
-    call.error("ERR The MAXLEN argument must be >= 0.");
-    return false;
-  }
-  trim->length = static_cast<uint64_t>(length.value_or(0));
-  return length.has_value();
 }
 
-/// Returns the error for an invalid combination of options, or an empty string.
-std::string_view trim_options_error(const types::StreamTrim& trim, bool has_limit, bool adds) {
-  if (trim.limit != 0 && trim.by == types::StreamTrim::By::kNothing) {
-    return "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
-  }
-  if (!adds && trim.by == types::StreamTrim::By::kNothing) {
-    return "ERR syntax error, XTRIM must be called with a trimming strategy";
-  }
-  if (has_limit && !trim.is_approximate) {
-    return "ERR syntax error, LIMIT cannot be used without the special ~ option";
-  }
-  return {};
-}
-
-/// Parses the options. For XADD, they end at the first argument that is not an option. On failure,
-/// writes an error reply and returns nullopt.
-std::optional<TrimOptions> trim_options(KeyCall& call, bool adds) {
+/// For XADD, the options end with the id, which Redis checks before the combination of options.
+TrimOptions read_trim_options(ArgumentReader& args, bool adds) {
+  using By = types::StreamTrim::By;
   constexpr uint64_t kDefaultLimit = 10'000;  // Redis's default, 100 * stream-node-max-entries.
   TrimOptions options;
-  bool has_limit = false;
-  size_t i = 2;
-  for (; i < call.arg_count(); ++i) {
-    const std::string_view word = call.arg(i);
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(word, "maxlen")) {
-      if (!read_trim(call, &i, types::StreamTrim::By::kLength, &options.trim)) {
-        return std::nullopt;
-      }
-    } else if (has_value && is_word(word, "minid")) {
-      if (!read_trim(call, &i, types::StreamTrim::By::kId, &options.trim)) {
-        return std::nullopt;
-      }
-    } else if (has_value && is_word(word, "limit")) {
-      const auto limit = integer_argument(call, ++i);
-      if (!limit) {
-        return std::nullopt;
-      }
-      if (*limit < 0) {
-        return reject_arguments(call, "ERR The LIMIT argument must be >= 0.");
-      }
-      options.trim.limit = static_cast<uint64_t>(*limit);
-      has_limit = true;
-    } else if (adds && is_word(word, "nomkstream")) {
+  types::StreamTrim& trim = options.trim;
+  std::optional<int64_t> limit;
+  std::optional<types::References> references;
+  while (args.has_more()) {
+    if (const auto by = args.take<By>({{"maxlen", By::kLength}, {"minid", By::kId}}, 1)) {
+      read_threshold(args, *by, &trim);
+    } else if (args.take("limit", 1)) {
+      limit = args.integer();
+      args.require(limit >= 0, "ERR The LIMIT argument must be >= 0.");
+    } else if (const auto given = references ? std::nullopt : args.take(kReferenceWords)) {
+      references = given;
+    } else if (!adds) {
+      args.fail();
+    } else if (args.take("nomkstream")) {
       options.only_if_present = true;
-    } else if (!options.policy && reference_policy(word)) {
-      options.policy = reference_policy(word);
-    } else if (adds && (is_word(word, "idmp") || is_word(word, "idmpauto"))) {
-      return reject_arguments(call,
-                              "ERR Kindred does not support IDMP and IDMPAUTO; give the entry an "
-                              "explicit id to make XADD idempotent");
-    } else if (adds) {
-      break;
+    } else if (args.take("idmp") || args.take("idmpauto")) {
+      args.fail(
+          "ERR Kindred does not support IDMP and IDMPAUTO; give the entry an explicit id to make "
+          "XADD idempotent");
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      options.id = read_id_to_add(args);
+      break;
     }
   }
-  options.end = i;
-  options.trim.references = options.policy.value_or(types::References::kKeep);
-  if (const std::string_view error = trim_options_error(options.trim, has_limit, adds);
-      !error.empty()) {
-    // Redis reports an invalid XADD id before an invalid combination of options.
-    const bool is_id = !adds || i >= call.arg_count() || parse_id_to_add(call.arg(i)).has_value();
-    return reject_arguments(call, is_id ? error : kInvalidStreamId);
-  }
-  if (options.trim.is_approximate && !has_limit) {
-    options.trim.limit = kDefaultLimit;
-  }
+  args.require(limit.value_or(0) == 0 || trim.by != By::kNothing,
+               "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+  args.require(adds || trim.by != By::kNothing,
+               "ERR syntax error, XTRIM must be called with a trimming strategy");
+  args.require(!limit || trim.is_approximate,
+               "ERR syntax error, LIMIT cannot be used without the special ~ option");
+  trim.limit = static_cast<uint64_t>(limit.value_or(trim.is_approximate ? kDefaultLimit : 0));
+  trim.references = references.value_or(types::References::kKeep);
   return options;
 }
 
 void xadd(KeyCall& call) {
-  const auto options = trim_options(call, true);
-  if (!options) {
+  ArgumentReader args(call, 2);
+  const TrimOptions options = read_trim_options(args, true);
+  if (args.left() == 0 || args.left() % 2 != 0) {
+    args.fail(arity_error(call.spec()));
+  }
+  args.require(options.id.is_any || options.id.has_any_sequence || !options.id.id.is_zero(),
+               "ERR The ID specified in XADD must be greater than 0-0");
+  if (args.failed()) {
     return;
   }
-  const size_t first = options->end + 1;
-  const auto id = options->end < call.arg_count() ? parse_id_to_add(call.arg(options->end))
-                                                  : std::optional(types::IdToAdd{});
-  if (!id) {
-    return call.error(kInvalidStreamId);
-  }
-  if (first + 2 > call.arg_count() || (call.arg_count() - first) % 2 != 0) {
-    return call.error(arity_error(call.spec()));
-  }
-  if (!id->is_any && !id->has_any_sequence && id->id.is_zero()) {
-    return call.error("ERR The ID specified in XADD must be greater than 0-0");
-  }
   types::ItemWriter fields;
-  for (size_t i = first; i < call.arg_count(); ++i) {
-    fields.add(call.arg(i));
+  while (args.has_more()) {
+    fields.add(args.next());
   }
-  const types::AddedEntry added =
-      types::add_entry(call.key(), *id, fields.bytes(), options->trim, options->only_if_present);
+  const types::AddedEntry added = types::add_entry(call.key(), options.id, fields.bytes(),
+                                                   options.trim, options.only_if_present);
   switch (added.error) {
     case types::StreamError::kNone:
       call.notify("xadd");
@@ -349,8 +284,10 @@ void xadd(KeyCall& call) {
 }
 
 void xtrim(KeyCall& call) {
-  if (const auto options = trim_options(call, false)) {
-    const size_t removed = types::trim_entries(call.key(), options->trim);
+  ArgumentReader args(call, 2);
+  const TrimOptions options = read_trim_options(args, false);
+  if (!args.failed()) {
+    const size_t removed = types::trim_entries(call.key(), options.trim);
     call.notify("xtrim", removed > 0);
     call.reply().integer(static_cast<int64_t>(removed));
   }
@@ -369,49 +306,33 @@ void xdel(KeyCall& call) {
   call.reply().integer(static_cast<int64_t>(deleted));
 }
 
-/// The options of XDELEX and XACKDEL.
-struct DeletionOptions {
-  std::optional<types::References> policy;  // See reference_policy().
-  std::span<const std::string_view> ids;
-};
-
-std::optional<DeletionOptions> deletion_options(KeyCall& call, size_t first) {
-  DeletionOptions options;
-  for (size_t i = first; i < call.arg_count(); ++i) {
-    if (!options.policy && reference_policy(call.arg(i))) {
-      options.policy = reference_policy(call.arg(i));
-    } else if (is_word(call.arg(i), "ids") && i + 1 < call.arg_count()) {
-      const int64_t count = resp::parse_int64(call.arg(++i)).value_or(0);
-      if (count < 1) {
-        return reject_arguments(call, "ERR Number of IDs must be a positive integer");
-      }
-      if (static_cast<size_t>(count) >= call.arg_count() - i) {
-        return reject_arguments(call,
-                                "ERR The `numids` parameter must match the number of arguments");
-      }
-      options.ids = call.args().subspan(i + 1, static_cast<size_t>(count));
-      i += options.ids.size();
-    } else {
-      return reject_arguments(call, error_text::kSyntax);
-    }
-  }
-  return options;
-}
-
 /// Runs XDELEX, or XACKDEL if there is a group.
 void delete_entries(KeyCall& call, std::optional<std::string_view> group) {
-  const auto options = deletion_options(call, group ? 3 : 2);
-  if (!options) {
+  std::optional<types::References> policy;
+  types::Names texts;
+  ArgumentReader args(call, group ? 3 : 2);
+  while (args.has_more()) {
+    if (args.take("ids", 1)) {
+      const size_t count = args.integer_at_least(1, "ERR Number of IDs must be a positive integer");
+      args.require(count <= args.left(),
+                   "ERR The `numids` parameter must match the number of arguments");
+      texts = args.next(count);
+    } else {
+      args.require(!policy);
+      policy = args.one_of(kReferenceWords);
+    }
+  }
+  if (args.failed()) {
     return;
   }
   std::vector<types::EntryDeletion> results;
-  if (const auto ids = parse_stream_ids(call, options->ids, group)) {
-    const types::References references = options->policy.value_or(types::References::kKeep);
+  if (const auto ids = parse_stream_ids(call, texts, group)) {
+    const types::References references = policy.value_or(types::References::kKeep);
     call.notify("xdel", types::delete_entries(call.key(), *ids, references, group, &results) > 0);
   } else if (reject_ids_if_present(call, group)) {
     return;
   }
-  results.resize(options->ids.size(), types::EntryDeletion::kNotFound);
+  results.resize(texts.size(), types::EntryDeletion::kNotFound);
   call.reply().array(results.size());
   for (const types::EntryDeletion result : results) {
     call.reply().integer(static_cast<int8_t>(result));
@@ -427,36 +348,24 @@ void xackdel(KeyCall& call) {
 }
 
 void xsetid(KeyCall& call) {
-  const auto id = stream_id_argument(call, 2);
-  if (!id) {
-    return;
-  }
+  ArgumentReader args(call, 2);
   types::StreamSetIdArgs given;
-  given.last_id = *id;
-  for (size_t i = 3; i < call.arg_count(); i += 2) {
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(call.arg(i), "entriesadded")) {
-      const auto added = integer_argument(call, i + 1);
-      if (!added) {
-        return;
-      }
-      if (*added < 0) {
-        return call.error("ERR entries_added must be positive");
-      }
-      given.entries_added = *added;
-    } else if (has_value && is_word(call.arg(i), "maxdeletedid")) {
-      const auto deleted = stream_id_argument(call, i + 1);
-      if (!deleted) {
-        return;
-      }
-      if (given.last_id < *deleted) {
-        return call.error(
-            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
-      }
-      given.max_deleted_id = *deleted;
+  given.last_id = read_stream_id(args);
+  while (args.has_more()) {
+    if (args.take("entriesadded", 1)) {
+      given.entries_added = args.integer();
+      args.require(given.entries_added >= 0, "ERR entries_added must be positive");
+    } else if (args.take("maxdeletedid", 1)) {
+      given.max_deleted_id = read_stream_id(args);
+      args.require(
+          given.max_deleted_id <= given.last_id,
+          "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
     } else {
-      return call.error(error_text::kSyntax);
+      args.fail();
     }
+  }
+  if (args.failed()) {
+    return;
   }
   switch (types::set_last_id(call.key(), given)) {
     case types::StreamError::kNoKey:
@@ -479,29 +388,21 @@ void xsetid(KeyCall& call) {
 /// Handles XRANGE and XREVRANGE.
 void xrange(KeyCall& call) {
   const bool is_reversed = call.spec().id == CommandId::kXrevrange;
-  const auto lowest = range_end_argument(call, is_reversed ? 3 : 2, RangeEnd::kLowest);
-  if (!lowest) {
-    return;
+  ArgumentReader args(call, 2);
+  const types::StreamId lowest = read_range_end(args.at(is_reversed ? 3 : 2), RangeEnd::kLowest);
+  const types::StreamId highest = read_range_end(args.at(is_reversed ? 2 : 3), RangeEnd::kHighest);
+  int64_t wanted = INT64_MAX;
+  for (args.at(4); args.has_more();) {
+    args.require(args.take("count", 1));
+    wanted = std::max<int64_t>(args.integer(), 0);
   }
-  const auto highest = range_end_argument(call, is_reversed ? 2 : 3, RangeEnd::kHighest);
-  if (!highest) {
+  if (args.failed()) {
     return;
-  }
-  int64_t wanted = std::numeric_limits<int64_t>::max();
-  for (size_t i = 4; i < call.arg_count(); i += 2) {
-    if (i + 1 == call.arg_count() || !is_word(call.arg(i), "count")) {
-      return call.error(error_text::kSyntax);
-    }
-    const auto count = integer_argument(call, i + 1);
-    if (!count) {
-      return;
-    }
-    wanted = std::max<int64_t>(*count, 0);
   }
   if (wanted == 0 && call.key().holds(kTypeStream)) {
     return call.reply().null_array();  // Redis returns an empty array only for a missing key.
   }
-  types::visit_entries(call.key(), *lowest, *highest, static_cast<size_t>(wanted), is_reversed,
+  types::visit_entries(call.key(), lowest, highest, static_cast<size_t>(wanted), is_reversed,
                        EntryReply(call));
 }
 
@@ -537,28 +438,24 @@ void xgroup_create_or_setid(KeyCall& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreate;
   bool makes_stream = false;
   int64_t entries_read = types::StreamGroup::kUnknown;
-  for (size_t i = 5; i < call.arg_count(); ++i) {
-    if (creates && is_word(call.arg(i), "mkstream")) {
+  ArgumentReader args(call, 5);
+  while (args.has_more()) {
+    if (creates && args.take("mkstream")) {
       makes_stream = true;
-    } else if (is_word(call.arg(i), "entriesread") && i + 1 < call.arg_count()) {
-      const auto read = integer_argument(call, ++i);
-      if (!read) {
-        return;
-      }
-      if (*read < 0 && *read != types::StreamGroup::kUnknown) {
-        return call.error("ERR value for ENTRIESREAD must be positive or -1");
-      }
-      entries_read = *read;
+    } else if (args.take("entriesread", 1)) {
+      entries_read = args.integer();
+      args.require(entries_read >= 0 || entries_read == types::StreamGroup::kUnknown,
+                   "ERR value for ENTRIESREAD must be positive or -1");
     } else {
-      return call.error(subcommand_arity_error(*find_command("xgroup"), call.arg(1)));
+      args.fail(subcommand_error(call));
     }
   }
   std::optional<types::StreamId> id;
-  if (call.arg(4) != "$") {
-    id = creates ? stream_id_argument(call, 4) : range_end_argument(call, 4, RangeEnd::kLowest);
-    if (!id) {
-      return;
-    }
+  if (!args.at(4).take("$")) {
+    id = creates ? read_stream_id(args) : read_range_end(args, RangeEnd::kLowest);
+  }
+  if (args.failed()) {
+    return;
   }
   types::ConsumerGroup group(call.key(), call.arg(3));
   creates ? group.create(id, entries_read, makes_stream) : group.set_id(id, entries_read);
@@ -605,77 +502,39 @@ void xack(KeyCall& call) {
   }
 }
 
-/// Parses argument `index` as an integer. On failure, replies with `error` and returns nullopt.
-std::optional<int64_t> number_or_error(KeyCall& call, size_t index, std::string_view error) {
-  const auto number = resp::parse_int64(call.arg(index));
-  if (!number) {
-    call.error(error);
-  }
-  return number;
-}
-
-/// Parses XCLAIM's options, starting at `index`. On failure, writes an error reply and returns
-/// false.
-bool read_claim_options(KeyCall& call, size_t index, types::StreamClaim* claim) {
-  for (; index < call.arg_count(); ++index) {
-    const std::string_view word = call.arg(index);
-    const bool has_value = index + 1 < call.arg_count();
-    if (is_word(word, "force")) {
+void read_claim_options(ArgumentReader& args, types::StreamClaim* claim) {
+  while (args.has_more()) {
+    if (args.take("force")) {
       claim->is_forced = true;
-    } else if (is_word(word, "justid")) {
+    } else if (args.take("justid")) {
       claim->ids_only = true;
-    } else if (has_value && is_word(word, "idle")) {
-      claim->idle_ms =
-          number_or_error(call, ++index, "ERR Invalid IDLE option argument for XCLAIM");
+    } else if (args.take("idle", 1)) {
+      claim->idle_ms = args.integer("ERR Invalid IDLE option argument for XCLAIM");
       claim->delivered_ms.reset();
-      if (!claim->idle_ms) {
-        return false;
-      }
-    } else if (has_value && is_word(word, "time")) {
-      claim->delivered_ms =
-          number_or_error(call, ++index, "ERR Invalid TIME option argument for XCLAIM");
+    } else if (args.take("time", 1)) {
+      claim->delivered_ms = args.integer("ERR Invalid TIME option argument for XCLAIM");
       claim->idle_ms.reset();
-      if (!claim->delivered_ms) {
-        return false;
-      }
-    } else if (has_value && is_word(word, "retrycount")) {
-      claim->deliveries =
-          number_or_error(call, ++index, "ERR Invalid RETRYCOUNT option argument for XCLAIM");
-      if (!claim->deliveries) {
-        return false;
-      }
-    } else if (has_value && is_word(word, "lastid")) {
-      const auto id = stream_id_argument(call, ++index);
-      if (!id) {
-        return false;
-      }
-      claim->last_id = *id;
+    } else if (args.take("retrycount", 1)) {
+      const int64_t count = args.integer("ERR Invalid RETRYCOUNT option argument for XCLAIM");
+      claim->deliveries = count >= 0 ? std::optional(count) : std::nullopt;
+    } else if (args.take("lastid", 1)) {
+      claim->last_id = read_stream_id(args);
     } else {
-      call.error("ERR Unrecognized XCLAIM option '" + std::string(word) + "'");
-      return false;
+      args.fail("ERR Unrecognized XCLAIM option '" + std::string(args.next()) + "'");
     }
   }
-  if (claim->deliveries && *claim->deliveries < 0) {
-    claim->deliveries.reset();
-  }
-  return true;
 }
 
 void xclaim(KeyCall& call) {
+  ArgumentReader args(call, 4);
   types::StreamClaim claim;
-  const auto idle_ms = number_or_error(call, 4, "ERR Invalid min-idle-time argument for XCLAIM");
-  if (!idle_ms) {
-    return;
+  claim.idle_min_ms = args.integer("ERR Invalid min-idle-time argument for XCLAIM");
+  while (args.has_more() && parse_stream_id(args.peek())) {
+    args.skip();
   }
-  claim.idle_min_ms = *idle_ms;
-  size_t index = 5;
-  while (index < call.arg_count() && parse_stream_id(call.arg(index))) {
-    ++index;
-  }
-  if (!read_claim_options(call, index, &claim)) {
-    return;
-  }
-  if (const auto ids = parse_stream_ids(call, call.args().subspan(5, index - 5), call.arg(2))) {
+  const types::Names texts = call.args().subspan(5, args.position() - 5);
+  read_claim_options(args, &claim);
+  if (const auto ids = args.failed() ? std::nullopt : parse_stream_ids(call, texts, call.arg(2))) {
     types::ConsumerGroup group(call.key(), call.arg(2), call.arg(3));
     group.claim(claim, *ids, EntryReply(call, claim.ids_only));
     finish_claim(call, group);
@@ -684,32 +543,23 @@ void xclaim(KeyCall& call) {
 
 void xautoclaim(KeyCall& call) {
   constexpr int64_t kDefaultCount = 100;
-  constexpr int64_t kCountMax = std::numeric_limits<int64_t>::max() / 16;
+  constexpr std::string_view kBadCount = "ERR COUNT must be > 0";
+  ArgumentReader args(call, 4);
   types::StreamClaim claim;
-  const auto idle_ms =
-      number_or_error(call, 4, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
-  if (!idle_ms) {
-    return;
-  }
-  const auto from = range_end_argument(call, 5, RangeEnd::kLowest);
-  if (!from) {
-    return;
-  }
-  claim.idle_min_ms = *idle_ms;
-  claim.from = *from;
+  claim.idle_min_ms = args.integer("ERR Invalid min-idle-time argument for XAUTOCLAIM");
+  claim.from = read_range_end(args, RangeEnd::kLowest);
   claim.count = kDefaultCount;
-  for (size_t i = 6; i < call.arg_count(); ++i) {
-    if (is_word(call.arg(i), "count") && i + 1 < call.arg_count()) {
-      const auto count = resp::parse_int64(call.arg(++i));
-      if (!count || *count < 1 || *count > kCountMax) {
-        return call.error("ERR COUNT must be > 0");
-      }
-      claim.count = *count;
-    } else if (is_word(call.arg(i), "justid")) {
-      claim.ids_only = true;
+  while (args.has_more()) {
+    if (args.take("count", 1)) {
+      claim.count = args.integer_at_least(1, kBadCount);
+      args.require(claim.count <= INT64_MAX / 16, kBadCount);
     } else {
-      return call.error(error_text::kSyntax);
+      args.require(args.take("justid"));
+      claim.ids_only = true;
     }
+  }
+  if (args.failed()) {
+    return;
   }
   call.reply().array(3);
   const size_t cursor_gap = call.leave_gap();
@@ -783,35 +633,26 @@ void xpending(KeyCall& call) {
   if (call.arg_count() == 3) {
     return summarize_pending(call);
   }
-  if (call.arg_count() < 6 || call.arg_count() > 9) {
-    return call.error(error_text::kSyntax);
-  }
+  ArgumentReader args(call, 3);
+  args.require(args.left() >= 3 && args.left() <= 6);
   types::PendingRange range;
-  size_t first = 3;
-  if (is_word(call.arg(3), "idle")) {
-    const auto idle_ms = integer_argument(call, 4);
-    if (!idle_ms) {
-      return;
+  if (args.take("idle")) {
+    range.idle_min_ms = args.integer();
+  }
+  args.require(args.left() >= 3);
+  if (args.is_ok()) {
+    // As in Redis, the count is checked before the ids that precede it.
+    const size_t first = args.position();
+    range.count = args.at(first + 2).integer();
+    if (args.left() > 0) {
+      range.consumer = args.next();
     }
-    if (call.arg_count() < 8) {
-      return call.error(error_text::kSyntax);
-    }
-    range.idle_min_ms = *idle_ms;
-    first = 5;
+    range.from = read_range_end(args.at(first), RangeEnd::kLowest);
+    range.to = read_range_end(args, RangeEnd::kHighest);
   }
-  const auto count = integer_argument(call, first + 2);
-  const auto from = count ? range_end_argument(call, first, RangeEnd::kLowest) : std::nullopt;
-  const auto to = from ? range_end_argument(call, first + 1, RangeEnd::kHighest) : std::nullopt;
-  if (!to) {
-    return;
+  if (!args.failed()) {
+    list_pending(call, range);
   }
-  range.count = *count;
-  range.from = *from;
-  range.to = *to;
-  if (first + 3 < call.arg_count()) {
-    range.consumer = call.arg(first + 3);
-  }
-  list_pending(call, range);
 }
 
 constexpr CommandSpec kXgroupSubcommands[] = {
@@ -1108,104 +949,69 @@ class ReadStreams {
   bool has_delivered_ = false;
 };
 
-/// Parses the BLOCK timeout. On failure, writes an error reply and returns nullopt.
-std::optional<uint64_t> wait_milliseconds(Call& call, size_t index) {
-  const auto timeout_ms = resp::parse_int64(call.arg(index));
-  if (!timeout_ms || *timeout_ms < 0) {
-    return reject_arguments(
-        call, timeout_ms ? error_text::kTimeoutNegative : error_text::kTimeoutNotAnInteger);
-  }
-  if (*timeout_ms > INT64_MAX - static_cast<int64_t>(call.now_ms())) {
-    return reject_arguments(call, "ERR timeout is out of range");
-  }
-  return static_cast<uint64_t>(*timeout_ms);
-}
-
-/// Parses the options. On failure, writes an error reply and returns nullopt.
-std::optional<ReadOptions> read_options(Call& call, bool is_group_read) {
-  constexpr std::string_view kOnlyOfGroups =
-      " option is only supported by XREADGROUP. You called XREAD instead.";
+/// Reads the options that precede the keys.
+ReadOptions read_stream_options(Call& call, ArgumentReader& args) {
+  const bool is_group_read = call.spec().id == CommandId::kXreadgroup;
   ReadOptions options;
-  size_t i = 1;
-  for (; i < call.arg_count(); ++i) {
-    const std::string_view word = call.arg(i);
-    const size_t left = call.arg_count() - i - 1;
-    if (left > 0 && is_word(word, "block")) {
-      options.timeout_ms = wait_milliseconds(call, ++i);
-      if (!options.timeout_ms) {
-        return std::nullopt;
-      }
-      continue;
-    }
-    if (left > 0 && is_word(word, "count")) {
-      const auto count = integer_argument(call, ++i);
-      if (!count) {
-        return std::nullopt;
-      }
-      options.count = *count > 0 ? *count : INT64_MAX;
-    } else if (left > 0 && is_word(word, "streams")) {
-      if (left % 2 != 0) {
-        return reject_arguments(call, "ERR Unbalanced '" + std::string(call.spec().name) +
-                                          "' list of streams: for each stream key an ID or '" +
-                                          (is_group_read ? ">" : "$") + "' must be specified.");
-      }
-      options.first_key = i + 1;
-      options.keys = left / 2;
-      break;
-    } else if ((left > 1 && is_word(word, "group")) || is_word(word, "noack")) {
-      const bool is_group = is_word(word, "group");
-      if (!is_group_read) {
-        return reject_arguments(
-            call, (is_group ? "ERR The GROUP" : "ERR The NOACK") + std::string(kOnlyOfGroups));
-      }
-      options.group = is_group ? i + 1 : options.group;
-      options.no_ack = options.no_ack || !is_group;
-      i += is_group ? 2 : 0;
+  while (args.is_ok() && !args.take("streams", 1)) {
+    if (args.take("block", 1)) {
+      options.timeout_ms = read_timeout_ms(args, call.now_ms());
+    } else if (args.take("count", 1)) {
+      const int64_t count = args.integer();
+      options.count = count > 0 ? count : INT64_MAX;
+    } else if (args.take("group", 2)) {
+      args.require(
+          is_group_read,
+          "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
+      options.group = args.position();
+      args.next(2);
+    } else if (args.take("noack")) {
+      args.require(
+          is_group_read,
+          "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
+      options.no_ack = true;
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  if (options.first_key == 0) {
-    return reject_arguments(call, error_text::kSyntax);
+  if (args.left() % 2 != 0) {
+    args.fail("ERR Unbalanced '" + std::string(call.spec().name) +
+              "' list of streams: for each stream key an ID or '" + (is_group_read ? ">" : "$") +
+              "' must be specified.");
   }
-  if (is_group_read && options.group == 0) {
-    return reject_arguments(call, "ERR Missing GROUP option for XREADGROUP");
-  }
+  args.require(!is_group_read || options.group != 0, "ERR Missing GROUP option for XREADGROUP");
+  options.first_key = args.position();
+  options.keys = args.left() / 2;
   return options;
 }
 
-/// Validates the ids that follow the keys. On failure, writes an error reply and returns false.
-bool validate_ids(Call& call, const ReadOptions& options) {
-  for (size_t i = options.first_key + options.keys; i < call.arg_count(); ++i) {
-    const std::string_view text = call.arg(i);
-    const bool is_from_end = text == "$" || text == "+";
-    if (is_from_end && options.group != 0) {
-      call.error(
-          "ERR The " + std::string(text) +
-          " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
-          "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
-          std::string(text) + " ID would just return an empty result set.");
-      return false;
-    }
-    if (text == ">" && options.group == 0) {
-      call.error(
-          "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
-          "<consumer> option.");
-      return false;
-    }
-    if (!is_from_end && text != ">" && !parse_stream_id(text)) {
-      call.error(kInvalidStreamId);
-      return false;
-    }
+/// Validates one of the ids that follow the keys.
+void check_start_id(ArgumentReader& args, bool is_group_read) {
+  const std::string_view text = args.next();
+  if (text == ">") {
+    args.require(is_group_read,
+                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP "
+                 "<group> <consumer> option.");
+  } else if (text != "$" && text != "+") {
+    args.require(parse_stream_id(text).has_value(), kInvalidStreamId);
+  } else if (is_group_read) {
+    args.fail(
+        "ERR The " + std::string(text) +
+        " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+        "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
+        std::string(text) + " ID would just return an empty result set.");
   }
-  return true;
 }
 
 /// Handles XREAD and XREADGROUP.
 Async<> xread(Call& call) {
-  const auto options = read_options(call, call.spec().id == CommandId::kXreadgroup);
-  if (options && validate_ids(call, *options)) {
-    ReadStreams streams(call, *options);
+  ArgumentReader args(call, 1);
+  const ReadOptions options = read_stream_options(call, args);
+  for (args.next(options.keys); args.has_more();) {
+    check_start_id(args, options.group != 0);
+  }
+  if (!args.failed()) {
+    ReadStreams streams(call, options);
     co_await streams.run();
   }
 }
@@ -1395,17 +1201,12 @@ void xinfo_stream(KeyCall& call) {
   const bool has_count = call.arg_count() == 6;
   if ((call.arg_count() != 4 && !has_count) || !is_word(call.arg(3), "full") ||
       (has_count && !is_word(call.arg(4), "count"))) {
-    return call.error(subcommand_arity_error(*find_command("xinfo"), call.arg(1)));
+    return call.error(subcommand_error(call));
   }
-  int64_t count = kDefaultCount;
-  if (has_count) {
-    const auto given = integer_argument(call, 5);
-    if (!given) {
-      return;
-    }
-    count = *given < 0 ? kDefaultCount : *given;
+  if (const auto given = has_count ? integer_argument(call, 5) : kDefaultCount) {
+    const int64_t count = *given < 0 ? kDefaultCount : *given;
+    describe_full_stream(call, count == 0 ? SIZE_MAX : static_cast<size_t>(count));
   }
-  describe_full_stream(call, count == 0 ? SIZE_MAX : static_cast<size_t>(count));
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {

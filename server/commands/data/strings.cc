@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <array>
 #include <functional>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
+#include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "server/commands/common/async.h"
@@ -22,6 +22,52 @@
 
 namespace kindred::commands {
 namespace {
+
+/// The options of SET, MSETEX and GETEX.
+struct StringOptions {
+  types::string_change::SetConditions terms;
+  bool persist = false;
+  std::optional<Comparison> comparison;
+  size_t compared_at = 0;  // The argument index of the comparison's value or digest.
+  uint64_t expire_at_ms = 0;
+};
+
+/// As in Redis, an option may be repeated, but conflicting options are an error, and only the last
+/// expiry time is checked.
+StringOptions read_string_options(Call& call, ArgumentReader& args) {
+  const bool is_set = call.spec().id == CommandId::kSet;
+  const bool is_getex = call.spec().id == CommandId::kGetex;
+  StringOptions options;
+  types::string_change::SetConditions& terms = options.terms;
+  std::optional<TimeArgument> expiry;
+  size_t expiry_at = 0;
+  while (args.has_more()) {
+    const bool takes_condition = !is_getex && !options.comparison;
+    if (const auto kind = args.take(kExpiryWords, 1)) {
+      args.require(!options.persist && !terms.keeps_expiry && expiry.value_or(*kind) == *kind);
+      expiry = kind;
+      expiry_at = args.skip();
+    } else if (takes_condition && !terms.if_present && args.take("nx")) {
+      terms.if_absent = true;
+    } else if (takes_condition && !terms.if_absent && args.take("xx")) {
+      terms.if_present = true;
+    } else if (is_set && args.take("get")) {
+      terms.returns_old = true;
+    } else if (!expiry && args.take(is_getex ? "persist" : "keepttl")) {
+      (is_getex ? options.persist : terms.keeps_expiry) = true;
+    } else {
+      const std::optional<Comparison> comparison = comparison_named(args.next());
+      args.require(comparison && is_set && !terms.if_absent && !terms.if_present &&
+                   (!options.comparison || options.comparison == comparison));
+      options.comparison = comparison;
+      options.compared_at = args.skip();
+    }
+  }
+  if (expiry) {
+    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, call.now_ms());
+  }
+  return options;
+}
 
 // --- conditional writes and DIGEST ---
 
@@ -62,7 +108,8 @@ Async<std::optional<bool>> compare_string(Call& call, Value value, Comparison co
     co_return (value.bytes() == call.arg(index)) == comparison.wants_equal;
   }
   if (call.arg(index).size() != kDigestDigits) {
-    co_return reject_arguments(call, "ERR must be exactly 16 hexadecimal characters");
+    call.error("ERR must be exactly 16 hexadecimal characters");
+    co_return std::nullopt;
   }
   const Value digest = co_await digest_of_string(call, value);
   co_return is_word(call.arg(index), digest.bytes()) == comparison.wants_equal;
@@ -182,17 +229,17 @@ void run_msetnx(Call& call) {
 }
 
 void run_msetex(Call& call) {
-  const int64_t count = resp::parse_int64(call.arg(1)).value_or(0);
-  if (count < 1 || count > INT32_MAX) {
-    return call.error("ERR invalid numkeys value");
-  }
-  const size_t end = 2 + 2 * static_cast<size_t>(count);
-  if (end > call.arg_count()) {
-    return call.error("ERR wrong number of key-value pairs");
-  }
-  if (const auto options = string_options(call, end, StringCommand::kMsetex)) {
+  constexpr std::string_view kBadCount = "ERR invalid numkeys value";
+  ArgumentReader args(call, 1);
+  const int64_t count = args.integer_at_least(1, kBadCount);
+  args.require(count <= INT32_MAX, kBadCount);
+  args.require(static_cast<size_t>(count) <= args.left() / 2,
+               "ERR wrong number of key-value pairs");
+  const size_t end = 2 + args.next(2 * static_cast<size_t>(count)).size();
+  const StringOptions options = read_string_options(call, args);
+  if (!args.failed()) {
     start_async(
-        call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, *options); });
+        call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, options); });
   }
 }
 
@@ -211,32 +258,22 @@ void compare_and_set(Call& call, const StringOptions& options) {
   if (call.session().internal().is_in_procedure) {
     start_async(call, [options](Call& lasting) { return set_if_compared(lasting, options); });
   } else if (!call.stall_until_first()) {
-    session::run_as_procedure(
-        call);  // For example, a script that is not atomic called the command.
+    // For example, a script that is not atomic called the command.
+    session::run_as_procedure(call);
   }
 }
 
 // --- commands on one key ---
 
 void render_ok_or_null(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.applied) {
-    call.reply().ok();
-  } else {
-    call.reply().null();
+  if (!call.failed(outcome)) {
+    outcome.applied ? call.reply().ok() : call.reply().null();
   }
 }
 
 void render_value(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  if (outcome.has_value) {
-    call.reply().bulk(outcome.value.bytes());
-  } else {
-    call.reply().null();
+  if (!call.failed(outcome)) {
+    outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
   }
 }
 
@@ -335,18 +372,19 @@ void string_length(KeyCall& call) {
 void run_set(Call& call) {
   uint64_t expire_at_ms = 0;
   if (call.arg_count() > 3) {
-    const auto options = string_options(call, 3, StringCommand::kSet);
-    if (!options) {
+    ArgumentReader args(call, 3);
+    const StringOptions options = read_string_options(call, args);
+    if (args.failed()) {
       return;
     }
-    if (options->comparison) {
-      return compare_and_set(call, *options);
+    if (options.comparison) {
+      return compare_and_set(call, options);
     }
-    if (options->terms != types::string_change::SetConditions{}) {
-      return submit_set(call, options->expire_at_ms, options->terms,
-                        options->terms.returns_old ? render_value : render_ok_or_null);
+    if (options.terms != types::string_change::SetConditions{}) {
+      return submit_set(call, options.expire_at_ms, options.terms,
+                        options.terms.returns_old ? render_value : render_ok_or_null);
     }
-    expire_at_ms = options->expire_at_ms;
+    expire_at_ms = options.expire_at_ms;
   }
   Operation operation = call.operation(OpKind::kSet);
   operation.value = Value::borrowed(call.arg(2));
@@ -355,15 +393,14 @@ void run_set(Call& call) {
 }
 
 void run_setex(Call& call) {
-  const bool in_seconds = call.spec().id == CommandId::kSetex;
-  const auto at_ms = expiry_argument(call, 2, {.in_seconds = in_seconds, .is_absolute = false});
-  if (!at_ms) {
-    return;
-  }
+  ArgumentReader args(call, 2);
   Operation operation = call.operation(OpKind::kSet);
-  operation.value = Value::borrowed(call.arg(3));
-  operation.expire_at_ms = *at_ms;
-  call.submit(operation, render_ok);
+  operation.expire_at_ms = read_expiry(
+      args, call.spec().id == CommandId::kSetex ? kTtlInSeconds : kTtlInMs, call.now_ms());
+  operation.value = Value::borrowed(args.next());
+  if (!args.failed()) {
+    call.submit(operation, render_ok);
+  }
 }
 
 void run_setnx(Call& call) {
@@ -379,17 +416,17 @@ void run_getdel(Call& call) {
 }
 
 void run_getex(Call& call) {
-  const auto options = string_options(call, 2, StringCommand::kGetex);
-  if (!options) {
+  ArgumentReader args(call, 2);
+  const StringOptions options = read_string_options(call, args);
+  if (args.failed()) {
     return;
   }
-  if (!options->persist && options->expire_at_ms == 0) {
-    run_get(call);
-    return;
+  if (!options.persist && options.expire_at_ms == 0) {
+    return run_get(call);
   }
-  call.submit(options->persist
+  call.submit(options.persist
                   ? call.modification(types::string_change::Persist{.returns_old = true})
-                  : call.modification(types::string_change::Expire{.at_ms = options->expire_at_ms,
+                  : call.modification(types::string_change::Expire{.at_ms = options.expire_at_ms,
                                                                    .returns_old = true}),
               render_value);
 }
@@ -399,45 +436,35 @@ void run_append(Call& call) {
 }
 
 void run_setrange(Call& call) {
-  const auto offset = integer_argument(call, 2);
-  if (!offset) {
-    return;
+  ArgumentReader args(call, 2);
+  const types::string_change::SetRange change{.offset = args.integer(), .patch = call.arg(3)};
+  args.require(change.offset >= 0, error_text::kOffsetOutOfRange);
+  if (!args.failed()) {
+    call.submit(call.modification(change), render_integer);
   }
-  if (*offset < 0) {
-    return call.error(error_text::kOffsetOutOfRange);
-  }
-  call.submit(
-      call.modification(types::string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
-      render_integer);
 }
 
 void getrange(KeyCall& call) {
-  const auto start = integer_argument(call, 2);
-  if (const auto end = start ? integer_argument(call, 3) : std::nullopt) {
+  ArgumentReader args(call, 2);
+  const int64_t start = args.integer();
+  const int64_t end = args.integer();
+  if (!args.failed()) {
     const auto string = call.key().string();
-    const Value part = string ? types::slice(*string, *start, *end) : Value();
+    const Value part = string ? types::slice(*string, start, end) : Value();
     pages::charge_work(0, part.size());
     call.reply().bulk(part.bytes());
   }
 }
 
 void run_increment(Call& call) {
-  const CommandId id = call.spec().id;
-  int64_t by = 1;
-  if (id == CommandId::kIncrby || id == CommandId::kDecrby) {
-    const auto given = integer_argument(call, 2);
-    if (!given) {
-      return;
-    }
-    by = *given;
+  const bool subtracts = call.spec().id == CommandId::kDecr || call.spec().id == CommandId::kDecrby;
+  ArgumentReader args(call, 2);
+  const int64_t by = args.has_more() ? args.integer() : 1;
+  args.require(!subtracts || by != INT64_MIN, error_text::kDecrementOverflow);
+  if (!args.failed()) {
+    call.submit(call.modification(types::string_change::Increment{.by = subtracts ? -by : by}),
+                render_integer);
   }
-  if (id == CommandId::kDecr || id == CommandId::kDecrby) {
-    if (by == std::numeric_limits<int64_t>::min()) {
-      return call.error(error_text::kDecrementOverflow);
-    }
-    by = -by;
-  }
-  call.submit(call.modification(types::string_change::Increment{.by = by}), render_integer);
 }
 
 void run_incrbyfloat(Call& call) {
@@ -581,28 +608,23 @@ void write_lcs(const LcsOptions& options, std::string_view a, std::string_view b
 
 std::optional<LcsOptions> lcs_options(Call& call) {
   LcsOptions options;
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    if (is_word(call.arg(i), "idx")) {
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    if (args.take("idx")) {
       options.with_ranges = true;
-    } else if (is_word(call.arg(i), "len")) {
+    } else if (args.take("len")) {
       options.only_length = true;
-    } else if (is_word(call.arg(i), "withmatchlen")) {
+    } else if (args.take("withmatchlen")) {
       options.with_lengths = true;
-    } else if (is_word(call.arg(i), "minmatchlen") && i + 1 < call.arg_count()) {
-      const auto length = integer_argument(call, ++i);
-      if (!length) {
-        return std::nullopt;
-      }
-      options.length_min = std::max<int64_t>(*length, 0);
+    } else if (args.take("minmatchlen", 1)) {
+      options.length_min = std::max<int64_t>(args.integer(), 0);
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  if (options.with_ranges && options.only_length) {
-    return reject_arguments(call,
-                            "ERR If you want both the length and indexes, please just use IDX.");
-  }
-  return options;
+  args.require(!options.with_ranges || !options.only_length,
+               "ERR If you want both the length and indexes, please just use IDX.");
+  return args.checked(options);
 }
 
 /// If a read has failed or its key is not a string, writes an error reply and returns false.

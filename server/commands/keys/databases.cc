@@ -404,53 +404,35 @@ class RandomKey final : public KeyScan {
   std::vector<std::string> keys_;
 };
 
-struct ScanOptions {
+void run_scan(Call& call) {
+  ArgumentReader args(call, 1);
+  const uint64_t cursor = read_cursor(args);
   uint32_t count = 10;
   Filter filter;
-};
-
-std::optional<ScanOptions> scan_options(Call& call) {
-  ScanOptions options;
-  for (size_t i = 2; i < call.arg_count(); i += 2) {
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(call.arg(i), "count")) {
-      const auto count = integer_argument(call, i + 1);
-      if (!count) {
-        return std::nullopt;
-      }
-      if (*count < 1) {
-        return reject_arguments(call, error_text::kSyntax);
-      }
-      options.count = static_cast<uint32_t>(std::min<int64_t>(*count, 1'000'000));
-    } else if (has_value && is_word(call.arg(i), "match")) {
-      options.filter.pattern = call.arg(i + 1);
-    } else if (has_value && is_word(call.arg(i), "type")) {
-      options.filter.type = type_named(call.arg(i + 1));
-      options.filter.matches_nothing = !options.filter.type;
+  while (args.has_more()) {
+    if (args.take("count", 1)) {
+      const int64_t given = args.integer();
+      args.require(given >= 1);
+      count = static_cast<uint32_t>(std::min<int64_t>(given, 1'000'000));
+    } else if (args.take("match", 1)) {
+      filter.pattern = args.next();
+    } else if (args.take("type", 1)) {
+      filter.type = type_named(args.next());
+      filter.matches_nothing = !filter.type;
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  return options;
-}
-
-void run_scan(Call& call) {
-  const auto cursor = cursor_argument(call, 1);
-  if (!cursor) {
+  if (args.failed()) {
     return;
   }
-  auto options = scan_options(call);
-  if (!options) {
-    return;
-  }
-  if (*cursor >= kScanGenerations * kCursorEnd) {
+  if (cursor >= kScanGenerations * kCursorEnd) {
     resp::ReplyWriter& reply = call.reply();
     reply.array(2);
     reply.bulk("0");
-    reply.array(0);
-    return;
+    return reply.array(0);
   }
-  call.start(std::make_unique<Scan>(*cursor, options->count, std::move(options->filter)));
+  call.start(std::make_unique<Scan>(cursor, count, std::move(filter)));
 }
 
 void run_keys(Call& call) {
@@ -490,18 +472,19 @@ class DatabaseTask final : public session::Task {
 };
 
 void run_select(Call& call) {
-  if (const auto database = database_argument(call, 1)) {
-    call.session().select(*database);
+  ArgumentReader args(call, 1);
+  const uint8_t database = read_database(call, args);
+  if (!args.failed()) {
+    call.session().select(database);
     call.reply().ok();
   }
 }
 
 void run_flush(Call& call) {
-  const bool valid =
-      call.arg_count() == 1 ||
-      (call.arg_count() == 2 && (is_word(call.arg(1), "async") || is_word(call.arg(1), "sync")));
-  if (!valid) {
-    return call.error(error_text::kSyntax);
+  ArgumentReader args(call, 1);
+  read_flush_mode(args);
+  if (args.failed()) {
+    return;
   }
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
   if (call.session().internal().is_in_procedure) {
@@ -519,12 +502,11 @@ void run_flush(Call& call) {
 
 void run_swapdb(Call& call) {
   constexpr std::string_view kSecond = "ERR invalid second DB index";
-  if (resp::parse_int64(call.arg(1)) && !resp::parse_int64(call.arg(2))) {
-    return call.error(kSecond);
-  }
-  const auto one = database_argument(call, 1, "ERR invalid first DB index");
-  const auto other = one ? database_argument(call, 2, kSecond) : std::nullopt;
-  if (!other) {
+  ArgumentReader args(call, 1);
+  args.require(!resp::parse_int64(call.arg(1)) || resp::parse_int64(call.arg(2)), kSecond);
+  const uint8_t one = read_database(call, args, "ERR invalid first DB index");
+  const uint8_t other = read_database(call, args, kSecond);
+  if (args.failed()) {
     return;
   }
   if (one == other) {
@@ -532,7 +514,7 @@ void run_swapdb(Call& call) {
   }
   call.start(std::make_unique<DatabaseTask>(
       [one, other](session::NodeService& service, ClientToken token) {
-        service.swap_databases(token, *one, *other);
+        service.swap_databases(token, one, other);
       }));
 }
 

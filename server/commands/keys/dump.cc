@@ -73,40 +73,26 @@ struct RestoreOptions {
   bool allows(KeyUse::Kind kind) const { return !usage || usage->kind == kind; }
 };
 
-/// Parses the value of IDLETIME or FREQ. On failure, writes an error reply and returns nullopt.
-std::optional<KeyUse> usage_argument(Call& call, size_t index, KeyUse::Kind kind) {
-  const auto number = integer_argument(call, index);
-  if (!number) {
-    return std::nullopt;
-  }
-  if (kind == KeyUse::Kind::kSetFrequency && (*number < 0 || *number > UINT8_MAX)) {
-    return reject_arguments(call, "ERR Invalid FREQ value, must be >= 0 and <= 255");
-  }
-  if (*number < 0) {
-    return reject_arguments(call, "ERR Invalid IDLETIME value, must be >= 0");
-  }
-  return KeyUse{.kind = kind,
-                .amount = static_cast<uint32_t>(std::min<int64_t>(*number, UINT32_MAX))};
-}
-
-std::optional<RestoreOptions> restore_options(Call& call) {
+RestoreOptions read_restore_options(ArgumentReader& args) {
   RestoreOptions options;
-  for (size_t i = 4; i < call.arg_count(); ++i) {
-    const bool has_value = i + 1 < call.arg_count();
-    const bool is_frequency = is_word(call.arg(i), "freq");
-    const auto kind = is_frequency ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime;
-    if (is_word(call.arg(i), "replace")) {
+  while (args.has_more()) {
+    if (args.take("replace")) {
       options.replace = true;
-    } else if (is_word(call.arg(i), "absttl")) {
+    } else if (args.take("absttl")) {
       options.absolute = true;
-    } else if ((is_frequency || is_word(call.arg(i), "idletime")) && has_value &&
-               options.allows(kind)) {
-      options.usage = usage_argument(call, ++i, kind);
-      if (!options.usage) {
-        return std::nullopt;
-      }
+    } else if (options.allows(KeyUse::Kind::kSetFrequency) && args.take("freq", 1)) {
+      const int64_t frequency = args.integer();
+      args.require(frequency >= 0 && frequency <= UINT8_MAX,
+                   "ERR Invalid FREQ value, must be >= 0 and <= 255");
+      options.usage =
+          KeyUse{.kind = KeyUse::Kind::kSetFrequency, .amount = static_cast<uint32_t>(frequency)};
+    } else if (options.allows(KeyUse::Kind::kSetIdleTime) && args.take("idletime", 1)) {
+      const int64_t seconds = std::min<int64_t>(args.integer(), UINT32_MAX);
+      args.require(seconds >= 0, "ERR Invalid IDLETIME value, must be >= 0");
+      options.usage =
+          KeyUse{.kind = KeyUse::Kind::kSetIdleTime, .amount = static_cast<uint32_t>(seconds)};
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
   return options;
@@ -304,29 +290,23 @@ void run_object(Call& call) {
 }
 
 void run_restore(Call& call) {
-  const auto options = restore_options(call);
-  if (!options) {
-    return;
-  }
-  const auto ttl_ms = integer_argument(call, 2);
-  if (!ttl_ms) {
-    return;
-  }
+  ArgumentReader args(call, 4);
+  const RestoreOptions options = read_restore_options(args);
+  const int64_t ttl_ms = args.at(2).integer();
   const auto at_ms =
-      *ttl_ms < 0 ? std::nullopt
-                  : absolute_ms(*ttl_ms, {.in_seconds = false, .is_absolute = options->absolute},
-                                call.now_ms());
-  if (!at_ms) {
-    return call.error("ERR Invalid TTL value, must be >= 0");
+      absolute_ms(ttl_ms, options.absolute ? kUnixTimeInMs : kTtlInMs, call.now_ms());
+  args.require(ttl_ms >= 0 && at_ms, "ERR Invalid TTL value, must be >= 0");
+  if (args.failed()) {
+    return;
   }
-  const Replacement terms{.expire_at_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms),
-                          .only_if_absent = !options->replace};
-  call.slot().number = options->replace ? 1 : 0;
+  const Replacement terms{.expire_at_ms = ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms),
+                          .only_if_absent = !options.replace};
+  call.slot().number = options.replace ? 1 : 0;
   const CacheSettings& cache = call.hub().settings().cache;
   const bool suits_policy =
       cache.tracks_accesses() &&
-      options->allows(cache.is_lfu() ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime);
-  restore_payload(call, terms, suits_policy ? options->usage : std::nullopt);
+      options.allows(cache.is_lfu() ? KeyUse::Kind::kSetFrequency : KeyUse::Kind::kSetIdleTime);
+  restore_payload(call, terms, suits_policy ? options.usage : std::nullopt);
 }
 
 constexpr CommandSpec kObjectSubcommands[] = {

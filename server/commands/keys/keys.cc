@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <array>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <string>
@@ -95,35 +94,22 @@ class CountMany final : public Gather {
   int64_t found_ = 0;
 };
 
-/// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
-bool* expire_condition(std::string_view text, types::string_change::ExpireConditions* terms) {
-  return is_word(text, "nx")   ? &terms->if_none
-         : is_word(text, "xx") ? &terms->if_any
-         : is_word(text, "gt") ? &terms->if_later
-         : is_word(text, "lt") ? &terms->if_earlier
-                               : nullptr;
-}
-
-/// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
-bool expire_conditions(Call& call, types::string_change::ExpireConditions* terms) {
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    bool* const term = expire_condition(call.arg(i), terms);
-    if (term == nullptr) {
-      call.error("ERR Unsupported option " +
-                 std::string(call.arg(i).substr(0, call.arg(i).find('\0'))));
-      return false;
-    }
-    *term = true;
+void read_expire_conditions(ArgumentReader& args, types::string_change::ExpireConditions* terms) {
+  const Keyword<bool*> conditions[] = {{"nx", &terms->if_none},
+                                       {"xx", &terms->if_any},
+                                       {"gt", &terms->if_later},
+                                       {"lt", &terms->if_earlier}};
+  while (const auto condition = args.take(conditions)) {
+    **condition = true;
   }
-  if (terms->if_none && (terms->if_any || terms->if_later || terms->if_earlier)) {
-    call.error("ERR NX and XX, GT or LT options at the same time are not compatible");
-    return false;
+  if (args.has_more()) {
+    const std::string_view word = args.next();
+    args.fail("ERR Unsupported option " + std::string(word.substr(0, word.find('\0'))));
   }
-  if (terms->if_later && terms->if_earlier) {
-    call.error("ERR GT and LT options at the same time are not compatible");
-    return false;
-  }
-  return true;
+  args.require(!terms->if_none || !(terms->if_any || terms->if_later || terms->if_earlier),
+               "ERR NX and XX, GT or LT options at the same time are not compatible");
+  args.require(!terms->if_later || !terms->if_earlier,
+               "ERR GT and LT options at the same time are not compatible");
 }
 
 /// Reads a key's metadata without its value.
@@ -148,16 +134,15 @@ void run_persist(Call& call) {
 void run_expire(Call& call) {
   const CommandId id = call.spec().id;
   types::string_change::Expire expire;
-  if (!expire_conditions(call, &expire.terms)) {
-    return;
-  }
-  const auto given = integer_argument(call, 2);
-  if (!given) {
+  ArgumentReader args(call, 3);
+  read_expire_conditions(args, &expire.terms);
+  const int64_t given = args.at(2).integer();
+  if (args.failed()) {
     return;
   }
   const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
                           .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
-  const auto at_ms = absolute_ms(*given, kind, call.now_ms());
+  const auto at_ms = absolute_ms(given, kind, call.now_ms());
   if (!at_ms) {
     return call.error(invalid_expire_error(call.spec()));
   }
@@ -274,13 +259,6 @@ Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
                                               : Copied::kDone;
 }
 
-Async<> copy_key(Call& call, CopyTarget target) {
-  const Copied copied = co_await copy_value(call, target, /*deletes_source=*/false);
-  if (copied != Copied::kFailed) {
-    call.reply().integer(copied == Copied::kDone ? 1 : 0);
-  }
-}
-
 /// Implements RENAME, RENAMENX and MOVE.
 Async<> move_key(Call& call, CopyTarget target) {
   Copied copied = Copied::kFailed;
@@ -308,36 +286,36 @@ Async<> rename_key(Call& call) {
   return move_key(call, {call.session().database(), 2, call.spec().id == CommandId::kRenamenx});
 }
 
-void run_move(Call& call) {
-  const auto database = database_argument(call, 2);
-  if (database == call.session().database()) {
-    call.error(kSameObjects);
-  } else if (database) {
-    start_async(call, [database](Call& lasting) {
-      return move_key(lasting, {*database, 1, true});
-    });
+Async<> move_to_database(Call& call) {
+  ArgumentReader args(call, 2);
+  const CopyTarget target{read_database(call, args), 1, true};
+  args.require(target.database != call.session().database(), kSameObjects);
+  if (!args.failed()) {
+    co_await move_key(call, target);
   }
 }
 
-void run_copy(Call& call) {
+Async<> copy_key(Call& call) {
   CopyTarget target{call.session().database(), 2, true};
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    if (is_word(call.arg(i), "replace")) {
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    if (args.take("replace")) {
       target.only_if_absent = false;
-    } else if (is_word(call.arg(i), "db") && i + 1 < call.arg_count()) {
-      const auto database = database_argument(call, ++i);
-      if (!database) {
-        return;
-      }
-      target.database = *database;
+    } else if (args.take("db", 1)) {
+      target.database = read_database(call, args);
     } else {
-      return call.error(error_text::kSyntax);
+      args.fail();
     }
   }
-  if (call.arg(1) == call.arg(2) && target.database == call.session().database()) {
-    return call.error(kSameObjects);
+  args.require(call.arg(1) != call.arg(2) || target.database != call.session().database(),
+               kSameObjects);
+  if (args.failed()) {
+    co_return;
   }
-  start_async(call, [target](Call& lasting) { return copy_key(lasting, target); });
+  const Copied copied = co_await copy_value(call, target, /*deletes_source=*/false);
+  if (copied != Copied::kFailed) {
+    call.reply().integer(copied == Copied::kDone ? 1 : 0);
+  }
 }
 
 // --- WAIT and WAITAOF ---
@@ -558,17 +536,11 @@ void Wait::end_pass(Call& call) {
 }
 
 /// Runs WAIT or WAITAOF, whose last argument is the timeout.
-void wait_for_replicas(Call& call, int64_t replicas) {
-  const auto timeout_ms = resp::parse_int64(call.args().back());
-  if (!timeout_ms) {
-    return call.error(error_text::kTimeoutNotAnInteger);
-  }
-  if (*timeout_ms < 0) {
-    return call.error(error_text::kTimeoutNegative);
-  }
+void wait_for_replicas(Call& call, ArgumentReader& args, int64_t replicas) {
   const uint64_t now_ms = call.now_ms();
-  if (*timeout_ms > std::numeric_limits<int64_t>::max() - static_cast<int64_t>(now_ms)) {
-    return call.error("ERR timeout is out of range");
+  const uint64_t timeout_ms = read_timeout_ms(args, now_ms);
+  if (args.failed()) {
+    return;
   }
   const bool never_syncs =
       call.spec().id == CommandId::kWaitaof && !call.hub().settings().syncs_writes;
@@ -576,35 +548,23 @@ void wait_for_replicas(Call& call, int64_t replicas) {
       call.session().write_history().writes().empty()) {
     return write_wait_reply(call, 0);
   }
-  const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
-                                             : now_ms + static_cast<uint64_t>(*timeout_ms);
-  call.start(std::make_unique<Wait>(replicas, until_ms));
+  call.start(std::make_unique<Wait>(replicas, timeout_ms == 0 ? UINT64_MAX : now_ms + timeout_ms));
 }
 
 void run_wait(Call& call) {
-  if (const auto replicas = integer_argument(call, 1)) {
-    wait_for_replicas(call, std::max<int64_t>(*replicas, 0));
-  }
+  ArgumentReader args(call, 1);
+  wait_for_replicas(call, args, std::max<int64_t>(args.integer(), 0));
 }
 
 void run_waitaof(Call& call) {
-  const auto local = integer_argument(call, 1);
-  if (!local) {
-    return;
-  }
-  if (*local != 0 && *local != 1) {
-    return call.error("ERR value is out of range, value must between 0 and 1");
-  }
-  const int64_t replicas = resp::parse_int64(call.arg(2)).value_or(-1);
-  if (replicas < 0) {
-    return call.error("ERR value is out of range, must be positive");
-  }
-  if (*local == 1 && !call.hub().settings().syncs_writes) {
-    return call.error(
-        "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
-        "'durability group' and a storage engine that syncs to disk.");
-  }
-  wait_for_replicas(call, replicas);
+  ArgumentReader args(call, 1);
+  const int64_t local = args.integer();
+  args.require(local == 0 || local == 1, "ERR value is out of range, value must between 0 and 1");
+  const int64_t replicas = args.integer_at_least(0, "ERR value is out of range, must be positive");
+  args.require(local == 0 || call.hub().settings().syncs_writes,
+               "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
+               "'durability group' and a storage engine that syncs to disk.");
+  wait_for_replicas(call, args, replicas);
 }
 
 constexpr CommandSpec kKeysCommands[] = {
@@ -752,7 +712,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .tips = "request_policy:all_shards response_policy:agg_min"},
     {.name = "copy",
      .id = CommandId::kCopy,
-     .run = run_copy,
+     .run = run_async<copy_key>,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -763,7 +723,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .syntax = "source destination [DB destination-db] [REPLACE]"},
     {.name = "move",
      .id = CommandId::kMove,
-     .run = run_move,
+     .run = run_async<move_to_database>,
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},

@@ -49,44 +49,37 @@ std::optional<SortOptions> sort_options(Call& call) {
   SortOptions options;
   const access::User& user = call.session().user();
   const bool may_name_keys = user.may_read_all_keys_in(call.spec(), call.args());
-  for (size_t i = 2; i < call.arg_count(); ++i) {
-    const size_t left = call.arg_count() - i - 1;
-    const std::string_view word = call.arg(i);
-    if (is_word(word, "asc") || is_word(word, "desc")) {
-      options.is_descending = is_word(word, "desc");
-    } else if (is_word(word, "alpha")) {
+  ArgumentReader args(call, 2);
+  const auto check_pattern = [&](std::string_view option) {
+    if (!may_name_keys) {
+      // Clients know ERR from Redis. NOPERM means that the right is in the wrong selector.
+      args.fail((user.may_use_all_keys() ? "NOPERM " : "ERR ") + std::string(option) +
+                " option of SORT denied due to insufficient ACL permissions");
+    }
+  };
+  while (args.has_more()) {
+    if (const auto is_descending = args.take<bool>({{"asc", false}, {"desc", true}})) {
+      options.is_descending = *is_descending;
+    } else if (args.take("alpha")) {
       options.is_alpha = true;
-    } else if (is_word(word, "limit") && left >= 2) {
-      const auto offset = integer_argument(call, i + 1);
-      const auto count = offset ? integer_argument(call, i + 2) : std::nullopt;
-      if (!count) {
-        return std::nullopt;
+    } else if (args.take("limit", 2)) {
+      options.offset = std::max<int64_t>(args.integer(), 0);
+      options.count = args.integer();
+    } else if (args.take("by", 1)) {
+      options.by = args.next();
+      if (options.by.find('*') != std::string_view::npos) {
+        check_pattern("BY");
       }
-      options.offset = std::max<int64_t>(*offset, 0);
-      options.count = *count;
-      i += 2;
-    } else if ((is_word(word, "by") || is_word(word, "get")) && left >= 1) {
-      const bool is_by = is_word(word, "by");
-      if (!may_name_keys && (!is_by || call.arg(i + 1).find('*') != std::string_view::npos)) {
-        // Clients know ERR from Redis. NOPERM means that the right is in the wrong selector.
-        return reject_arguments(call,
-                                std::string(user.may_use_all_keys() ? "NOPERM " : "ERR ") +
-                                    (is_by ? "BY" : "GET") +
-                                    " option of SORT denied due to insufficient ACL permissions");
-      }
-      ++i;
-      if (is_by) {
-        options.by = call.arg(i);
-      } else {
-        options.get.push_back(call.arg(i));
-      }
-    } else if (is_word(word, "store") && left >= 1 && call.spec().id == CommandId::kSort) {
-      options.store_at = ++i;
+    } else if (args.take("get", 1)) {
+      options.get.push_back(args.next());
+      check_pattern("GET");
+    } else if (call.spec().id == CommandId::kSort && args.take("store", 1)) {
+      options.store_at = args.skip();
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  return options;
+  return args.checked(std::move(options));
 }
 
 /// The key and field that a BY or GET pattern expands to for one element.

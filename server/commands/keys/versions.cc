@@ -94,6 +94,79 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
   return true;
 }
 
+/// The options of DGET, DPUT and DDEL.
+struct VersionOptions {
+  QuorumSpec quorum;
+  uint64_t expire_at_ms = 0;
+  std::optional<std::string_view> field;  // A hash field, or a set or sorted set member.
+  bool keeps_ttl = false;
+  bool with_meta = false;
+  bool local = false;
+};
+
+/// Reads the value of the quorum option `name`, and checks it against the key's replication factor.
+uint8_t read_quorum(Call& call, ArgumentReader& args, const std::string& name, int64_t lowest) {
+  const int64_t requested = args.integer();
+  const membership::ClusterConfig* cluster = call.hub().gateway().cluster();
+  const int64_t replicas = cluster == nullptr ? 1 : cluster->replicas_of(call.key(1).partition);
+  if (requested < lowest) {
+    args.fail("ERR " + name + " must be at least " + std::to_string(lowest));
+  } else if (requested > replicas) {
+    args.fail("ERR " + name + "=" + std::to_string(requested) +
+              " is more than the number of replicas N=" + std::to_string(replicas));
+  }
+  return static_cast<uint8_t>(requested);
+}
+
+uint32_t read_request_timeout(ArgumentReader& args) {
+  const int64_t timeout_ms = args.integer(error_text::kTimeoutNotAnInteger);
+  args.require(timeout_ms <= UINT32_MAX, error_text::kTimeoutNotAnInteger);
+  args.require(timeout_ms >= 0, error_text::kTimeoutNegative);
+  args.require(timeout_ms > 0, "ERR timeout must be at least 1");
+  return static_cast<uint32_t>(timeout_ms);
+}
+
+/// On failure, writes an error reply and returns nullopt.
+std::optional<VersionOptions> version_options(Call& call, size_t first) {
+  const bool is_get = call.spec().id == CommandId::kDget;
+  const bool is_put = call.spec().id == CommandId::kDput;
+  VersionOptions options;
+  ArgumentReader args(call, first);
+  while (args.has_more()) {
+    if (is_get && args.take("r", 1)) {
+      options.quorum.r = read_quorum(call, args, "R", 1);
+    } else if (is_get && args.take("pr", 1)) {
+      options.quorum.pr = read_quorum(call, args, "PR", 0);
+    } else if (!is_get && args.take("w", 1)) {
+      options.quorum.w = read_quorum(call, args, "W", 1);
+    } else if (is_put && args.take("dw", 1)) {
+      options.quorum.dw = read_quorum(call, args, "DW", 0);
+    } else if (is_put && args.take("pw", 1)) {
+      options.quorum.pw = read_quorum(call, args, "PW", 0);
+    } else if (args.take("timeout", 1)) {
+      options.quorum.timeout_ms = read_request_timeout(args);
+    } else if (args.take("field", 1)) {
+      options.field = args.next();
+    } else if (const auto kind = args.take(kExpiryWords, 1)) {
+      args.require(is_put && options.expire_at_ms == 0 && !options.keeps_ttl);
+      options.expire_at_ms = read_expiry(args, *kind, call.now_ms());
+    } else if (is_put && options.expire_at_ms == 0 && args.take("keepttl")) {
+      options.keeps_ttl = true;
+    } else if (is_get && args.take("withmeta")) {
+      options.with_meta = true;
+    } else if (is_get && args.take("local")) {
+      options.local = true;
+    } else {
+      args.fail();
+    }
+  }
+  args.require(!options.field || options.expire_at_ms == 0,
+               "ERR a field cannot have its own expiry time; use EXPIRE on the key instead");
+  args.require(!options.field || !options.keeps_ttl,
+               "ERR KEEPTTL does not apply to a FIELD, which always keeps the key's TTL");
+  return args.checked(options);
+}
+
 // --- reading ---
 
 // Bits of ReplySlot::flags.
@@ -670,26 +743,26 @@ class InspectKey final : public session::Task {
 };
 
 void run_dinspect(Call& call) {
-  constexpr int64_t kLengthMax = 1 << 20;
+  constexpr size_t kLengthMax = 1 << 20;
+  constexpr std::string_view kBadRange =
+      "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns whole "
+      "values";
   InspectRequest request{.key = std::string(call.arg(1))};
-  for (size_t i = 2; i < call.arg_count(); ++i) {
-    if (is_word(call.arg(i), "field") && i + 1 < call.arg_count()) {
-      request.field = call.arg(++i);
-    } else if (is_word(call.arg(i), "range") && i + 2 < call.arg_count()) {
-      const int64_t offset = resp::parse_int64(call.arg(++i)).value_or(-1);
-      const int64_t length = resp::parse_int64(call.arg(++i)).value_or(-1);
-      if (offset < 0 || length < 0 || length > kLengthMax) {
-        return call.error(
-            "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns "
-            "whole values");
-      }
-      request.offset = static_cast<size_t>(offset);
-      request.length = static_cast<size_t>(length);
+  ArgumentReader args(call, 2);
+  while (args.has_more()) {
+    if (args.take("field", 1)) {
+      request.field = args.next();
+    } else if (args.take("range", 2)) {
+      request.offset = args.integer_at_least(0, kBadRange);
+      request.length = args.integer_at_least(0, kBadRange);
+      args.require(request.length <= kLengthMax, kBadRange);
     } else {
-      return call.error(error_text::kSyntax);
+      args.fail();
     }
   }
-  call.start(std::make_unique<InspectKey>(std::move(request)));
+  if (!args.failed()) {
+    call.start(std::make_unique<InspectKey>(std::move(request)));
+  }
 }
 
 // --- handlers ---

@@ -177,14 +177,11 @@ void run_script_exists(Call& call) {
   }
 }
 
-bool is_flush_mode(Call& call) {
-  return call.arg_count() == 2 ||
-         (call.arg_count() == 3 && (is_word(call.arg(2), "async") || is_word(call.arg(2), "sync")));
-}
-
 void run_script_flush(Call& call) {
-  if (!is_flush_mode(call)) {
-    return call.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  ArgumentReader args(call, 2);
+  read_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  if (args.failed()) {
+    return;
   }
   call.service().replicate_scripts(
       call.hub().scripts().catalog().flush_scripts(call.service().cluster_now_ms()));
@@ -483,12 +480,10 @@ void run_function_delete(Call& call) {
 }
 
 void run_function_flush(Call& call) {
-  if (call.arg_count() > 3) {
-    call.error(subcommand_arity_error(*find_command("function"), call.arg(1)));
-  } else if (call.arg_count() == 3 && !is_word(call.arg(2), "sync") &&
-             !is_word(call.arg(2), "async")) {
-    call.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  } else if (!reject_without_majority(call)) {
+  ArgumentReader args(call, 2);
+  args.require(args.left() <= 1, subcommand_error(call));
+  read_flush_mode(args, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  if (!args.failed() && !reject_without_majority(call)) {
     replicate_libraries(call,
                         call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
                           return catalog.flush_libraries(stamp_of(call));
@@ -507,17 +502,16 @@ void run_function_dump(Call& call) {
 }
 
 void run_function_restore(Call& call) {
-  if (call.arg_count() > 4) {
-    return call.error(subcommand_arity_error(*find_command("function"), call.arg(1)));
-  }
+  ArgumentReader args(call, 3);
+  args.require(args.left() <= 1, subcommand_error(call));
   Policy policy = Policy::kAppend;
-  if (call.arg_count() == 4 && is_word(call.arg(3), "flush")) {
-    policy = Policy::kFlush;
-  } else if (call.arg_count() == 4 && is_word(call.arg(3), "replace")) {
-    policy = Policy::kReplace;
-  } else if (call.arg_count() == 4 && !is_word(call.arg(3), "append")) {
-    return call.error(
+  if (args.has_more()) {
+    policy = args.one_of<Policy>(
+        {{"flush", Policy::kFlush}, {"append", Policy::kAppend}, {"replace", Policy::kReplace}},
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+  }
+  if (args.failed()) {
+    return;
   }
   std::string error;
   const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax, &error);
@@ -566,17 +560,19 @@ void write_library(resp::ReplyWriter& reply, const catalog::Library& library, bo
 void run_function_list(Call& call) {
   std::optional<std::string_view> pattern;
   bool with_code = false;
-  for (size_t i = 2; i < call.arg_count(); ++i) {
-    if (!with_code && is_word(call.arg(i), "withcode")) {
+  ArgumentReader args(call, 2);
+  while (args.has_more()) {
+    if (!with_code && args.take("withcode")) {
       with_code = true;
-    } else if (!pattern && is_word(call.arg(i), "libraryname")) {
-      if (++i == call.arg_count()) {
-        return call.error("ERR library name argument was not given");
-      }
-      pattern = call.arg(i);
+    } else if (!pattern && args.take("libraryname")) {
+      args.require(args.left() > 0, "ERR library name argument was not given");
+      pattern = args.next();
     } else {
-      return call.error("ERR Unknown argument " + std::string(call.arg(i)));
+      args.fail("ERR Unknown argument " + std::string(args.next()));
     }
+  }
+  if (args.failed()) {
+    return;
   }
   const auto table = call.hub().scripts().catalog().table();
   std::vector<const catalog::Library*> wanted;
