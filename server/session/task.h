@@ -15,7 +15,7 @@ struct SurveyResult;
 
 /// The state of a command that needs several operations or another kind of service request. A task
 /// lives in its reply slot until the reply is written. Responses may arrive synchronously, so a
-/// task that sends requests in a loop must guard against re-entry (see Pump).
+/// task that sends requests in a loop must guard against re-entry, as commands::AsyncTask does.
 class Task {
  public:
   Task() = default;
@@ -37,25 +37,6 @@ class Task {
   virtual void status_done(Call& call, std::string& error);
   virtual void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot);
   virtual void survey_done(Call& call, SurveyResult& result);
-};
-
-/// Prevents a request loop from re-entering itself when responses arrive synchronously.
-class Pump {
- public:
-  /// Calls `ask_next` until it returns false. A nested call does nothing.
-  template <typename Ask>
-  void run(Ask ask_next) {
-    if (running_) {
-      return;
-    }
-    running_ = true;
-    while (ask_next()) {
-    }
-    running_ = false;
-  }
-
- private:
-  bool running_ = false;
 };
 
 }  // namespace kindred::session

@@ -11,7 +11,6 @@
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/task.h"
 
 namespace kindred::commands {
 namespace {

@@ -7,23 +7,27 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "replication/base/function_ref.h"
 #include "server/commands/common/key_wait.h"
 #include "server/session/call.h"
 
 namespace kindred::commands {
 
-// A command whose operations depend on earlier results, such as LMOVE, is a coroutine. The
-// connection executes nothing else meanwhile, and the command should start only after the
-// connection's earlier ones have finished (see CommandSpec::waits_for_all). It writes its reply
-// last.
+// A command that makes several requests, such as LMOVE, is a coroutine. The connection executes
+// nothing else until the coroutine has replied or released its arguments. If its operations depend
+// on earlier results, it should start only after the connection's earlier commands have finished
+// (see CommandSpec::waits_for_all). It writes its reply last, when no request is in flight.
 //
 // GCC 12 miscompiles lambdas and aggregates that are temporaries of a co_await expression (its bug
-// 99576), so give those a name first.
+// 99576), so give those a name first. Outside an unnamed namespace, store the lambda in a
+// std::function, because the coroutine's frame must not have members without linkage.
 
 /// The result of such a coroutine, which starts at once. Another one can co_await it.
 template <typename T = void>
@@ -75,17 +79,34 @@ class [[nodiscard]] Async {
   Handle handle_;
 };
 
+/// The response to a NodeService request that has failed, or that has no result.
+struct NodeStatus {
+  std::string error;  // Empty on success.
+};
+using NodeResponse = std::variant<NodeStatus, uint64_t, std::string, std::vector<std::string>,
+                                  ScanPage, session::RingMetrics, session::SurveyResult>;
+/// Calls one asynchronous method of NodeService with the given token.
+using NodeRequest = FunctionRef<void(session::NodeService& service, ClientToken token)>;
+
 /// Runs a coroutine as the task of a command. The coroutine's Call lasts as long as the task.
 class AsyncTask final : public session::Task {
  public:
   using Body = std::function<Async<>(Call&)>;
+  using Receiver = FunctionRef<void(uint32_t part, Outcome& outcome)>;
 
-  /// Suspends the coroutine until the requests that it has started are complete.
+  /// Suspends the coroutine until at most `pending_max` of its requests are in flight.
   struct [[nodiscard]] Wait {
     AsyncTask* task;
-    bool await_ready() const { return task->pending_ == 0; }
-    void await_suspend(std::coroutine_handle<> waiting) const { task->waiting_ = waiting; }
+    size_t pending_max = 0;
+    bool await_ready() const { return task->pending_ <= pending_max; }
+    void await_suspend(std::coroutine_handle<> waiting) const {
+      task->waiting_ = waiting;
+      task->pending_max_ = pending_max;
+    }
     void await_resume() const {}
+  };
+  struct [[nodiscard]] ResponseWait : Wait {
+    NodeResponse await_resume() const { return std::move(task->take_responses().front()); }
   };
   struct [[nodiscard]] OutcomeWait : Wait {
     Outcome await_resume() const { return std::move(task->outcomes_.front()); }
@@ -104,8 +125,25 @@ class AsyncTask final : public session::Task {
   static AsyncTask& of(Call& call) { return static_cast<AsyncTask&>(*call.slot().task); }
 
   void start(Call& call) override;
-  bool holds_arguments() const override { return true; }
-  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
+  bool holds_arguments() const override { return holds_arguments_; }
+  /// Lets the connection execute later commands. The arguments must not be used afterwards.
+  void release_arguments() { holds_arguments_ = false; }
+
+  /// Submits an operation without waiting. `receive` gets its outcome, which may refer to memory
+  /// that lasts only for that call. All operations in flight must have the same receiver.
+  void send(const Operation& operation, uint32_t part, Receiver receive) {
+    receiver_ = receive;
+    ++pending_;
+    call_.ask(operation, part);
+  }
+  /// Makes a request without waiting. Its response is kept for take_responses().
+  void send(NodeRequest request) {
+    ++pending_;
+    call_.call_service(request);
+  }
+  std::vector<NodeResponse> take_responses() { return std::exchange(responses_, {}); }
+  size_t pending() const { return pending_; }
+  Wait until_pending(size_t pending_max) { return {this, pending_max}; }
 
   Wait submit(std::span<const Operation> operations);
   Wait compute(size_t bytes, std::function<void()> job);
@@ -116,15 +154,34 @@ class AsyncTask final : public session::Task {
   KeysWait await_keys();
 
  private:
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
+  void status_done(Call& call, std::string& error) override { respond(call, NodeStatus{error}); }
+  void number_done(Call& call, uint64_t number) override { respond(call, number); }
+  void text_done(Call& call, std::string& text) override { respond(call, std::move(text)); }
+  void keys_done(Call& call, std::vector<std::string>& keys) override {
+    respond(call, std::move(keys));
+  }
+  void scan_done(Call& call, ScanPage& page) override { respond(call, std::move(page)); }
+  void ring_metrics_done(Call& call, session::RingMetrics& metrics) override {
+    respond(call, std::move(metrics));
+  }
+  void survey_done(Call& call, session::SurveyResult& result) override {
+    respond(call, std::move(result));
+  }
+  void respond(Call& call, NodeResponse response);
   void complete_one(Call& call);
 
   Call call_;
   Body body_;
+  bool holds_arguments_ = true;
+  std::optional<Receiver> receiver_;  // Without one, outcomes are kept in `outcomes_`.
+  std::vector<NodeResponse> responses_;
   std::optional<KeyWait> wait_;
   std::vector<uint32_t> woken_keys_;
   std::vector<Outcome> outcomes_;
   session::RequestMemory read_memory_;  // What the reads among `outcomes_` hold.
   size_t pending_ = 0;
+  size_t pending_max_ = 0;           // The coroutine resumes when `pending_` has fallen to this.
   std::coroutine_handle<> waiting_;  // Null while the coroutine runs.
   std::optional<Async<>> coroutine_;
 };
@@ -149,12 +206,23 @@ inline AsyncTask::OutcomesWait execute_all(Call& call, std::span<const Operation
   return {AsyncTask::of(call).submit(operations)};
 }
 
+/// Makes a request of this node, and yields the response.
+inline AsyncTask::ResponseWait ask_node(Call& call, NodeRequest request) {
+  AsyncTask::of(call).send(request);
+  return {AsyncTask::of(call).until_pending(0)};
+}
+
 /// These wait for Call::compute() and Call::pace().
 inline AsyncTask::Wait compute(Call& call, size_t bytes, std::function<void()> job) {
   return AsyncTask::of(call).compute(bytes, std::move(job));
 }
 inline AsyncTask::Wait pace(Call& call, size_t bytes) {
   return AsyncTask::of(call).compute(bytes, nullptr);
+}
+
+/// Serves other clients, and continues in the next iteration of the event loop.
+inline AsyncTask::Wait let_others_run(Call& call) {
+  return pace(call, Call::kInlineBytesMax + 1);
 }
 
 /// Like compute(), but yields the job's result.
@@ -190,5 +258,26 @@ class Repeats {
   };
   std::vector<Entry> entries_;
 };
+
+struct GatherOptions {
+  size_t stride = 1;     // The distance between the keys, the first of which is argument 1.
+  Repeats repeats = {};  // A repeated key gets an operation only at its first position.
+  /// Whether the values that are read stay in memory until the reply, and so count against
+  /// request-memory-limit.
+  bool keeps_values = false;
+  bool accepts_errors = false;  // Whether failures are taken like other outcomes.
+};
+
+/// Submits an operation for each key of a command such as MGET, and then releases the arguments.
+/// `prepare` completes the operation for the key at an argument index, and `take` receives the
+/// outcome for the key at a position among the keys. Up to kPartsMax operations run in parallel,
+/// and fewer if they return values. On failure, writes an error reply and returns false.
+Async<bool> gather(Call& call, const GatherOptions& options,
+                   FunctionRef<void(size_t index, Operation* operation)> prepare,
+                   FunctionRef<void(size_t position, Outcome& outcome)> take);
+
+/// Returns how many reads a command should have in flight, given the largest result so far in
+/// bytes. That bounds the memory of the results that the command has not counted yet.
+[[nodiscard]] size_t read_window(size_t largest_bytes);
 
 }  // namespace kindred::commands

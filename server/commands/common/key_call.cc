@@ -78,6 +78,58 @@ Async<> run_large_on_key(Call& call) {
   render_reply(call, outcome);
 }
 
+void measure_step(KeyCall& call) {
+  types::Key& key = call.key();
+  const Sibling* const found = key.shown();
+  const uint64_t elements = found == nullptr ? 0
+                            : found->type == kTypeString
+                                ? 1
+                                : types::NamedElements(key, found->type).size();
+  call.set_result(Value::taken(types::pack_fields(elements, key.stored_bytes())));
+}
+
+void contents_step(KeyCall& call) {
+  call.set_result(types::contents_of(call.key()));
+}
+
+void replace_step(KeyCall& call) {
+  constexpr uint64_t kItemOverheadBytes = 64;
+  Replacement replacement;
+  types::PackedDecoder(call.arg(0))
+      .read(&replacement.type, &replacement.expire_at_ms, &replacement.only_if_absent);
+  if (!replacement.only_if_absent || call.key().shown() == nullptr) {
+    const std::vector<std::string_view> items = types::split_items(call.arg(1));
+    types::replace_contents(call.key(), replacement.type, items, replacement.expire_at_ms);
+    call.add_memory(kItemOverheadBytes * items.size());
+  }
+}
+
+struct Step {
+  std::string_view name;
+  KeyHandler run;
+  size_t arguments;
+  bool writes;
+};
+constexpr Step kSteps[] = {
+    {"+measure", measure_step, 0, false},
+    {"+contents", contents_step, 0, false},
+    {"+replace", replace_step, 2, true},
+    {"+find-members", find_members_step, 2, false},
+    {"+scan-members", scan_members_step, 1, false},
+    {"+pop", pop_step, 1, true},
+    {"+read-bitfield", read_bitfield_step, 1, false},
+    {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
+    {"+check-group", check_group_step, 2, false},
+    {"+read-group", read_group_step, 4, true},
+    {"+put-version", put_version_step, 2, true},
+    {"+remove-version", remove_version_step, 1, true},
+};
+
+const Step* find_step(std::string_view name) {
+  const Step* const found = std::ranges::find(kSteps, name, &Step::name);
+  return found != std::end(kSteps) ? found : nullptr;
+}
+
 }  // namespace
 
 KeyCall::KeyCall(const types::Command& command, const CommandSpec* spec, types::Key& key,
@@ -211,56 +263,6 @@ std::optional<std::string_view> bulk_reply(const Outcome& outcome) {
   }
   const size_t first = reply.find('\n') + 1;
   return reply.substr(first, reply.size() - first - 2);
-}
-
-namespace {
-
-void measure_step(KeyCall& call) {
-  types::Key& key = call.key();
-  const Sibling* const found = key.shown();
-  const uint64_t elements = found == nullptr ? 0
-                            : found->type == kTypeString
-                                ? 1
-                                : types::NamedElements(key, found->type).size();
-  call.set_result(Value::taken(types::pack_fields(elements, key.stored_bytes())));
-}
-
-void contents_step(KeyCall& call) {
-  call.set_result(types::contents_of(call.key()));
-}
-
-void replace_step(KeyCall& call) {
-  constexpr uint64_t kItemOverheadBytes = 64;
-  Replacement replacement;
-  types::PackedDecoder(call.arg(0))
-      .read(&replacement.type, &replacement.expire_at_ms, &replacement.only_if_absent);
-  if (!replacement.only_if_absent || call.key().shown() == nullptr) {
-    const std::vector<std::string_view> items = types::split_items(call.arg(1));
-    types::replace_contents(call.key(), replacement.type, items, replacement.expire_at_ms);
-    call.add_memory(kItemOverheadBytes * items.size());
-  }
-}
-
-constexpr Step kSteps[] = {
-    {"+measure", measure_step, 0, false},
-    {"+contents", contents_step, 0, false},
-    {"+replace", replace_step, 2, true},
-    {"+find-members", find_members_step, 2, false},
-    {"+scan-members", scan_members_step, 1, false},
-    {"+pop", pop_step, 1, true},
-    {"+read-bitfield", read_bitfield_step, 1, false},
-    {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
-    {"+check-group", check_group_step, 2, false},
-    {"+read-group", read_group_step, 4, true},
-    {"+put-version", put_version_step, 2, true},
-    {"+remove-version", remove_version_step, 1, true},
-};
-
-}  // namespace
-
-const Step* find_step(std::string_view name) {
-  const Step* const found = std::ranges::find(kSteps, name, &Step::name);
-  return found != std::end(kSteps) ? found : nullptr;
 }
 
 std::string_view name_of_step(KeyHandler step) {

@@ -90,17 +90,10 @@ template <typename... Args>
 [[nodiscard]] std::optional<int64_t> integer_reply(const Outcome& outcome);
 [[nodiscard]] std::optional<std::string_view> bulk_reply(const Outcome& outcome);
 
-/// A KeyHandler that is not a Redis command. Commands with several keys use steps for the parts of
-/// their work that no Redis command does. Numbers in a step's arguments and result are encoded by
-/// types::pack_fields(), and lists by types::ItemWriter.
-struct Step {
-  std::string_view name;
-  KeyHandler run;
-  size_t arguments;
-  bool writes;
-};
+// A step is a KeyHandler that is not a Redis command. Commands with several keys use steps for the
+// parts of their work that no Redis command does. Numbers in a step's arguments and result are
+// encoded by types::pack_fields(), and lists by types::ItemWriter.
 
-[[nodiscard]] const Step* find_step(std::string_view name);
 [[nodiscard]] std::string_view name_of_step(KeyHandler step);
 
 /// Builds the operation for a step.

@@ -1,76 +1,56 @@
 #include "server/commands/common/node_requests.h"
 
-#include <memory>
 #include <utility>
 
 namespace kindred::commands {
 namespace {
 
-/// How to reply to each kind of result. A command sets only the member for the kind it expects.
-struct ServiceRenderers {
-  const char* success = "OK";
-  bool returns_number = false;
-  ResultRenderer<std::string> text = {};
-  ResultRenderer<std::vector<std::string>> strings = {};
-  ResultRenderer<session::RingMetrics> ring_metrics = {};
-  ResultRenderer<session::SurveyResult> survey = {};
-};
-
-class ServiceTask final : public session::Task {
- public:
-  ServiceTask(ServiceRequest request, ServiceRenderers render)
-      : request_(std::move(request)), render_(std::move(render)) {}
-
-  void start(Call& call) override { call.call_service(std::move(request_)); }
-
-  void status_done(Call& call, std::string& error) override {
-    error.empty() ? call.reply().simple_string(render_.success) : call.error(error);
+Async<> await_response(Call& call, const ServiceRequest& request,
+                       const ResultRenderer<NodeResponse>& render) {
+  AsyncTask::of(call).release_arguments();
+  NodeResponse response = co_await ask_node(call, request);
+  if (!node_failed(call, response)) {
+    render(call, response);
   }
-  void number_done(Call& call, uint64_t number) override {
-    render_.returns_number ? call.reply().integer(static_cast<int64_t>(number)) : call.reply().ok();
-  }
-  void text_done(Call& call, std::string& text) override { render_.text(call, text); }
-  void keys_done(Call& call, std::vector<std::string>& keys) override {
-    render_.strings(call, keys);
-  }
-  void ring_metrics_done(Call& call, session::RingMetrics& metrics) override {
-    render_.ring_metrics(call, metrics);
-  }
-  void survey_done(Call& call, session::SurveyResult& result) override {
-    render_.survey(call, result);
-  }
+}
 
- private:
-  ServiceRequest request_;
-  ServiceRenderers render_;
-};
-
-void start_service_task(Call& call, ServiceRequest request, ServiceRenderers render) {
-  call.start(std::make_unique<ServiceTask>(std::move(request), std::move(render)));
+/// Replies with `render` if the response is a `Result`, and with `success` if it is not.
+template <typename Result>
+void request_result(Call& call, ServiceRequest request, ResultRenderer<Result> render,
+                    const char* success = "OK") {
+  const ResultRenderer<NodeResponse> reply = [render, success](Call& later, NodeResponse& given) {
+    Result* const result = std::get_if<Result>(&given);
+    result != nullptr&& render ? render(later, *result) : later.reply().simple_string(success);
+  };
+  start_async(call, [ask = std::move(request), reply](Call& lasting) {
+    return await_response(lasting, ask, reply);
+  });
 }
 
 }  // namespace
 
 void request_status(Call& call, ServiceRequest request, const char* success) {
-  start_service_task(call, std::move(request), {.success = success});
+  request_result<NodeStatus>(call, std::move(request), nullptr, success);
 }
 
 void request_number(Call& call, ServiceRequest request, bool returns_number) {
-  start_service_task(call, std::move(request), {.returns_number = returns_number});
+  request_result<uint64_t>(call, std::move(request), [returns_number](Call& later, uint64_t count) {
+    returns_number ? later.reply().integer(static_cast<int64_t>(count)) : later.reply().ok();
+  });
 }
 
 void request_text(Call& call, ServiceRequest request, ResultRenderer<std::string> render) {
-  start_service_task(call, std::move(request), {.text = std::move(render)});
+  request_result(call, std::move(request), std::move(render));
 }
 
 void request_strings(Call& call, ServiceRequest request,
                      ResultRenderer<std::vector<std::string>> render) {
-  start_service_task(call, std::move(request), {.strings = std::move(render)});
+  request_result(call, std::move(request), std::move(render));
 }
 
 void request_ring_metrics(Call& call, ServiceRequest request,
                           ResultRenderer<session::RingMetrics> render) {
-  start_service_task(call, std::move(request), {.ring_metrics = std::move(render)});
+  request_result(call, std::move(request), std::move(render));
 }
 
 void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
@@ -79,7 +59,7 @@ void survey_nodes(Call& call, peer::SurveyTopic topic, std::string request,
                                                          ClientToken token) {
     service.survey(token, topic, request);
   };
-  start_service_task(call, ask, {.survey = std::move(render)});
+  request_result(call, ask, std::move(render));
 }
 
 void query_workers(Call& call, session::NodeService::HubVisit visit,
@@ -97,6 +77,23 @@ void update_workers(Call& call, std::function<void(session::SessionHub& hub)> up
     return std::string();
   };
   query_workers(call, visit, [](Call& later, std::vector<std::string>&) { later.reply().ok(); });
+}
+
+bool node_failed(Call& call, const NodeResponse& response) {
+  const NodeStatus* const status = std::get_if<NodeStatus>(&response);
+  if (status == nullptr || status->error.empty()) {
+    return false;
+  }
+  call.error(status->error);
+  return true;
+}
+
+Async<notifications::Tally> poll_nodes(Call& call, notifications::PollQuery&& query) {
+  const ServiceRequest poll = [&query](session::NodeService& service, ClientToken token) {
+    service.poll(token, std::move(query));
+  };
+  NodeResponse packed = co_await ask_node(call, poll);
+  co_return notifications::unpack_tally(std::get<std::vector<std::string>>(packed));
 }
 
 }  // namespace kindred::commands

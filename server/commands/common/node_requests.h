@@ -4,14 +4,15 @@
 #include <string>
 #include <vector>
 
-#include "server/session/call.h"
+#include "server/commands/common/async.h"
 
 namespace kindred::commands {
 
 // These functions run a command that consists of one asynchronous NodeService request. They differ
 // in the kind of result that the request produces. If it fails, they reply with its error.
+// The connection executes later commands meanwhile.
 
-/// Calls one asynchronous method of NodeService with the given token.
+/// A NodeRequest that owns its data.
 using ServiceRequest = std::function<void(session::NodeService& service, ClientToken token)>;
 
 /// Writes the reply for a result. It cannot use the command's arguments, which may be gone by then.
@@ -37,5 +38,12 @@ void query_workers(Call& call, session::NodeService::HubVisit visit,
                    ResultRenderer<std::vector<std::string>> render);
 /// Calls `update` on every worker thread, and then replies OK.
 void update_workers(Call& call, std::function<void(session::SessionHub& hub)> update);
+
+// The following functions are for coroutines.
+
+/// If the request has failed, writes its error as the reply and returns true.
+[[nodiscard]] bool node_failed(Call& call, const NodeResponse& response);
+/// Puts a query to all workers of all nodes, and yields the sums of their answers.
+Async<notifications::Tally> poll_nodes(Call& call, notifications::PollQuery&& query);
 
 }  // namespace kindred::commands

@@ -103,21 +103,4 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
   return StringRead::kFound;
 }
 
-bool find_string(Call& call, Outcome& outcome, Value* value) {
-  const Sibling* sibling = found_sibling(outcome, call.now_ms());
-  if (sibling == nullptr || sibling->type != kTypeString) {
-    return false;
-  }
-  const bool is_kept = sibling->value.fills_its_block() ||
-                       (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
-  *value = is_kept ? sibling->value : Value::copied(sibling->value.bytes());
-  return true;
-}
-
-size_t read_window(size_t largest_bytes) {
-  constexpr size_t kBytesMax = size_t{16} << 20;
-  constexpr size_t kReadsMax = 128;
-  return std::clamp<size_t>(kBytesMax / (largest_bytes + 1), 1, kReadsMax);
-}
-
 }  // namespace kindred::commands

@@ -64,12 +64,4 @@ enum class StringRead : uint8_t {
 /// Extracts the key's string value from a read's outcome. `value` is valid as long as `outcome`.
 StringRead read_string(Call& call, const Outcome& outcome, std::string_view* value);
 
-/// Extracts the string from a successful read into an owned value. Returns false if the key is
-/// missing or has another type.
-bool find_string(Call& call, Outcome& outcome, Value* value);
-
-/// Returns how many reads a command should have in flight, given the largest result so far in
-/// bytes. That bounds the memory of the results that the command has not counted yet.
-[[nodiscard]] size_t read_window(size_t largest_bytes);
-
 }  // namespace kindred::commands

@@ -261,47 +261,26 @@ constexpr std::string_view kNoSwitch =
 
 /// Implements CLIENT TRACKING ON. It looks for the REDIRECT client on all worker threads and
 /// enables tracking. Before it replies, it waits until the other nodes know that they must report
-/// changed keys to this node.
-class StartTracking final : public session::Task {
- public:
-  explicit StartTracking(session::TrackingOptions options) : options_(std::move(options)) {}
-
-  // Returning true makes the connection's later commands wait, so that they read no key before
-  // tracking is active.
-  bool holds_arguments() const override { return true; }
-
-  void start(Call& call) override {
-    if (options_.redirect == 0) {
-      return turn_on(call);
-    }
-    call.call_service([this](session::NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [id = options_.redirect](session::SessionHub& hub) {
+/// changed keys to this node. It keeps its arguments, so that the connection's later commands read
+/// no key before tracking is active.
+Async<> start_tracking(Call& call, session::TrackingOptions options) {
+  if (options.redirect != 0) {
+    const auto find = [id = options.redirect](session::NodeService& service, ClientToken token) {
+      service.visit_hubs(token, [id](session::SessionHub& hub) {
         return std::string(hub.tracking().add_target(id) ? "1" : "");
       });
-    });
-  }
-
-  void keys_done(Call& call, std::vector<std::string>& workers) override {
-    if (is_on_) {
-      call.reply().ok();
-    } else if (std::ranges::count(workers, "1") == 0 || call.session().lifecycle().is_closed()) {
-      call.error(kNoTarget);
-    } else {
-      turn_on(call);
+    };
+    const NodeResponse workers = co_await ask_node(call, find);
+    if (std::ranges::count(std::get<std::vector<std::string>>(workers), "1") == 0 ||
+        call.session().lifecycle().is_closed()) {
+      co_return call.error(kNoTarget);
     }
   }
-
- private:
-  void turn_on(Call& call) {
-    is_on_ = true;
-    call.hub().tracking().start(call.session(), std::move(options_));
-    call.call_service(
-        [](session::NodeService& service, ClientToken token) { service.poll(token, {}); });
-  }
-
-  session::TrackingOptions options_;
-  bool is_on_ = false;
-};
+  call.hub().tracking().start(call.session(), std::move(options));
+  notifications::PollQuery barrier;
+  co_await poll_nodes(call, std::move(barrier));
+  call.reply().ok();
+}
 
 /// Reads the options, and stores the PREFIX arguments in `prefixes` unchecked.
 session::TrackingOptions read_tracking_options(ArgumentReader& args,
@@ -412,7 +391,7 @@ void run_client_tracking(Call& call) {
     add_prefixes(args, prefixes, &options.prefixes);
   }
   if (!args.failed()) {
-    call.start(std::make_unique<StartTracking>(std::move(options)));
+    start_async(call, [options](Call& lasting) { return start_tracking(lasting, options); });
   }
 }
 

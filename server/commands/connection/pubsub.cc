@@ -1,11 +1,11 @@
 #include <algorithm>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
+#include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 
@@ -57,64 +57,48 @@ void render_change(Call& call, session::SubscriptionKind kind, const std::string
   reply.integer(counted_channels(call.session(), kind));
 }
 
+using PollKind = notifications::PollQuery::Kind;
+
 /// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
 /// publisher receives its reply.
-class PubSubQuery final : public session::Task {
- public:
-  PubSubQuery(Call& call, notifications::PollQuery::Kind kind,
-              std::span<const std::string_view> words)
-      : query_{kind,
-               subscription_kind_of(call.spec().id) == session::SubscriptionKind::kShardChannel,
-               {words.begin(),
-                words.end() - (kind == notifications::PollQuery::Kind::kPublish ? 1 : 0)}} {
-    if (kind == notifications::PollQuery::Kind::kPublish) {
-      query_.add_message(words.back());
-    }
+template <PollKind kKind>
+Async<> query_subscribers(Call& call) {
+  const bool is_sharded =
+      subscription_kind_of(call.spec().id) == session::SubscriptionKind::kShardChannel;
+  notifications::PollQuery query{kKind, is_sharded};
+  std::vector<std::string> channels;
+  if (kKind == PollKind::kPublish) {
+    query.words.emplace_back(call.arg(1));
+    query.add_message(call.arg(2));
+  } else if (kKind == PollKind::kChannels) {
+    query.words.emplace_back(call.arg_count() == 3 ? call.arg(2) : "*");
+  } else {
+    channels.assign(call.args().begin() + 2, call.args().end());
+    query.words = channels;
   }
-
-  void start(Call& call) override {
-    notifications::PollQuery query = query_.kind == notifications::PollQuery::Kind::kListeners
-                                         ? query_
-                                         : std::exchange(query_, {query_.kind});
-    call.call_service([&](session::NodeService& service, ClientToken token) {
-      service.poll(token, std::move(query));
-    });
+  AsyncTask::of(call).release_arguments();
+  notifications::Tally tally = co_await poll_nodes(call, std::move(query));
+  if (std::ranges::any_of(tally, [](const auto& channel) {
+        return channel.second >= session::PubSub::kUndecided;
+      })) {
+    co_return call.error(resp::kGlobTooCostlyError);
   }
-
-  void keys_done(Call& call, std::vector<std::string>& packed) override {
-    notifications::Tally tally = notifications::unpack_tally(packed);
-    if (std::ranges::any_of(tally, [](const auto& channel) {
-          return channel.second >= session::PubSub::kUndecided;
-        })) {
-      return call.error(resp::kGlobTooCostlyError);
+  resp::ReplyWriter& reply = call.reply();
+  if (kKind == PollKind::kChannels) {
+    reply.array(tally.size());
+    for (const auto& [name, count] : tally) {
+      reply.bulk(name);
     }
-    resp::ReplyWriter& reply = call.reply();
-    switch (query_.kind) {
-      case notifications::PollQuery::Kind::kChannels:
-        reply.array(tally.size());
-        for (const auto& [name, count] : tally) {
-          reply.bulk(name);
-        }
-        break;
-      case notifications::PollQuery::Kind::kListeners:
-        reply.array(2 * query_.words.size());
-        for (const std::string& name : query_.words) {
-          reply.bulk(name);
-          reply.integer(static_cast<int64_t>(tally[name]));
-        }
-        break;
-      case notifications::PollQuery::Kind::kPatterns:
-        reply.integer(static_cast<int64_t>(tally.size()));
-        break;
-      default:
-        reply.integer(static_cast<int64_t>(tally[""]));
+  } else if (kKind == PollKind::kListeners) {
+    reply.array(2 * channels.size());
+    for (const std::string& name : channels) {
+      reply.bulk(name);
+      reply.integer(static_cast<int64_t>(tally[name]));
     }
+  } else {
+    reply.integer(static_cast<int64_t>(kKind == PollKind::kPatterns ? tally.size() : tally[""]));
   }
-
- private:
-  // The query to send. start() moves out everything that is not needed to build the reply.
-  notifications::PollQuery query_;
-};
+}
 
 void run_subscribe(Call& call) {
   const session::SubscriptionKind kind = subscription_kind_of(call.spec().id);
@@ -142,28 +126,9 @@ void run_unsubscribe(Call& call) {
   }
 }
 
-void run_publish(Call& call) {
-  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kPublish,
-                                           call.args().subspan(1)));
-}
-
 void run_pubsub_channels(Call& call) {
-  if (call.arg_count() > 3) {
-    return call.error(subcommand_error(call));
-  }
-  const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
-  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kChannels,
-                                           std::span(&pattern, 1)));
-}
-
-void run_pubsub_numsub(Call& call) {
-  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kListeners,
-                                           call.args().subspan(2)));
-}
-
-void run_pubsub_numpat(Call& call) {
-  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kPatterns,
-                                           call.args().subspan(2)));
+  call.arg_count() > 3 ? call.error(subcommand_error(call))
+                       : run_async<query_subscribers<PollKind::kChannels>>(call);
 }
 
 constexpr CommandSpec kPubsubSubcommands[] = {
@@ -177,14 +142,14 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .syntax = "[pattern]"},
     help_subcommand("pubsub|help", "6.2.0"),
     {.name = "pubsub|numpat",
-     .run = run_pubsub_numpat,
+     .run = run_async<query_subscribers<PollKind::kPatterns>>,
      .arity = 2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "2.8.0",
      .complexity = "O(1)",
      .summary = "Returns the number of distinct patterns subscribed to across all nodes."},
     {.name = "pubsub|numsub",
-     .run = run_pubsub_numsub,
+     .run = run_async<query_subscribers<PollKind::kListeners>>,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "2.8.0",
@@ -202,7 +167,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .syntax = "[pattern]"},
     {.name = "pubsub|shardnumsub",
      .id = CommandId::kPubsubShardnumsub,
-     .run = run_pubsub_numsub,
+     .run = run_async<query_subscribers<PollKind::kListeners>>,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "7.0.0",
@@ -228,7 +193,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .syntax = "pattern [pattern ...]"},
     {.name = "publish",
      .id = CommandId::kPublish,
-     .run = run_publish,
+     .run = run_async<query_subscribers<PollKind::kPublish>>,
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},
@@ -255,7 +220,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .syntax = "[pattern ...]"},
     {.name = "spublish",
      .id = CommandId::kSpublish,
-     .run = run_publish,
+     .run = run_async<query_subscribers<PollKind::kPublish>>,
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},

@@ -13,7 +13,6 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "server/commands/common/async.h"
-#include "server/commands/common/gather.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -289,69 +288,6 @@ void render_string(Call& call, Outcome& outcome) {
   }
 }
 
-// --- commands on many keys ---
-
-class GetMany final : public Gather {
- public:
-  GetMany() : Gather(1, 1) {}
-
- private:
-  struct Found {
-    Value value;
-    bool found = false;
-  };
-
-  bool keeps_values() const override { return true; }
-  void begin(Call&) override {
-    skip_repeats();
-    values_.resize(total());
-  }
-  void prepare(size_t, Operation* operation) override { operation->kind = OpKind::kRead; }
-  void take(Call& call, size_t part, Outcome& outcome) override {
-    // As in Redis, a key of another type is reported as missing.
-    values_[part].found = find_string(call, outcome, &values_[part].value);
-  }
-  void finish(Call& call) override {
-    size_t bytes = 0;
-    for (size_t part = 0; part < values_.size(); ++part) {
-      if (repeats().is_repeat(part)) {
-        values_[part] = values_[repeats().first(part)];
-      }
-      bytes += values_[part].value.size();
-    }
-    format_reply(call, bytes, [values = std::move(values_)](resp::ReplyWriter& reply) {
-      reply.array(values.size());
-      for (const Found& found : values) {
-        found.found ? reply.bulk(found.value.bytes()) : reply.null();
-      }
-    });
-  }
-
-  std::vector<Found> values_;
-};
-
-/// Implements MSET with parallel writes. If a key is repeated, each of its writes uses the last
-/// value, so their order does not matter.
-class SetMany final : public Gather {
- public:
-  SetMany() : Gather(1, 2) {}
-
- private:
-  void begin(Call& call) override {
-    for (size_t index = 1; index < call.arg_count(); index += 2) {
-      last_.insert_or_assign(arg(index), index);
-    }
-  }
-  void prepare(size_t index, Operation* operation) override {
-    operation->kind = OpKind::kSet;
-    operation->value = Value::borrowed(arg(last_.at(arg(index)) + 1));
-  }
-  void take(Call&, size_t, Outcome&) override {}
-  void finish(Call& call) override { call.reply().ok(); }
-
-  std::unordered_map<std::string_view, size_t> last_;
-};
-
 /// Submits a conditional SET.
 void submit_set(Call& call, uint64_t expire_at_ms, types::string_change::SetConditions terms,
                 session::OutcomeRenderer render) {
@@ -472,15 +408,64 @@ void run_incrbyfloat(Call& call) {
               render_value);
 }
 
-void run_mget(Call& call) {
-  call.start(std::make_unique<GetMany>());
+// --- MGET and MSET ---
+
+/// Returns the string that a read has found, as a value that outlives the outcome.
+std::optional<Value> owned_string(Call& call, const Outcome& outcome) {
+  const Sibling* sibling = found_sibling(outcome, call.now_ms());
+  if (sibling == nullptr || sibling->type != kTypeString) {
+    return std::nullopt;  // As in Redis, MGET reports a key of another type as missing.
+  }
+  const bool is_kept = sibling->value.fills_its_block() ||
+                       (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
+  return is_kept ? sibling->value : Value::copied(sibling->value.bytes());
+}
+
+Async<> mget(Call& call) {
+  const GatherOptions options{.repeats = Repeats(call.args().subspan(1)), .keeps_values = true};
+  std::vector<std::optional<Value>> values(call.arg_count() - 1);
+  const auto prepare = [](size_t, Operation* read) { read->kind = OpKind::kRead; };
+  const auto take = [&](size_t key, Outcome& found) { values[key] = owned_string(call, found); };
+  const bool is_read = co_await gather(call, options, prepare, take);
+  if (!is_read) {
+    co_return;
+  }
+  size_t bytes = 0;
+  for (size_t key = 0; key < values.size(); ++key) {
+    if (options.repeats.is_repeat(key)) {
+      values[key] = values[options.repeats.first(key)];
+    }
+    bytes += values[key] ? values[key]->size() : 0;
+  }
+  format_reply(call, bytes, [all = std::move(values)](resp::ReplyWriter& reply) {
+    reply.array(all.size());
+    for (const std::optional<Value>& value : all) {
+      value ? reply.bulk(value->bytes()) : reply.null();
+    }
+  });
+}
+
+/// Implements MSET with parallel writes. If a key is repeated, each of its writes uses the last
+/// value, so their order does not matter.
+Async<> set_all(Call& call) {
+  std::unordered_map<std::string_view, std::string_view> values;
+  for (size_t index = 1; index < call.arg_count(); index += 2) {
+    values.insert_or_assign(call.arg(index), call.arg(index + 1));
+  }
+  const GatherOptions options{.stride = 2};
+  const auto prepare = [&](size_t index, Operation* write) {
+    write->kind = OpKind::kSet;
+    write->value = Value::borrowed(values.at(call.arg(index)));
+  };
+  const auto take = [](size_t, Outcome&) {};
+  const bool is_written = co_await gather(call, options, prepare, take);
+  if (is_written) {
+    call.reply().ok();
+  }
 }
 
 void run_mset(Call& call) {
-  if (call.arg_count() % 2 == 0) {
-    return call.error(arity_error(call.spec()));
-  }
-  call.start(std::make_unique<SetMany>());
+  call.arg_count() % 2 == 0 ? call.error(arity_error(call.spec())) : run_async<set_all>(call);
 }
 
 /// Builds the table row of INCR or one of its variants.
@@ -810,7 +795,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key float-increment"},
     {.name = "mget",
      .id = CommandId::kMget,
-     .run = run_mget,
+     .run = run_async<mget>,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),

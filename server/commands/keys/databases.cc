@@ -1,9 +1,8 @@
 #include <algorithm>
-#include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "protocol/command/errors.h"
@@ -13,6 +12,7 @@
 #include "replication/ports/scan.h"
 #include "replication/types/items.h"
 #include "server/commands/common/elements.h"
+#include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/session/scripting/script_session.h"
@@ -42,383 +42,233 @@ uint64_t generation_of(const colocation::KeyLayout& layout) {
 /// large database without timing out.
 enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 
-/// Reads the cluster's keys page by page, starting at a cursor. Subclasses decide what to do with
-/// the keys and when to stop.
-class KeyScan : public session::Task {
+struct ScanOptions {
+  uint64_t cursor = 0;  // It includes its generation.
+  uint32_t count = kFullScanPageKeys;
+  TimeoutScope timeout = TimeoutScope::kForWaiting;
+  bool of_all_databases = false;
+  std::string pattern = "*";  // It only narrows the quorums. See ScanRequest::within.
+};
+
+/// Reads the cluster's keys page by page. The coroutines that use it keep their arguments, so that
+/// the scan does not see the writes of the connection's later commands.
+class KeyScan {
  public:
-  /// `cursor` includes its generation.
-  KeyScan(uint64_t cursor, uint32_t count, TimeoutScope timeout, bool of_all_databases = false)
-      : cursor_(cursor % kCursorEnd),
-        generation_(cursor / kCursorEnd),
-        count_(count),
-        timeout_(timeout),
-        of_all_databases_(of_all_databases) {}
+  struct Found {
+    DatabaseId database;
+    std::string name;
+    uint8_t type;
+  };
 
-  void start(Call& call) override {
-    timeout_ms_ = call.hub().request_timeout_ms();
-    advance(call);
-  }
+  KeyScan(Call& call, const ScanOptions& options)
+      : call_(call),
+        options_(options),
+        cursor_(options.cursor % kCursorEnd),
+        generation_(options.cursor / kCursorEnd),
+        timeout_ms_(call.hub().request_timeout_ms()) {}
 
-  /// Returning true makes the connection's later commands wait, so that the scan does not see their
-  /// writes.
-  bool holds_arguments() const final { return true; }
-
-  void scan_done(Call& call, ScanPage& page) final {
-    --in_flight_;
-    const colocation::KeyLayout& layout = call.hub().gateway().layout();
-    if (!page.ok) {
-      error_ = session::scan_error(page, call.hub().request_timeout_ms());
-    } else if (page.placement != placement_ || layout.placement() != placement_) {
-      is_outdated_ = true;
-    } else if (migrating_) {
-      migrating_->take(page);
-    } else {
-      const uint64_t page_ms = call.service().mono_ms() - sent_at_ms_;
-      const uint64_t work_ms =
-          timeout_ == TimeoutScope::kForAll ? 0 : std::min(page_ms, work_ms_max());
-      spent_ms_ += page_ms - work_ms;
-      if (is_migrating(call)) {
-        migrating_.emplace(layout, within(call), std::move(page));
+  /// On failure, writes an error reply and returns false.
+  Async<bool> read_page() {
+    has_restarted_ = false;
+    AsyncTask& task = AsyncTask::of(call_);
+    std::optional<colocation::MigratingPage> migrating;
+    for (;;) {
+      const std::vector<ScanRequest> requests =
+          migrating ? migrating->next_lookups(kLookupsInFlightMax) : std::vector{page_request()};
+      if (requests.empty()) {
+        take_page(migrating->finish());
+        co_return true;
+      }
+      for (const ScanRequest& request : requests) {
+        task.send([&request](session::NodeService& service, ClientToken token) {
+          service.submit_scan(token, request);
+        });
+      }
+      co_await task.until_pending(0);
+      std::vector<NodeResponse> responses = task.take_responses();
+      bool is_outdated = layout().placement() != placement_;
+      for (const NodeResponse& response : responses) {
+        const ScanPage& page = std::get<ScanPage>(response);
+        if (!page.ok) {
+          call_.error(session::scan_error(page, call_.hub().request_timeout_ms()));
+          co_return false;
+        }
+        is_outdated |= page.placement != placement_;
+      }
+      if (is_outdated) {
+        migrating.reset();  // The current page must be read again.
+      } else if (migrating) {
+        for (NodeResponse& response : responses) {
+          migrating->take(std::get<ScanPage>(response));
+        }
       } else {
-        take_page(call, std::move(page));
+        const uint64_t page_ms = call_.service().mono_ms() - sent_at_ms_;
+        spent_ms_ += page_ms - std::min(page_ms, work_ms_max());
+        ScanPage page = std::get<ScanPage>(std::move(responses.front()));
+        if (!is_migrating()) {
+          take_page(std::move(page));
+          co_return true;
+        }
+        migrating.emplace(layout(), within(), std::move(page));
       }
     }
-    advance(call);
   }
 
- protected:
-  /// Returns the cursor from which a client can continue, or 0 at the end.
+  /// Returns the live keys of the last page.
+  const std::vector<Found>& keys() const { return keys_; }
+  /// Returns whether the last page started again from cursor 0, because a key migration has ended.
+  bool has_restarted() const { return has_restarted_; }
+  /// Returns the cursor from which a client can continue, or 0 after the last page.
   uint64_t cursor() const { return cursor_ == 0 ? 0 : generation_ * kCursorEnd + cursor_; }
   /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over the keys
   /// of other databases. Each kSkippedKeysPerCount of those count as one key, so that a small
   /// database next to a large one can be scanned in few calls.
   uint64_t seen() const { return seen_ + skipped_ / kSkippedKeysPerCount; }
-  /// Returns how many times the scan has reached the end of the store and wrapped around.
-  unsigned wraparounds() const { return wraparounds_; }
   /// Returns whether half the timeout has passed, so that another page might not finish in time.
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
-  /// Returns false if the key takes too long to match.
-  virtual bool take(DatabaseId database, ScannedKey& key) = 0;
-  /// Returns a prefix that all wanted keys have.
-  virtual std::string key_prefix() const { return {}; }
-  /// Returns the size of the keys that have been collected for the reply.
-  virtual size_t kept_bytes() const { return 0; }
-  /// Called after each page to decide whether to continue. cursor() is 0 after the last page.
-  virtual bool wants_more() const = 0;
-  /// Called when the scan starts again from cursor 0, because a key migration has ended.
-  virtual void restart() {}
-  virtual void finish(Call& call) = 0;
-
  private:
-  void advance(Call& call) {
-    pump_.run([&] { return in_flight_ == 0 && !ended_ && step(call); });
-  }
+  const colocation::KeyLayout& layout() const { return call_.hub().gateway().layout(); }
 
-  /// Sends the next requests. Returns false if it has written the reply instead.
-  bool step(Call& call) {
-    if (std::exchange(is_outdated_, false)) {
-      migrating_.reset();
-    }
-    if (migrating_ && error_.empty()) {
-      if (const auto lookups = migrating_->next_lookups(kLookupsInFlightMax); !lookups.empty()) {
-        std::ranges::for_each(lookups, [&](const ScanRequest& lookup) { ask(call, lookup); });
-        return true;
-      }
-      take_page(call, std::exchange(migrating_, std::nullopt)->finish());
-    }
-    if (!error_.empty()) {
-      call.error(error_);
-    } else if (!call.lacks_memory_for(kept_bytes())) {
-      if (!std::exchange(has_new_page_, false) || wants_more()) {
-        ask_for_page(call);
-        return true;
-      }
-      finish(call);
-    }
-    ended_ = true;
-    return false;
-  }
-
-  void ask_for_page(Call& call) {
-    const colocation::KeyLayout& layout = call.hub().gateway().layout();
-    placement_ = layout.placement();
-    if (std::exchange(generation_, generation_of(layout)) != generation_of(layout) &&
+  ScanRequest page_request() {
+    placement_ = layout().placement();
+    if (std::exchange(generation_, generation_of(layout())) != generation_of(layout()) &&
         std::exchange(cursor_, 0) != 0) {
-      restart();
+      has_restarted_ = true;
     }
-    sent_at_ms_ = call.service().mono_ms();
-    ask(call, {.cursor = cursor_,
-               .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
-                                             skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
-               .timeout_ms = page_timeout_ms(),
-               .within = within(call),
-               .includes_dead = is_migrating(call)});
+    sent_at_ms_ = call_.service().mono_ms();
+    const uint64_t sparseness = std::min(skipped_ / (seen_ + 1), kSkippedKeysPerCount);
+    const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
+    return {.cursor = cursor_,
+            .count = std::max(options_.count, static_cast<uint32_t>(sparseness)),
+            .timeout_ms = static_cast<uint32_t>(
+                std::clamp<uint64_t>(left_ms + work_ms_max(), 1, timeout_ms_)),
+            .within = within(),
+            .includes_dead = is_migrating()};
   }
 
-  void ask(Call& call, const ScanRequest& request) {
-    ++in_flight_;
-    call.call_service([&](session::NodeService& service, ClientToken token) {
-      service.submit_scan(token, request);
-    });
+  std::string within() const {
+    constexpr size_t kPrefixBytesMax = 1024;  // It is sent again for each page.
+    const std::string start = options_.pattern.substr(0, kPrefixBytesMax);
+    const std::string prefix = start.substr(0, start.find_first_of("*?[\\"));
+    return options_.of_all_databases ? "" : full_pattern(call_.database_id(), prefix + "*");
   }
 
-  std::string within(Call& call) const {
-    return of_all_databases_ ? "" : full_pattern(call.database_id(), key_prefix() + "*");
-  }
-
-  bool is_migrating(Call& call) const {
-    const colocation::KeyLayout& layout = call.hub().gateway().layout();
-    bool is_found = layout.is_being_migrated(call.session().database());
-    for (uint32_t other = 0; of_all_databases_ && other < call.session().database_count();
+  bool is_migrating() const {
+    bool is_found = layout().is_being_migrated(call_.session().database());
+    for (uint32_t other = 0; options_.of_all_databases && other < call_.session().database_count();
          ++other) {
-      is_found = is_found || layout.is_being_migrated(static_cast<uint8_t>(other));
+      is_found = is_found || layout().is_being_migrated(static_cast<uint8_t>(other));
     }
     return is_found;
   }
 
-  void take_page(Call& call, ScanPage page) {
-    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
+  void take_page(ScanPage page) {
+    if (const session::StoreOverlay* const overlay = call_.session().internal().store_overlay) {
       overlay->correct_page(cursor_, &page);
     }
     cursor_ = page.cursor;
-    has_new_page_ = true;
-    wraparounds_ += cursor_ == 0 ? 1 : 0;
-    const DatabaseId selected = call.database_id();
+    keys_.clear();
+    const DatabaseId selected = call_.database_id();
     for (ScannedKey& key : page.keys) {
       const DatabaseId database = database_of(key.key);
-      if ((!of_all_databases_ && database != selected) || key.life != ScannedKey::Life::kLive) {
-        ++skipped_;
-        continue;
+      if ((options_.of_all_databases || database == selected) &&
+          key.life == ScannedKey::Life::kLive) {
+        key.key.erase(0, key.key.size() - key_name(key.key).size());
+        keys_.push_back({database, std::move(key.key), key.type});
       }
-      key.key.erase(0, key.key.size() - key_name(key.key).size());
-      if (may_see(call, key.key) && !take(database, key)) {
-        error_ = resp::kGlobTooCostlyError;
-        return;
-      }
-      ++seen_;
     }
+    seen_ += keys_.size();
+    skipped_ += page.keys.size() - keys_.size();
   }
 
-  virtual bool may_see(Call& call, std::string_view name) const {
-    return !call.session().info().is_console || call.session().user().may_read_key(name);
+  /// Returns the time that one page is normally allowed to take. Only the time beyond this counts
+  /// towards the request timeout.
+  uint64_t work_ms_max() const {
+    return options_.timeout == TimeoutScope::kForAll ? 0 : timeout_ms_ / 4;
   }
 
-  /// Returns the time that one page is normally allowed to take under TimeoutScope::kForWaiting.
-  /// Only the time beyond this counts towards the request timeout.
-  uint64_t work_ms_max() const { return timeout_ms_ / 4; }
-  uint32_t page_timeout_ms() const {
-    const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
-    const uint64_t work_ms = timeout_ == TimeoutScope::kForAll ? 0 : work_ms_max();
-    return static_cast<uint32_t>(std::clamp<uint64_t>(left_ms + work_ms, 1, timeout_ms_));
-  }
-
+  Call& call_;
+  const ScanOptions& options_;
   uint64_t cursor_;
   uint64_t generation_;
+  uint32_t timeout_ms_;
   uint64_t placement_ = 0;  // The KeyLayout::placement() for which the current page was requested.
-  std::optional<colocation::MigratingPage> migrating_;
-  uint32_t count_;
-  TimeoutScope timeout_;
-  bool of_all_databases_;
-  uint32_t timeout_ms_ = 0;
   uint64_t sent_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
   uint64_t seen_ = 0;
   uint64_t skipped_ = 0;  // The number of keys skipped because they are in other databases.
-  unsigned wraparounds_ = 0;
-  size_t in_flight_ = 0;
-  std::string error_;
-  bool has_new_page_ = false;
-  bool is_outdated_ = false;  // The current page must be read again.
-  bool ended_ = false;
-  session::Pump pump_;
+  bool has_restarted_ = false;
+  std::vector<Found> keys_;
 };
 
-struct Filter {
-  std::string pattern = "*";
-  std::optional<uint8_t> type;
-  bool matches_nothing = false;  // Set if TYPE names an unknown type, which matches no key.
-};
+bool may_see(Call& call, std::string_view name) {
+  return !call.session().info().is_console || call.session().user().may_read_key(name);
+}
 
-/// A scan that replies with the keys that pass a filter.
-class FilteredScan : public KeyScan {
- public:
-  FilteredScan(uint64_t cursor, uint32_t count, TimeoutScope timeout, Filter filter)
-      : KeyScan(cursor, count, timeout), filter_(std::move(filter)) {}
-
- protected:
-  void restart() override { keys_ = types::ItemWriter(); }
-  Value take_keys() { return keys_.take(); }
-
- private:
-  bool take(DatabaseId, ScannedKey& key) final {
-    if (filter_.matches_nothing || (filter_.type && key.type != *filter_.type)) {
-      return true;
+/// Implements KEYS and SCAN. `type_name` is the value of the TYPE option. An unknown type matches
+/// no key.
+Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_view> type_name) {
+  const bool is_scan = call.spec().id == CommandId::kScan;
+  const std::optional<uint8_t> type = type_named(type_name.value_or(""));
+  KeyScan scan(call, options);
+  resp::GlobMatcher glob;
+  types::ItemWriter names;
+  for (bool wants_more = true; wants_more;) {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
     }
-    const resp::GlobMatch match = glob_.match(filter_.pattern, key.key);
-    if (match == resp::GlobMatch::kYes) {
-      keys_.add(key.key);
+    if (scan.has_restarted()) {
+      names = types::ItemWriter();
     }
-    return match != resp::GlobMatch::kTooCostly;
+    for (const KeyScan::Found& key : scan.keys()) {
+      if ((type_name && type != key.type) || !may_see(call, key.name)) {
+        continue;
+      }
+      const resp::GlobMatch match = glob.match(options.pattern, key.name);
+      if (match == resp::GlobMatch::kTooCostly) {
+        co_return call.error(resp::kGlobTooCostlyError);
+      }
+      if (match == resp::GlobMatch::kYes) {
+        names.add(key.name);
+      }
+    }
+    if (call.lacks_memory_for(names.size())) {
+      co_return;
+    }
+    // After a restart, SCAN ends at once, so that the client sees a cursor of the new generation.
+    const bool is_enough =
+        scan.seen() >= options.count || scan.half_spent() || scan.has_restarted();
+    wants_more = scan.cursor() != 0 && !(is_scan && is_enough);
   }
-  std::string key_prefix() const final {
-    constexpr size_t kPrefixBytesMax = 1024;  // It is sent again for each page.
-    const std::string start = filter_.pattern.substr(0, kPrefixBytesMax);
-    return start.substr(0, start.find_first_of("*?[\\"));
-  }
-  size_t kept_bytes() const final { return keys_.size(); }
-
-  Filter filter_;
-  resp::GlobMatcher glob_;
-  types::ItemWriter keys_;
-};
-
-class Scan final : public FilteredScan {
- public:
-  Scan(uint64_t cursor, uint32_t count, Filter filter)
-      : FilteredScan(cursor, count, TimeoutScope::kForAll, std::move(filter)), wanted_(count) {}
-
- private:
-  /// Ends the call after one page, so that the client sees a cursor of the new generation.
-  void restart() override {
-    FilteredScan::restart();
-    wanted_ = 0;
-  }
-  bool wants_more() const override { return cursor() != 0 && seen() < wanted_ && !half_spent(); }
-  void finish(Call& call) override {
-    const Value keys = take_keys();
-    format_reply(call, keys.size(), [keys, next = cursor()](resp::ReplyWriter& reply) {
+  const Value keys = names.take();
+  format_reply(call, keys.size(), [keys, is_scan, next = scan.cursor()](resp::ReplyWriter& reply) {
+    if (is_scan) {
       reply.array(2);
       reply.bulk(std::to_string(next));
-      kNameArray.write_items(kTypeSet, keys.bytes(), reply);
-    });
-  }
-
-  uint64_t wanted_;
-};
-
-class Keys final : public FilteredScan {
- public:
-  explicit Keys(std::string_view pattern)
-      : FilteredScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting,
-                     Filter{std::string(pattern), {}}) {}
-
- private:
-  bool wants_more() const override { return cursor() != 0; }
-  void finish(Call& call) override {
-    const Value keys = take_keys();
-    format_reply(call, keys.size(), [keys](resp::ReplyWriter& reply) {
-      kNameArray.write_items(kTypeSet, keys.bytes(), reply);
-    });
-  }
-};
-
-class FlushScan final : public KeyScan {
- public:
-  FlushScan(const session::InternalMode& mode, bool of_all_databases)
-      : KeyScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting, of_all_databases),
-        keys_(*mode.owner->keys()) {}
-
- private:
-  bool take(DatabaseId database, ScannedKey& key) override {
-    keys_.list_for_deletion(database, key.key);
-    return true;
-  }
-  bool wants_more() const override { return cursor() != 0; }
-  void finish(Call& call) override { call.reply().ok(); }
-
-  session::KeyAccess& keys_;
-};
-
-/// Implements DBSIZE. It scans only if the replicas' key counts are unusable, as they are during a
-/// key migration and until the replicas have counted again.
-class KeyCount final : public KeyScan {
- public:
-  KeyCount() : KeyScan(0, kFullScanPageKeys, TimeoutScope::kForWaiting) {}
-
-  void start(Call& call) override {
-    const colocation::KeyLayout& layout = call.hub().gateway().layout();
-    if (layout.is_being_migrated(call.session().database())) {
-      return KeyScan::start(call);
     }
-    counted_placement_ = layout.placement();
-    call.call_service([&](session::NodeService& service, ClientToken token) {
-      service.count_keys(token, call.database_id());
-    });
-  }
-  void number_done(Call& call, uint64_t number) override {
-    if (call.hub().gateway().layout().placement() != counted_placement_) {
-      return start(call);
-    }
-    const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
-    keys_ = overlay != nullptr ? overlay->corrected_count(call.database_id(), number) : number;
-    finish(call);
-  }
-  void status_done(Call& call, std::string& error) override {
-    error.starts_with("LOADING") ? KeyScan::start(call) : call.error(error);
-  }
+    kNameArray.write_items(kTypeSet, keys.bytes(), reply);
+  });
+}
 
- private:
-  bool may_see(Call& /*call*/, std::string_view /*name*/) const override { return true; }
-  bool take(DatabaseId /*database*/, ScannedKey& /*key*/) override {
-    ++keys_;
-    return true;
-  }
-  bool wants_more() const override { return cursor() != 0; }
-  void restart() override { keys_ = 0; }
-  void finish(Call& call) override { call.reply().integer(static_cast<int64_t>(keys_)); }
-
-  uint64_t counted_placement_ = 0;
-  uint64_t keys_ = 0;
-};
-
-/// Scans from a random cursor, wrapping around if necessary, until it finds a key.
-class RandomKey final : public KeyScan {
- public:
-  RandomKey(uint64_t random, uint64_t generation)
-      : KeyScan(generation * kCursorEnd + random % kCursorEnd, kPageKeys,
-                TimeoutScope::kForWaiting),
-        random_(random) {}
-
- private:
-  static constexpr uint32_t kPageKeys = 16;
-
-  bool take(DatabaseId, ScannedKey& key) override {
-    keys_.push_back(std::move(key.key));
-    return true;
-  }
-  bool wants_more() const override {
-    // The scan starts at a random cursor, so it has seen all keys only when it reaches the end for
-    // the second time.
-    return keys_.empty() && wraparounds() < 2;
-  }
-  void finish(Call& call) override {
-    if (keys_.empty()) {
-      call.reply().null();
-    } else {
-      call.reply().bulk(keys_[random_ % keys_.size()]);
-    }
-  }
-
-  uint64_t random_;
-  std::vector<std::string> keys_;
-};
+Async<> keys_matching(Call& call) {
+  return list_keys(call, {.pattern = std::string(call.arg(1))}, std::nullopt);
+}
 
 void run_scan(Call& call) {
   ArgumentReader args(call, 1);
-  const uint64_t cursor = read_cursor(args);
-  uint32_t count = 10;
-  Filter filter;
+  ScanOptions options{.cursor = read_cursor(args), .count = 10, .timeout = TimeoutScope::kForAll};
+  std::optional<std::string_view> type;
   while (args.has_more()) {
     if (args.take("count", 1)) {
-      const int64_t given = args.integer();
-      args.require(given >= 1);
-      count = static_cast<uint32_t>(std::min<int64_t>(given, 1'000'000));
+      const int64_t count = args.integer();
+      args.require(count >= 1);
+      options.count = static_cast<uint32_t>(std::min<int64_t>(count, 1'000'000));
     } else if (args.take("match", 1)) {
-      filter.pattern = args.next();
+      options.pattern = args.next();
     } else if (args.take("type", 1)) {
-      filter.type = type_named(args.next());
-      filter.matches_nothing = !filter.type;
+      type = args.next();
     } else {
       args.fail();
     }
@@ -426,50 +276,104 @@ void run_scan(Call& call) {
   if (args.failed()) {
     return;
   }
-  if (cursor >= kScanGenerations * kCursorEnd) {
-    resp::ReplyWriter& reply = call.reply();
-    reply.array(2);
-    reply.bulk("0");
-    return reply.array(0);
+  if (options.cursor >= kScanGenerations * kCursorEnd) {
+    call.reply().array(2);
+    call.reply().bulk("0");
+    return call.reply().array(0);
   }
-  call.start(std::make_unique<Scan>(cursor, count, std::move(filter)));
+  start_async(call, [options, type](Call& lasting) { return list_keys(lasting, options, type); });
 }
 
-void run_keys(Call& call) {
-  call.start(std::make_unique<Keys>(call.arg(1)));
+/// Scans from a random cursor, wrapping around if necessary, until it finds a key.
+Async<> random_key(Call& call) {
+  const uint64_t random = call.hub().random();
+  const ScanOptions options{
+      .cursor = generation_of(call.hub().gateway().layout()) * kCursorEnd + random % kCursorEnd,
+      .count = 16};
+  KeyScan scan(call, options);
+  std::vector<std::string_view> names;
+  // The scan has seen all keys only when it reaches the end for the second time.
+  for (int ends = 0; names.empty() && ends < 2; ends += scan.cursor() == 0 ? 1 : 0) {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    for (const KeyScan::Found& key : scan.keys()) {
+      if (may_see(call, key.name)) {
+        names.push_back(key.name);
+      }
+    }
+  }
+  names.empty() ? call.reply().null() : call.reply().bulk(names[random % names.size()]);
 }
 
-void run_randomkey(Call& call) {
-  call.start(std::make_unique<RandomKey>(call.hub().random(),
-                                         generation_of(call.hub().gateway().layout())));
-}
-
-void list_flushed_keys(Call& call, bool of_all_databases) {
-  call.start(std::make_unique<FlushScan>(call.session().internal(), of_all_databases));
-}
-
-void run_dbsize(Call& call) {
-  call.start(std::make_unique<KeyCount>());
+/// DBSIZE scans only if the replicas' key counts are unusable, as they are during a key migration
+/// and until the replicas have counted again.
+Async<> dbsize(Call& call) {
+  const auto count_keys = [&call](session::NodeService& service, ClientToken token) {
+    service.count_keys(token, call.database_id());
+  };
+  const session::StoreGateway& gateway = call.hub().gateway();
+  while (!gateway.layout().is_being_migrated(call.session().database())) {
+    const uint64_t placement = gateway.layout().placement();
+    const NodeResponse response = co_await ask_node(call, count_keys);
+    if (const NodeStatus* const status = std::get_if<NodeStatus>(&response)) {
+      if (status->error.starts_with("LOADING")) {
+        break;
+      }
+      co_return call.error(status->error);
+    }
+    if (gateway.layout().placement() == placement) {
+      const uint64_t counted = std::get<uint64_t>(response);
+      const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
+      co_return call.reply().integer(static_cast<int64_t>(
+          overlay != nullptr ? overlay->corrected_count(call.database_id(), counted) : counted));
+    }
+  }
+  const ScanOptions options;
+  KeyScan scan(call, options);
+  size_t count = 0;
+  do {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    count = (scan.has_restarted() ? 0 : count) + scan.keys().size();
+  } while (scan.cursor() != 0);
+  call.reply().integer(static_cast<int64_t>(count));
 }
 
 // --- SELECT, FLUSHDB, FLUSHALL and SWAPDB ---
 
-/// Makes one NodeService request and replies with its result: OK or an error.
-class DatabaseTask final : public session::Task {
- public:
-  explicit DatabaseTask(std::function<void(session::NodeService&, ClientToken)> request)
-      : request_(std::move(request)) {}
-
-  void start(Call& call) override { call.call_service(request_); }
-  // Returning true makes the connection's later commands wait until this one has finished.
-  bool holds_arguments() const override { return true; }
-  void status_done(Call& call, std::string& error) override {
-    error.empty() ? call.reply().ok() : call.error(error);
+/// Replies with the result of a request. The connection's later commands wait meanwhile.
+Async<> change_databases(Call& call, NodeRequest request) {
+  const NodeResponse response = co_await ask_node(call, request);
+  if (!node_failed(call, response)) {
+    call.reply().ok();
   }
+}
 
- private:
-  std::function<void(session::NodeService&, ClientToken)> request_;
-};
+/// Implements a flush inside a transaction, which lists the keys in the transaction's KeyAccess.
+Async<> list_flushed_keys(Call& call, bool of_all_databases) {
+  const ScanOptions options{.of_all_databases = of_all_databases};
+  session::KeyAccess& access = *call.session().internal().owner->keys();
+  KeyScan scan(call, options);
+  do {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    for (const KeyScan::Found& key : scan.keys()) {
+      if (may_see(call, key.name)) {
+        access.list_for_deletion(key.database, key.name);
+      }
+    }
+    if (call.lacks_memory_for(0)) {  // The listed keys count towards the transaction's memory.
+      co_return;
+    }
+  } while (scan.cursor() != 0);
+  call.reply().ok();
+}
 
 void run_select(Call& call) {
   ArgumentReader args(call, 1);
@@ -480,48 +384,49 @@ void run_select(Call& call) {
   }
 }
 
-void run_flush(Call& call) {
+Async<> flush_databases(Call& call) {
   ArgumentReader args(call, 1);
   read_flush_mode(args);
   if (args.failed()) {
-    return;
+    co_return;
   }
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
   if (call.session().internal().is_in_procedure) {
-    return list_flushed_keys(call, flushes_all);
+    co_await list_flushed_keys(call, flushes_all);
+    co_return;
   }
   if (flushes_all) {
     call.session().write_history().clear();
   }
   const DatabaseSet databases = flushes_all ? kAllDatabases : only_database(call.database_id());
-  call.start(
-      std::make_unique<DatabaseTask>([databases](session::NodeService& service, ClientToken token) {
-        service.flush(token, databases);
-      }));
+  const auto flush = [databases](session::NodeService& service, ClientToken token) {
+    service.flush(token, databases);
+  };
+  co_await change_databases(call, flush);
 }
 
-void run_swapdb(Call& call) {
+Async<> swap_databases(Call& call) {
   constexpr std::string_view kSecond = "ERR invalid second DB index";
   ArgumentReader args(call, 1);
   args.require(!resp::parse_int64(call.arg(1)) || resp::parse_int64(call.arg(2)), kSecond);
   const uint8_t one = read_database(call, args, "ERR invalid first DB index");
   const uint8_t other = read_database(call, args, kSecond);
   if (args.failed()) {
-    return;
+    co_return;
   }
   if (one == other) {
-    return call.reply().ok();
+    co_return call.reply().ok();
   }
-  call.start(std::make_unique<DatabaseTask>(
-      [one, other](session::NodeService& service, ClientToken token) {
-        service.swap_databases(token, one, other);
-      }));
+  const auto swap = [one, other](session::NodeService& service, ClientToken token) {
+    service.swap_databases(token, one, other);
+  };
+  co_await change_databases(call, swap);
 }
 
 constexpr CommandSpec kDatabasesCommands[] = {
     {.name = "keys",
      .id = CommandId::kKeys,
-     .run = run_keys,
+     .run = run_async<keys_matching>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 2,
@@ -534,7 +439,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .tips = "request_policy:all_shards nondeterministic_output_order"},
     {.name = "randomkey",
      .id = CommandId::kRandomkey,
-     .run = run_randomkey,
+     .run = run_async<random_key>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 1,
@@ -557,7 +462,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .tips = "nondeterministic_output request_policy:special response_policy:special"},
     {.name = "dbsize",
      .id = CommandId::kDbsize,
-     .run = run_dbsize,
+     .run = run_async<dbsize>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 1,
@@ -570,7 +475,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .tips = "request_policy:all_shards response_policy:agg_sum"},
     {.name = "flushall",
      .id = CommandId::kFlushall,
-     .run = run_flush,
+     .run = run_async<flush_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -1,
@@ -585,7 +490,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .audited = true},
     {.name = "flushdb",
      .id = CommandId::kFlushdb,
-     .run = run_flush,
+     .run = run_async<flush_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -1,
@@ -611,7 +516,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .syntax = "index"},
     {.name = "swapdb",
      .id = CommandId::kSwapdb,
-     .run = run_swapdb,
+     .run = run_async<swap_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 3,

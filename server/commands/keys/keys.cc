@@ -13,7 +13,6 @@
 #include "replication/core/replica_group.h"
 #include "replication/types/data_type.h"
 #include "server/commands/common/async.h"
-#include "server/commands/common/gather.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -59,40 +58,32 @@ void render_expiry(Call& call, Outcome& outcome) {
 }
 
 /// Implements DEL and UNLINK for several keys.
-class DeleteMany final : public Gather {
- public:
-  DeleteMany() : Gather(1, 1) {}
-
- private:
-  void prepare(size_t, Operation* operation) override {
-    types::pack_change(types::string_change::Delete{}, operation);
+Async<> delete_keys(Call& call) {
+  int64_t deleted = 0;
+  const GatherOptions options;
+  const auto prepare = [](size_t, Operation* removal) {
+    types::pack_change(types::string_change::Delete{}, removal);
+  };
+  const auto take = [&deleted](size_t, Outcome& outcome) { deleted += outcome.integer; };
+  const bool is_done = co_await gather(call, options, prepare, take);
+  if (is_done) {
+    call.reply().integer(deleted);
   }
-  void take(Call&, size_t, Outcome& outcome) override { deleted_ += outcome.integer; }
-  void finish(Call& call) override { call.reply().integer(deleted_); }
-
-  int64_t deleted_ = 0;
-};
+}
 
 /// Implements EXISTS and TOUCH for several keys. A repeated key is counted each time.
-class CountMany final : public Gather {
- public:
-  CountMany() : Gather(1, 1) {}
-
- private:
-  void begin(Call&) override { skip_repeats(); }
-  void prepare(size_t, Operation* operation) override {
-    operation->kind = OpKind::kRead;
-    operation->flags = op_flag::kWithoutValues;
+Async<> count_existing_keys(Call& call) {
+  size_t found = 0;
+  const GatherOptions options{.repeats = Repeats(call.args().subspan(1))};
+  const auto prepare = [](size_t, Operation* read) { read->flags = op_flag::kWithoutValues; };
+  const auto take = [&](size_t key, Outcome& outcome) {
+    found += found_sibling(outcome, call.now_ms()) != nullptr ? options.repeats.times(key) : 0;
+  };
+  const bool is_read = co_await gather(call, options, prepare, take);
+  if (is_read) {
+    call.reply().integer(static_cast<int64_t>(found));
   }
-  void take(Call& call, size_t part, Outcome& outcome) override {
-    if (found_sibling(outcome, call.now_ms()) != nullptr) {
-      found_ += static_cast<int64_t>(repeats().times(part));
-    }
-  }
-  void finish(Call& call) override { call.reply().integer(found_); }
-
-  int64_t found_ = 0;
-};
+}
 
 void read_expire_conditions(ArgumentReader& args, types::string_change::ExpireConditions* terms) {
   const Keyword<bool*> conditions[] = {{"nx", &terms->if_none},
@@ -152,34 +143,14 @@ void run_expire(Call& call) {
 }
 
 void run_del(Call& call) {
-  if (call.arg_count() == 2) {
-    call.submit(call.modification(types::string_change::Delete{}), render_integer);
-    return;
-  }
-  call.start(std::make_unique<DeleteMany>());
+  call.arg_count() == 2
+      ? call.submit(call.modification(types::string_change::Delete{}), render_integer)
+      : run_async<delete_keys>(call);
 }
 
 void run_exists(Call& call) {
-  if (call.arg_count() == 2) {
-    read_key_metadata(call, render_whether_found);
-    return;
-  }
-  call.start(std::make_unique<CountMany>());
-}
-
-/// Builds the table row of EXPIRE or one of its variants.
-constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::string_view since,
-                                     std::string_view summary, std::string_view syntax) {
-  return {.name = name,
-          .id = id,
-          .run = run_expire,
-          .arity = -3,
-          .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-          .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-          .since = since,
-          .complexity = "O(1)",
-          .summary = summary,
-          .syntax = syntax};
+  call.arg_count() == 2 ? read_key_metadata(call, render_whether_found)
+                        : run_async<count_existing_keys>(call);
 }
 
 // --- COPY, MOVE, RENAME and RENAMENX ---
@@ -362,121 +333,59 @@ void write_wait_reply(Call& call, int64_t replicas) {
   call.reply().integer(replicas);
 }
 
-/// Implements WAIT and WAITAOF. For each key in the connection's WriteHistory, it asks a
-/// coordinator to replicate the key and count the replicas, and it replies with the lowest count.
-/// It makes short repeated passes over the keys, so that it stops soon after a client disconnects.
-class Wait final : public session::Task {
- public:
-  Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}
-
-  /// The history must not be empty.
-  void start(Call& call) override;
-  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
-  /// Later commands must wait, because they would change the history.
-  bool holds_arguments() const override { return true; }
-
- private:
+/// The writes to one key or partition that WAIT waits for.
+struct AwaitedKey {
   using Write = session::WriteHistory::Write;
-  struct AwaitedKey {
-    std::vector<Write*> writes;
-    bool is_whole_partition = false;
-    uint8_t replicas() const;
-  };
+  std::vector<Write*> writes;
+  bool is_whole_partition = false;
 
-  void begin_pass(Call& call, size_t window);
-  void advance(Call& call);
-  [[nodiscard]] bool step(Call& call);
-  void ask(Call& call, size_t index);
-  void end_pass(Call& call);
-
-  const int64_t replicas_;
-  const uint64_t until_ms_;
-  std::vector<AwaitedKey> keys_;
-  /// The count that this pass can still reach. Other keys need not wait for more replicas.
-  int64_t attainable_ = 0;
-  /// The index in `keys_` for each part number, and the part numbers that can be reused.
-  std::vector<size_t> key_of_part_;
-  std::vector<uint32_t> free_parts_;
-  size_t next_ = 0;
-  size_t in_flight_ = 0;
-  size_t window_ = 0;  // The limit on `in_flight_`.
-  uint64_t pass_began_ms_ = 0;
-  uint64_t attempt_ms_ = 0;
-  bool has_replied_ = false;
-  session::Pump pump_;
+  uint8_t replicas() const {
+    return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
+  }
 };
 
-uint8_t Wait::AwaitedKey::replicas() const {
-  return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
-}
-
-void Wait::start(Call& call) {
+/// Returns the keys in the connection's WriteHistory that may have too few replicas.
+std::vector<AwaitedKey> awaited_keys(Call& call, int64_t replicas) {
   auto& writes = call.session().write_history().writes();
   writes.back().replicas = 0;  // The last write is always counted afresh.
   std::map<std::pair<uint8_t, std::string_view>, AwaitedKey> by_key;
-  for (Write& write : writes) {
-    if (write.replicas < replicas_) {
+  for (AwaitedKey::Write& write : writes) {
+    if (write.replicas < replicas) {
       by_key[{write.database, write.key}].writes.push_back(&write);
     }
   }
+  std::vector<AwaitedKey> keys;
   for (auto& [name, key] : by_key) {
-    keys_.push_back(std::move(key));
+    keys.push_back(std::move(key));
   }
   for (auto& [partition, write] : call.session().write_history().watermarks()) {
     write.replicas = std::max(write.replicas, acknowledged_replicas(call, write));
-    if (write.replicas < replicas_) {
-      keys_.push_back({.writes = {&write}, .is_whole_partition = true});
+    if (write.replicas < replicas) {
+      keys.push_back({.writes = {&write}, .is_whole_partition = true});
     }
   }
-  begin_pass(call, kWaitWindowKeys);
-  advance(call);
+  return keys;
 }
 
-void Wait::begin_pass(Call& call, size_t window) {
-  pass_began_ms_ = call.now_ms();
-  attempt_ms_ = std::min(until_ms_ - std::min(until_ms_, pass_began_ms_), kWaitAttemptMs);
-  attainable_ = replicas_;
-  next_ = 0;
-  window_ = window;
-}
-
-void Wait::advance(Call& call) {
-  pump_.run([&] { return step(call); });
-}
-
-/// Asks about the next key or ends the pass. Returns false if there is nothing to do for now.
-bool Wait::step(Call& call) {
-  if (next_ < keys_.size() && in_flight_ < window_) {
-    if (const size_t index = next_++; keys_[index].replicas() < attainable_) {
-      ask(call, index);
-    }
-    return true;
-  }
-  if (in_flight_ != 0 || has_replied_) {
-    return false;
-  }
-  end_pass(call);
-  return true;
-}
-
-void Wait::ask(Call& call, size_t index) {
-  const std::vector<Write*>& writes = keys_[index].writes;
+/// Builds the operation that asks a coordinator to replicate the key and count the replicas.
+Operation wait_operation(Call& call, const AwaitedKey& key, int64_t replicas, uint64_t began_ms,
+                         uint64_t until_ms) {
   Operation operation;
   operation.kind = OpKind::kWaitForReplicas;
-  operation.key =
-      call.hub().gateway().layout().client_key(writes.front()->database, writes.front()->key);
-  const bool is_whole = keys_[index].is_whole_partition;
+  operation.key = call.hub().gateway().layout().client_key(key.writes.front()->database,
+                                                           key.writes.front()->key);
+  const bool is_whole = key.is_whole_partition;
   operation.flags = !is_whole ? 0
                     : call.session().write_history().has_sloppy_writes()
                         ? op_flag::kWholePartition | op_flag::kAwaitsHints
                         : op_flag::kWholePartition;
-  operation.set_replicas_wanted(attainable_);
+  operation.set_replicas_wanted(replicas);
   if (call.spec().id == CommandId::kWaitaof) {
     operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
   }
   // A later write by the same actor implies the earlier ones.
   std::map<ActorId, Stamp> latest;
-  for (const Write* write : writes) {
+  for (const AwaitedKey::Write* write : key.writes) {
     if (!write->dot.is_zero()) {
       latest[write->dot.actor] = std::max(latest[write->dot.actor], write->dot.stamp);
     }
@@ -485,53 +394,68 @@ void Wait::ask(Call& call, size_t index) {
     operation.context.covered.add_dot({stamp, actor});
   }
   const uint64_t now_ms = call.now_ms();
-  const uint64_t left_ms = until_ms_ - std::min(until_ms_, now_ms);
-  const uint64_t least_ms = now_ms == pass_began_ms_ ? 1 : kWaitOvertimeMs;
+  const uint64_t left_ms = until_ms - std::min(until_ms, now_ms);
+  const uint64_t least_ms = now_ms == began_ms ? 1 : kWaitOvertimeMs;
   operation.quorum.timeout_ms = static_cast<uint32_t>(
       std::clamp(left_ms, least_ms, is_whole ? kWaitPartitionAttemptMs : kWaitAttemptMs));
-  ++in_flight_;
-  if (free_parts_.empty()) {
-    free_parts_.push_back(static_cast<uint32_t>(key_of_part_.size()));
-    key_of_part_.emplace_back();
-  }
-  const uint32_t part = free_parts_.back();
-  free_parts_.pop_back();
-  key_of_part_[part] = index;
-  call.ask(operation, part);
+  return operation;
 }
 
-void Wait::operation_done(Call& call, uint32_t part, Outcome& outcome) {
-  const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
-  const AwaitedKey& key = keys_[key_of_part_[part]];
-  free_parts_.push_back(part);
-  for (Write* write : key.writes) {
-    write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
+/// Asks about each key once, starting with `window` keys at a time. Returns whether another pass
+/// could reach more replicas.
+Async<bool> count_replicas(Call& call, const std::vector<AwaitedKey>& keys, int64_t replicas,
+                           uint64_t until_ms, size_t window) {
+  const uint64_t began_ms = call.now_ms();
+  // The count that this pass can still reach. Other keys need not wait for more replicas.
+  int64_t attainable = replicas;
+  // The key of each part number, or null if the number can be reused.
+  std::vector<const AwaitedKey*> asked(kWaitWindowKeys);
+  const auto receive = [&](uint32_t part, Outcome& outcome) {
+    const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
+    const AwaitedKey& key = *std::exchange(asked[part], nullptr);
+    for (AwaitedKey::Write* write : key.writes) {
+      write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
+    }
+    attainable = std::min<int64_t>(attainable, key.replicas());
+    window = kWaitWindowKeys;
+  };
+  AsyncTask& task = AsyncTask::of(call);
+  for (const AwaitedKey& key : keys) {
+    co_await task.until_pending(window - 1);
+    if (key.replicas() < attainable) {
+      const auto part = static_cast<uint32_t>(std::ranges::find(asked, nullptr) - asked.begin());
+      asked[part] = &key;
+      task.send(wait_operation(call, key, attainable, began_ms, until_ms), part, receive);
+    }
   }
-  attainable_ = std::min<int64_t>(attainable_, key.replicas());
-  --in_flight_;
-  window_ = kWaitWindowKeys;
-  advance(call);
-}
-
-void Wait::end_pass(Call& call) {
-  const uint64_t now_ms = call.now_ms();
+  co_await task.until_pending(0);
   // Try again only if this pass used over half of its timeout. A quicker answer means that no
   // more replicas were left to wait for, so the count would not grow. The comparison is strict,
   // because the clock does not advance between passes that are answered at once.
-  const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
-  const bool may_grow = is_wanted && now_ms - pass_began_ms_ > attempt_ms_ / 2;
-  if (attainable_ < replicas_ && now_ms < until_ms_ && may_grow) {
-    return begin_pass(call, /*window=*/1);  // One key shows whether more replicas are reachable.
+  const uint64_t now_ms = call.now_ms();
+  const uint64_t attempt_ms = std::min(until_ms - std::min(until_ms, began_ms), kWaitAttemptMs);
+  co_return attainable < replicas&& now_ms<until_ms && now_ms - began_ms> attempt_ms / 2;
+}
+
+/// Implements WAIT and WAITAOF, which reply with the lowest count of any key. It makes short
+/// repeated passes over the keys, so that it stops soon after a client disconnects. It keeps its
+/// arguments, because later commands would change the history, which must not be empty.
+Async<> await_replicas(Call& call, int64_t replicas, uint64_t until_ms) {
+  const std::vector<AwaitedKey> keys = awaited_keys(call, replicas);
+  bool may_grow = co_await count_replicas(call, keys, replicas, until_ms, kWaitWindowKeys);
+  while (may_grow && !call.session().lifecycle().is_closed() && !call.hub().is_stopping()) {
+    // One key shows whether more replicas are reachable.
+    may_grow = co_await count_replicas(call, keys, replicas, until_ms, /*window=*/1);
   }
-  has_replied_ = true;
+  session::WriteHistory& history = call.session().write_history();
   uint8_t lowest = UINT8_MAX;
-  for (const Write& write : call.session().write_history().writes()) {
+  for (const AwaitedKey::Write& write : history.writes()) {
     lowest = std::min(lowest, write.replicas);
   }
-  for (const auto& [partition, write] : call.session().write_history().watermarks()) {
+  for (const auto& [partition, write] : history.watermarks()) {
     lowest = std::min(lowest, write.replicas);
   }
-  call.session().write_history().note_wait(lowest >= call.hub().gateway().cluster()->replicas / 2);
+  history.note_wait(lowest >= call.hub().gateway().cluster()->replicas / 2);
   write_wait_reply(call, lowest);
 }
 
@@ -548,7 +472,8 @@ void wait_for_replicas(Call& call, ArgumentReader& args, int64_t replicas) {
       call.session().write_history().writes().empty()) {
     return write_wait_reply(call, 0);
   }
-  call.start(std::make_unique<Wait>(replicas, timeout_ms == 0 ? UINT64_MAX : now_ms + timeout_ms));
+  const uint64_t until_ms = timeout_ms == 0 ? UINT64_MAX : now_ms + timeout_ms;
+  start_async(call, [=](Call& lasting) { return await_replicas(lasting, replicas, until_ms); });
 }
 
 void run_wait(Call& call) {
@@ -565,6 +490,21 @@ void run_waitaof(Call& call) {
                "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
                "'durability group' and a storage engine that syncs to disk.");
   wait_for_replicas(call, args, replicas);
+}
+
+/// Builds the table row of EXPIRE or one of its variants.
+constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::string_view since,
+                                     std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .id = id,
+          .run = run_expire,
+          .arity = -3,
+          .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+          .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+          .since = since,
+          .complexity = "O(1)",
+          .summary = summary,
+          .syntax = syntax};
 }
 
 constexpr CommandSpec kKeysCommands[] = {

@@ -25,7 +25,6 @@
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
 #include "server/commands/common/async.h"
-#include "server/commands/common/gather.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -332,46 +331,31 @@ void render_versions(Call& call, Outcome& outcome) {
   write_versions(call, both.substr(0, key_size), outcome, with_meta, both.substr(key_size));
 }
 
-/// Implements DMGET. Each element of the reply is the DGET reply or the error for one key.
-class ReadMany final : public Gather {
- public:
-  ReadMany() : Gather(1, 1) {}
-
- private:
-  struct Answer {
-    std::string key;
-    Outcome outcome;
+/// Each element of the reply is the DGET reply or the error for one key.
+Async<> dmget(Call& call) {
+  const std::vector<std::string> keys(call.args().begin() + 1, call.args().end());
+  const std::string subset = subset_request(std::nullopt);
+  std::vector<Outcome> outcomes(keys.size());
+  const GatherOptions options{.keeps_values = true, .accepts_errors = true};
+  const auto prepare = [&subset](size_t, Operation* read) {
+    read->flags = op_flag::kWantState | op_flag::kVersioned;
+    read->value = Value::borrowed(subset);
   };
-
-  void begin(Call& call) override {
-    answers_.resize(total());
-    for (size_t i = 0; i < answers_.size(); ++i) {
-      answers_[i].key = call.arg(i + 1);
-    }
-  }
-  void prepare(size_t, Operation* operation) override {
-    operation->kind = OpKind::kRead;
-    operation->flags = op_flag::kWantState | op_flag::kVersioned;
-    operation->value = Value::borrowed(part_);
-  }
-  bool accepts_errors() const override { return true; }
-  bool keeps_values() const override { return true; }
-  void take(Call&, size_t part, Outcome& outcome) override {
+  const auto take = [&outcomes](size_t key, Outcome& outcome) {
     outcome.state.own();
-    answers_[part].outcome = std::move(outcome);
+    outcomes[key] = std::move(outcome);
+  };
+  const bool is_read = co_await gather(call, options, prepare, take);
+  if (!is_read) {
+    co_return;
   }
-  void finish(Call& call) override {
-    call.reply().array(answers_.size());
-    for (const Answer& answer : answers_) {
-      if (!call.failed(answer.outcome)) {
-        write_versions(call, answer.key, answer.outcome, false);
-      }
+  call.reply().array(keys.size());
+  for (size_t key = 0; key < keys.size(); ++key) {
+    if (!call.failed(outcomes[key])) {
+      write_versions(call, keys[key], outcomes[key], false);
     }
   }
-
-  const std::string part_ = subset_request(std::nullopt);
-  std::vector<Answer> answers_;
-};
+}
 
 void render_context(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
@@ -478,6 +462,7 @@ struct FieldConflict {
 /// Their text contains neither key names nor values, and encloses commands in backticks.
 struct KeyDescription {
   std::string_view type = "none";
+  std::optional<uint64_t> ttl_ms;
   bool is_field = false;
   std::optional<uint64_t> elements;  // Set if a whole collection is described.
   std::vector<Sibling> versions;     // Oldest first, and empty for a whole collection.
@@ -613,155 +598,133 @@ std::vector<FieldConflict> find_field_conflicts(const State& state, uint8_t type
   return conflicts;
 }
 
-struct InspectRequest {
-  std::string key;
-  std::optional<std::string> field = {};
+struct InspectOptions {
+  std::optional<std::string_view> field;
   size_t offset = 0;  // `offset` and `length` select the bytes to return of each value.
   size_t length = 4096;
 };
 
-/// Implements DINSPECT. It reads the key like DGET. If that returns only the size of a collection,
-/// it reads the elements too, unless there are too many, to look for conflicting fields.
-class InspectKey final : public session::Task {
- public:
-  explicit InspectKey(InspectRequest request)
-      : request_(std::move(request)), subset_(subset_request(request_.field)) {}
+constexpr uint64_t kSearchedElementsMax = 5000;
 
-  void start(Call& call) override { read(call); }
-  /// Later commands of the connection wait, so that the second read does not see their writes.
-  bool holds_arguments() const override { return true; }
-
-  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    if (call.failed(outcome)) {
-      return;
-    }
-    const uint64_t now_ms = time_of(outcome, call.now_ms());
-    if (request_.field && !accepts_field(outcome.state, now_ms)) {
-      return call.error(error_text::kWrongType);
-    }
-    const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
-    KeyDescription key = describe(outcome, of_key, now_ms);
-    if (key.are_conflicts_unknown && *key.elements <= kSearchedElementsMax && !reads_all_) {
-      reads_all_ = true;
-      return read(call);
-    }
-    const Keyspace* keyspace = call.hub().gateway().keyspace_of(call.session().key(request_.key));
-    if (keyspace != nullptr) {
-      key.resolver = keyspace->resolver;
-    }
-    const uint64_t expires_ms = of_key.empty() ? 0 : of_key.back().expire_at_ms;
-    const uint64_t default_ttl_ms = keyspace != nullptr ? keyspace->ttl_ms : 0;
-    report::MapWriter map(call.reply());
-    map.text("type", key.type);
-    map.number("elements", key.elements);
-    map.number("ttl_ms", expires_ms - now_ms, expires_ms != 0);
-    map.number("default_ttl_ms", default_ttl_ms, default_ttl_ms != 0);
-    write_description(call, key, map);
-  }
-
- private:
-  static constexpr uint64_t kSearchedElementsMax = 5000;
-  static constexpr size_t kListedConflictsMax = 100;
-
-  void read(Call& call) {
-    Operation operation;
-    operation.key = call.session().key(request_.key);
-    operation.flags = op_flag::kWantState | op_flag::kVersioned;
-    if (!reads_all_) {
-      operation.value = Value::borrowed(subset_);
-    }
-    call.ask(operation, 0);
-  }
-
-  /// `of_key` is the result of versions_shown().
-  KeyDescription describe(const Outcome& outcome, const std::vector<Sibling>& of_key,
-                          uint64_t now_ms) const {
-    const uint8_t type = of_key.empty() ? kTypeString : of_key.back().type;
-    const types::TypeTraits& traits = types::data_type(type).traits();
-    KeyDescription key;
-    key.type = of_key.empty() ? "none" : traits.name;
-    key.is_field = request_.field.has_value();
-    key.is_strict = outcome.strict;
-    if (key.is_field) {
-      key.versions = versions_of_field(outcome.state, *request_.field, now_ms);
-    }
-    key.context = context_shown(outcome, key.versions);
-    if (key.is_field) {
-      return key;
-    }
-    if (type == kTypeString) {
-      key.versions = of_key;
-      return key;
-    }
-    key.elements = resp::parse_int64(of_key.back().value.bytes());
-    if (traits.has_fields && traits.has_values) {
-      key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
-      if (!key.are_conflicts_unknown) {
-        key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
-      }
-    }
-    return key;
-  }
-
-  void write_description(Call& call, const KeyDescription& key, report::MapWriter& map) const {
-    const session::RingView ring = session::ring_view(call);
-    const PartitionIndex partition = call.session().key(request_.key).partition;
-    map.number("partition", partition);
-    map.texts("nodes",
-              ring.cluster != nullptr ? ring.cluster->serving_replicas(partition)
-                                      : std::span<const NodeId>(),
-              [&](NodeId node) { return ring.name_of(node); });
-    map.text("context", context_text(call, request_.key, key.context));
-    map.text("summary", key.summary());
-    map.texts("explanation", key.explanation(ring));
-    map.text("remedy", key.remedy());
-    map.maps("versions", key.versions, [&](report::MapWriter& entry, const Sibling& version) {
-      write_version(entry, version, ring.writer_of(version.dot.actor));
-    });
-    const auto listed =
-        std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
-    map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
-      entry.text("field", conflict.field);
-      entry.number("versions", conflict.versions);
-    });
-  }
-
-  void write_version(report::MapWriter& map, const Sibling& version,
-                     const std::string& node) const {
-    const std::string_view value = version.value.bytes();
-    map.text("dot", dot_text(version.dot));
-    node.empty() ? map.field("node").null() : map.text("node", node);
-    map.number("time_ms", stamp_unix_ms(version.dot.stamp));
-    map.number("expires_ms", version.expire_at_ms, version.expire_at_ms != 0);
-    map.number("size", value.size());
-    map.text("value", value.substr(std::min(request_.offset, value.size()), request_.length));
-  }
-
-  const InspectRequest request_;
-  const std::string subset_;
-  bool reads_all_ = false;
-};
-
-void run_dinspect(Call& call) {
+std::optional<InspectOptions> inspect_options(Call& call) {
   constexpr size_t kLengthMax = 1 << 20;
   constexpr std::string_view kBadRange =
       "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns whole "
       "values";
-  InspectRequest request{.key = std::string(call.arg(1))};
+  InspectOptions options;
   ArgumentReader args(call, 2);
   while (args.has_more()) {
     if (args.take("field", 1)) {
-      request.field = args.next();
+      options.field = args.next();
     } else if (args.take("range", 2)) {
-      request.offset = args.integer_at_least(0, kBadRange);
-      request.length = args.integer_at_least(0, kBadRange);
-      args.require(request.length <= kLengthMax, kBadRange);
+      options.offset = args.integer_at_least(0, kBadRange);
+      options.length = args.integer_at_least(0, kBadRange);
+      args.require(options.length <= kLengthMax, kBadRange);
     } else {
       args.fail();
     }
   }
-  if (!args.failed()) {
-    call.start(std::make_unique<InspectKey>(std::move(request)));
+  return args.checked(options);
+}
+
+KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_view> field,
+                            uint64_t now_ms) {
+  const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
+  const uint8_t type = of_key.empty() ? kTypeString : of_key.back().type;
+  const types::TypeTraits& traits = types::data_type(type).traits();
+  KeyDescription key;
+  key.type = of_key.empty() ? "none" : traits.name;
+  key.ttl_ms = of_key.empty() || of_key.back().expire_at_ms == 0
+                   ? std::nullopt
+                   : std::optional(of_key.back().expire_at_ms - now_ms);
+  key.is_field = field.has_value();
+  key.is_strict = outcome.strict;
+  if (field) {
+    key.versions = versions_of_field(outcome.state, *field, now_ms);
+  }
+  key.context = context_shown(outcome, key.versions);
+  if (field) {
+    return key;
+  }
+  if (type == kTypeString) {
+    key.versions = of_key;
+    return key;
+  }
+  key.elements = resp::parse_int64(of_key.back().value.bytes());
+  if (traits.has_fields && traits.has_values) {
+    key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
+    if (!key.are_conflicts_unknown) {
+      key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
+    }
+  }
+  return key;
+}
+
+void write_key_description(Call& call, KeyDescription key, const InspectOptions& options) {
+  constexpr size_t kListedConflictsMax = 100;
+  const Keyspace* keyspace = call.hub().gateway().keyspace_of(call.key(1));
+  if (keyspace != nullptr) {
+    key.resolver = keyspace->resolver;
+  }
+  const uint64_t default_ttl_ms = keyspace != nullptr ? keyspace->ttl_ms : 0;
+  const session::RingView ring = session::ring_view(call);
+  const PartitionIndex partition = call.key(1).partition;
+  report::MapWriter map(call.reply());
+  map.text("type", key.type);
+  map.number("elements", key.elements);
+  map.number("ttl_ms", key.ttl_ms);
+  map.number("default_ttl_ms", default_ttl_ms, default_ttl_ms != 0);
+  map.number("partition", partition);
+  map.texts("nodes",
+            ring.cluster != nullptr ? ring.cluster->serving_replicas(partition)
+                                    : std::span<const NodeId>(),
+            [&](NodeId node) { return ring.name_of(node); });
+  map.text("context", context_text(call, call.arg(1), key.context));
+  map.text("summary", key.summary());
+  map.texts("explanation", key.explanation(ring));
+  map.text("remedy", key.remedy());
+  map.maps("versions", key.versions, [&](report::MapWriter& entry, const Sibling& version) {
+    const std::string node = ring.writer_of(version.dot.actor);
+    const std::string_view value = version.value.bytes();
+    entry.text("dot", dot_text(version.dot));
+    node.empty() ? entry.field("node").null() : entry.text("node", node);
+    entry.number("time_ms", stamp_unix_ms(version.dot.stamp));
+    entry.number("expires_ms", version.expire_at_ms, version.expire_at_ms != 0);
+    entry.number("size", value.size());
+    entry.text("value", value.substr(std::min(options.offset, value.size()), options.length));
+  });
+  const auto listed =
+      std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
+  map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
+    entry.text("field", conflict.field);
+    entry.number("versions", conflict.versions);
+  });
+}
+
+/// Reads the key like DGET. If that returns only the size of a collection, it reads the elements
+/// too, unless there are too many, to look for conflicting fields.
+Async<> dinspect(Call& call) {
+  const std::optional<InspectOptions> options = inspect_options(call);
+  if (!options) {
+    co_return;
+  }
+  const std::string subset = subset_request(options->field);
+  for (bool reads_all = false;; reads_all = true) {
+    Operation read = call.operation(OpKind::kRead);
+    read.flags = op_flag::kWantState | op_flag::kVersioned;
+    read.value = reads_all ? Value() : Value::borrowed(subset);
+    const Outcome outcome = co_await execute(call, read);
+    if (call.failed(outcome)) {
+      co_return;
+    }
+    const uint64_t now_ms = time_of(outcome, call.now_ms());
+    if (options->field && !accepts_field(outcome.state, now_ms)) {
+      co_return call.error(error_text::kWrongType);
+    }
+    KeyDescription key = describe_key(outcome, options->field, now_ms);
+    if (reads_all || !key.are_conflicts_unknown || *key.elements > kSearchedElementsMax) {
+      co_return write_key_description(call, std::move(key), *options);
+    }
   }
 }
 
@@ -787,10 +750,6 @@ void run_dget(Call& call) {
     call.slot().number = static_cast<int64_t>(options->field->size());
   }
   call.submit(operation, render_versions);
-}
-
-void run_dmget(Call& call) {
-  call.start(std::make_unique<ReadMany>());
 }
 
 void run_dput(Call& call) {
@@ -905,7 +864,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .syntax =
          "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
     {.name = "dinspect",
-     .run = run_dinspect,
+     .run = run_async<dinspect>,
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
@@ -917,7 +876,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .syntax = "key [FIELD field] [RANGE offset length]",
      .tips = "nondeterministic_output"},
     {.name = "dmget",
-     .run = run_dmget,
+     .run = run_async<dmget>,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace, AclCategory::kString},

@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/rdb/functions.h"
 #include "protocol/resp/glob.h"
@@ -20,7 +19,6 @@
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/worker_scripts.h"
-#include "server/session/task.h"
 #include "server/session/transactions/procedure_call.h"
 
 namespace kindred::commands {
@@ -28,120 +26,74 @@ namespace {
 
 // --- the busy scripts of all nodes ---
 
-void kill_busy_scripts(Call& call, bool of_functions) {
-  const auto request = [of_functions](session::NodeService& service, ClientToken token) {
-    service.poll(token, {.kind = notifications::PollQuery::Kind::kKillScripts,
-                         .number = of_functions ? 1U : 0U});
-  };
-  request_strings(call, request, [of_functions](Call& later, std::vector<std::string>& packed) {
-    const notifications::Tally tally = notifications::unpack_tally(packed);
-    if (tally.contains(notifications::kill_result::kKilled)) {
-      later.reply().ok();
-    } else if (tally.contains(notifications::kill_result::kOtherKind)) {
-      later.error(session::busy_error(!of_functions));
-    } else {
-      later.error("NOTBUSY No scripts in execution right now.");
-    }
-  });
-}
-
-/// Implements FUNCTION STATS, which reports the longest-running function in the cluster.
-class FunctionStats final : public session::Task {
- public:
-  void start(Call& call) override {
-    table_ = call.hub().scripts().catalog().table();
-    call.call_service([](session::NodeService& service, ClientToken token) {
-      service.poll(token, {.kind = notifications::PollQuery::Kind::kBusyFunctions});
-    });
+/// Implements SCRIPT KILL and FUNCTION KILL.
+template <bool kOfFunctions>
+Async<> kill_busy_scripts(Call& call) {
+  AsyncTask::of(call).release_arguments();
+  notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kKillScripts,
+                                 .number = kOfFunctions ? 1U : 0U};
+  const notifications::Tally tally = co_await poll_nodes(call, std::move(query));
+  if (tally.contains(notifications::kill_result::kKilled)) {
+    call.reply().ok();
+  } else if (tally.contains(notifications::kill_result::kOtherKind)) {
+    call.error(session::busy_error(!kOfFunctions));
+  } else {
+    call.error("NOTBUSY No scripts in execution right now.");
   }
+}
 
-  void keys_done(Call& call, std::vector<std::string>& packed) override {
-    uint64_t longest_ms = 0;
-    std::string_view described;
-    const notifications::Tally tally = notifications::unpack_tally(packed);
-    for (const auto& [description, ms] : tally) {
-      if (ms >= longest_ms) {
-        longest_ms = ms;
-        described = description;
-      }
+/// Reports the longest-running function in the cluster.
+Async<> function_stats(Call& call) {
+  AsyncTask::of(call).release_arguments();
+  const auto table = call.hub().scripts().catalog().table();
+  notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kBusyFunctions};
+  const notifications::Tally tally = co_await poll_nodes(call, std::move(query));
+  uint64_t longest_ms = 0;
+  std::string_view described;
+  for (const auto& [description, ms] : tally) {
+    if (ms >= longest_ms) {
+      longest_ms = ms;
+      described = description;
     }
-    resp::ReplyWriter& reply = call.reply();
-    reply.map(2);
-    reply.bulk("running_script");
-    if (described.empty()) {
-      reply.null();
-    } else {
-      reply.map(3);
-      reply.raw(described);
-      session::write_number_field(reply, "duration_ms", longest_ms);
-    }
-    reply.bulk("engines");
-    reply.map(1);
-    reply.bulk("LUA");
-    reply.map(2);
-    session::write_number_field(reply, "libraries_count", table_->libraries.size());
-    session::write_number_field(reply, "functions_count", table_->functions.size());
   }
-
- private:
-  std::shared_ptr<const catalog::LibraryTable> table_;  // The libraries when the command started.
-};
-
-void run_script_kill(Call& call) {
-  kill_busy_scripts(call, /*of_functions=*/false);
-}
-
-void run_function_kill(Call& call) {
-  kill_busy_scripts(call, /*of_functions=*/true);
-}
-
-void run_function_stats(Call& call) {
-  call.start(std::make_unique<FunctionStats>());
+  resp::ReplyWriter& reply = call.reply();
+  reply.map(2);
+  reply.bulk("running_script");
+  if (described.empty()) {
+    reply.null();
+  } else {
+    reply.map(3);
+    reply.raw(described);
+    session::write_number_field(reply, "duration_ms", longest_ms);
+  }
+  reply.bulk("engines");
+  reply.map(1);
+  reply.bulk("LUA");
+  reply.map(2);
+  session::write_number_field(reply, "libraries_count", table->libraries.size());
+  session::write_number_field(reply, "functions_count", table->functions.size());
 }
 
 // --- SCRIPT ---
 
 /// Delays the reply to SCRIPT LOAD or SCRIPT FLUSH until all reachable nodes have received the
-/// change, because the client may connect to any of them next.
-class AwaitOtherNodes final : public session::Task {
- public:
-  /// `loaded` is the script that SCRIPT LOAD added, or null for SCRIPT FLUSH.
-  explicit AwaitOtherNodes(std::shared_ptr<const catalog::Script> loaded)
-      : loaded_(std::move(loaded)) {}
-
-  void start(Call& call) override {
-    until_ms_ = call.service().mono_ms() + call.hub().request_timeout_ms() / 2;
-    ask(call);
+/// change, because the client may connect to any of them next. `loaded` is the script that SCRIPT
+/// LOAD added, or null for SCRIPT FLUSH.
+Async<> await_other_nodes(Call& call, std::shared_ptr<const catalog::Script> loaded) {
+  AsyncTask::of(call).release_arguments();
+  const uint64_t until_ms = call.service().mono_ms() + call.hub().request_timeout_ms() / 2;
+  for (bool asks = true; asks;) {
+    notifications::PollQuery query;
+    query.words.push_back(loaded != nullptr ? loaded->sha : std::string());
+    notifications::Tally missing = co_await poll_nodes(call, std::move(query));
+    // A node that lacks the script may still be receiving it. A large script is sent in chunks, so
+    // the query can arrive before the last chunk.
+    asks = loaded != nullptr && missing[""] != 0 && loaded->body.size() > kLargeValueBytes / 2 &&
+           call.service().mono_ms() < until_ms &&
+           call.hub().scripts().catalog().is_loaded(loaded->sha);
   }
-
-  void keys_done(Call& call, std::vector<std::string>& tally) override {
-    if (loaded_ == nullptr) {
-      call.reply().ok();
-    } else if (notifications::unpack_tally(tally)[""] != 0 && may_be_in_transit(call)) {
-      ask(call);
-    } else {
-      call.reply().bulk(loaded_->sha);
-    }
-  }
-
- private:
-  void ask(Call& call) const {
-    call.call_service([this](session::NodeService& service, ClientToken token) {
-      service.poll(token, {.words = {loaded_ != nullptr ? loaded_->sha : std::string()}});
-    });
-  }
-
-  /// Returns whether a node that reported the script missing may still be receiving it, and should
-  /// be asked again. A large script is sent in chunks, so the query can arrive before the last
-  /// chunk.
-  bool may_be_in_transit(Call& call) const {
-    return loaded_->body.size() > kLargeValueBytes / 2 && call.service().mono_ms() < until_ms_ &&
-           call.hub().scripts().catalog().is_loaded(loaded_->sha);
-  }
-
-  const std::shared_ptr<const catalog::Script> loaded_;
-  uint64_t until_ms_ = 0;
-};
+  loaded != nullptr ? call.reply().bulk(loaded->sha) : call.reply().ok();
+}
 
 bool may_await_other_nodes(Call& call) {
   return call.may_wait() && !call.session().transaction().running();
@@ -162,7 +114,8 @@ void run_script_load(Call& call) {
   if (!was_loaded) {
     call.service().replicate_scripts(*update);
     if (may_await_other_nodes(call)) {
-      return call.start(std::make_unique<AwaitOtherNodes>(script));
+      return start_async(call,
+                         [script](Call& lasting) { return await_other_nodes(lasting, script); });
     }
   }
   call.reply().bulk(script->sha);
@@ -188,7 +141,7 @@ void run_script_flush(Call& call) {
   call.service().run_at_hubs(
       [](session::SessionHub& hub) { hub.scripts().engine().close_idle_runners(); });
   if (may_await_other_nodes(call)) {
-    return call.start(std::make_unique<AwaitOtherNodes>(nullptr));
+    return start_async(call, [](Call& lasting) { return await_other_nodes(lasting, nullptr); });
   }
   call.reply().ok();
 }
@@ -234,7 +187,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .audited = true},
     help_subcommand("script|help", "5.0.0"),
     {.name = "script|kill",
-     .run = run_script_kill,
+     .run = run_async<kill_busy_scripts<false>>,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
      .since = "2.6.0",
@@ -257,7 +210,8 @@ constexpr CommandSpec kScriptSubcommands[] = {
 
 // --- FUNCTION ---
 
-using Pause = scripting::ScriptRunner::Pause;
+using Policy = catalog::Catalog::Policy;
+using Libraries = std::vector<std::shared_ptr<catalog::Library>>;
 
 /// FUNCTION LOAD fails if a library's code runs for this many time slices of one millisecond. That
 /// is ample, because the code only has to register its functions.
@@ -276,12 +230,12 @@ bool reject_without_majority(Call& call) {
   return true;
 }
 
-/// Persists and replicates a change of the libraries, and then replies OK.
-void replicate_libraries(Call& call, catalog::CatalogUpdate update) {
+/// Returns the request that persists and replicates a change of the libraries.
+ServiceRequest replication_of(catalog::CatalogUpdate update) {
   const auto shared = std::make_shared<const catalog::CatalogUpdate>(std::move(update));
-  request_status(call, [shared](session::NodeService& service, ClientToken token) {
+  return [shared](session::NodeService& service, ClientToken token) {
     service.replicate_libraries(token, shared);
-  });
+  };
 }
 
 /// Returns the timestamp for a library change that this node makes now.
@@ -289,140 +243,73 @@ catalog::CatalogStamp stamp_of(Call& call) {
   return {call.service().cluster_now_ms(), call.service().self()};
 }
 
-/// Implements FUNCTION LOAD and FUNCTION RESTORE. It runs each library's code to discover its
-/// functions, and then adds either all the libraries or none.
-class LoadLibraries final : public session::Task {
- public:
-  enum class From : uint8_t { kText, kDump };
-
-  /// `libraries` have no function lists yet. The task fills those in by running each library's
-  /// code.
-  LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
-                catalog::Catalog::Policy policy, From from);
-  ~LoadLibraries() override;
-
-  void start(Call& call) override;
-  void number_done(Call& call, uint64_t number) override;
-  void status_done(Call& call, std::string& error) override;
-
- private:
-  void advance(Call& call);
-  bool take_functions(Call& call);
-  void add(Call& call);
-  std::string name_for_error(const std::string& name) const;
-
-  session::WorkerScripts& scripts_;
-  scripting::ScriptRunner* runner_ = nullptr;
-  std::vector<std::shared_ptr<catalog::Library>> libraries_;
-  catalog::Catalog::Policy policy_;
-  From from_;
-  size_t next_ = 0;      // The index of the library that is loading.
-  int time_slices_ = 0;  // The number of time slices that this library has used.
-};
-
-LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
-                             catalog::Catalog::Policy policy, From from)
-    : scripts_(call.hub().scripts()),
-      libraries_(std::move(libraries)),
-      policy_(policy),
-      from_(from) {}
-
-LoadLibraries::~LoadLibraries() {
-  if (runner_ != nullptr) {
-    scripts_.engine().recycle(runner_);
+/// Runs each library's code to discover its functions. On failure, writes an error reply and
+/// returns false.
+Async<bool> find_functions(Call& call, const Libraries& libraries) {
+  const auto recycle = [&engine = call.hub().scripts().engine()](scripting::ScriptRunner* used) {
+    engine.recycle(used);
+  };
+  const std::unique_ptr<scripting::ScriptRunner, decltype(recycle)> runner(
+      call.hub().scripts().engine().take_runner(), recycle);
+  if (runner == nullptr) {
+    call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
+    co_return false;
   }
-}
-
-void LoadLibraries::start(Call& call) {
-  runner_ = scripts_.engine().take_runner();
-  if (runner_ == nullptr) {
-    return call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
-  }
-  advance(call);
-}
-
-void LoadLibraries::number_done(Call& call, uint64_t) {
-  advance(call);
-}
-
-void LoadLibraries::advance(Call& call) {
-  scripting::ScriptRunner& runner = *runner_;
-  while (next_ < libraries_.size()) {
-    if (time_slices_ == 0) {
-      runner.start_load(libraries_[next_]);
+  for (const std::shared_ptr<catalog::Library>& library : libraries) {
+    if (library != libraries.front()) {
+      co_await let_others_run(call);
     }
-    if (runner.resume() != Pause::kEnd) {
-      if (++time_slices_ == kLoadTimeSlicesMax) {
-        runner.abort("FUNCTION LOAD timeout");
+    runner->start_load(library);
+    for (int slices = 1; runner->resume() != scripting::ScriptRunner::Pause::kEnd; ++slices) {
+      if (slices == kLoadTimeSlicesMax) {
+        runner->abort("FUNCTION LOAD timeout");
       }
-      call.yield_task();
-      return;
+      co_await let_others_run(call);
     }
-    if (!take_functions(call)) {
-      return;
-    }
-    if (next_ < libraries_.size()) {
-      call.yield_task();
-      return;
+    const std::string error = runner->error();
+    library->functions = runner->take_functions();
+    if (!error.empty() || library->functions.empty()) {
+      call.error(error.empty() ? "ERR No functions registered" : "ERR " + error);
+      co_return false;
     }
   }
-  add(call);
+  co_return true;
 }
 
-bool LoadLibraries::take_functions(Call& call) {
-  scripting::ScriptRunner& runner = *runner_;
-  if (const std::string error = runner.error(); !error.empty()) {
-    call.error("ERR " + error);
-    return false;
+/// Implements FUNCTION LOAD and FUNCTION RESTORE, which add either all the libraries or none.
+Async<> add_libraries(Call& call, const Libraries& libraries, Policy policy, bool is_restore) {
+  AsyncTask::of(call).release_arguments();
+  const bool have_loaded = co_await find_functions(call, libraries);
+  if (!have_loaded || reject_without_majority(call)) {
+    co_return;
   }
-  libraries_[next_]->functions = runner.take_functions();
-  if (libraries_[next_]->functions.empty()) {
-    call.error("ERR No functions registered");
-    return false;
-  }
-  ++next_;
-  time_slices_ = 0;
-  return true;
-}
-
-/// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
-std::string LoadLibraries::name_for_error(const std::string& name) const {
-  return from_ == From::kText ? "'" + name + "'" : name;
-}
-
-void LoadLibraries::add(Call& call) {
-  if (reject_without_majority(call)) {
-    return;
-  }
-  catalog::Catalog::Change change = scripts_.catalog().with_lock([&](catalog::Catalog& catalog) {
-    return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
-  });
+  catalog::Catalog::Change change =
+      call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
+        return catalog.add_libraries({libraries.begin(), libraries.end()}, policy, stamp_of(call));
+      });
   if (!change.library.empty()) {
-    call.error("ERR Library " + name_for_error(change.library) + " already exists");
-  } else if (!change.function.empty()) {
-    call.error("ERR Function " + change.function + " already exists");
-  } else if (!change.fits) {
-    call.error(
+    // Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
+    const std::string name = is_restore ? change.library : "'" + change.library + "'";
+    co_return call.error("ERR Library " + name + " already exists");
+  }
+  if (!change.function.empty()) {
+    co_return call.error("ERR Function " + change.function + " already exists");
+  }
+  if (!change.fits) {
+    co_return call.error(
         "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
-  } else {
-    call.call_service([&](session::NodeService& service, ClientToken token) {
-      service.replicate_libraries(
-          token, std::make_shared<catalog::CatalogUpdate>(std::move(change.update)));
-    });
+  }
+  const ServiceRequest replicate = replication_of(std::move(change.update));
+  const NodeResponse response = co_await ask_node(call, replicate);
+  if (!node_failed(call, response)) {
+    is_restore ? call.reply().ok() : call.reply().bulk(libraries.front()->name);
   }
 }
 
-void LoadLibraries::status_done(Call& call, std::string& error) {
-  if (!error.empty()) {
-    call.error(error);
-  } else if (from_ == From::kText) {
-    call.reply().bulk(libraries_.front()->name);
-  } else {
-    call.reply().ok();
-  }
+void start_adding(Call& call, const Libraries& libraries, Policy policy, bool is_restore) {
+  start_async(call,
+              [=](Call& lasting) { return add_libraries(lasting, libraries, policy, is_restore); });
 }
-
-using Policy = catalog::Catalog::Policy;
 
 /// The maximum size of a function library's source. Sending a larger one to the other nodes would
 /// delay other cluster messages.
@@ -461,8 +348,7 @@ void run_function_load(Call& call) {
       })) {
     return call.error("ERR Library '" + library->name + "' already exists");
   }
-  call.start(std::make_unique<LoadLibraries>(call, std::vector{std::move(library)}, policy,
-                                             LoadLibraries::From::kText));
+  start_adding(call, {library}, policy, /*is_restore=*/false);
 }
 
 void run_function_delete(Call& call) {
@@ -473,7 +359,7 @@ void run_function_delete(Call& call) {
     return catalog.delete_library(call.arg(2), stamp_of(call));
   });
   if (update) {
-    replicate_libraries(call, std::move(*update));
+    request_status(call, replication_of(std::move(*update)));
   } else {
     call.error("ERR Library not found");
   }
@@ -484,10 +370,9 @@ void run_function_flush(Call& call) {
   args.require(args.left() <= 1, subcommand_error(call));
   read_flush_mode(args, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   if (!args.failed() && !reject_without_majority(call)) {
-    replicate_libraries(call,
-                        call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
-                          return catalog.flush_libraries(stamp_of(call));
-                        }));
+    auto update = call.hub().scripts().catalog().with_lock(
+        [&](catalog::Catalog& catalog) { return catalog.flush_libraries(stamp_of(call)); });
+    request_status(call, replication_of(std::move(update)));
   }
 }
 
@@ -518,7 +403,7 @@ void run_function_restore(Call& call) {
   if (!bodies) {
     return call.error("ERR " + error);
   }
-  std::vector<std::shared_ptr<catalog::Library>> libraries;
+  Libraries libraries;
   libraries.reserve(bodies->size());
   for (const std::string& body : *bodies) {
     libraries.push_back(read_library(call, body));
@@ -526,8 +411,7 @@ void run_function_restore(Call& call) {
       return;
     }
   }
-  call.start(std::make_unique<LoadLibraries>(call, std::move(libraries), policy,
-                                             LoadLibraries::From::kDump));
+  start_adding(call, libraries, policy, /*is_restore=*/true);
 }
 
 void write_function(resp::ReplyWriter& reply, const catalog::LibraryFunction& function) {
@@ -628,7 +512,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .audited = true},
     help_subcommand("function|help", "7.0.0"),
     {.name = "function|kill",
-     .run = run_function_kill,
+     .run = run_async<kill_busy_scripts<true>>,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
      .since = "7.0.0",
@@ -671,7 +555,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .tips = "request_policy:all_shards response_policy:all_succeeded",
      .audited = true},
     {.name = "function|stats",
-     .run = run_function_stats,
+     .run = run_async<function_stats>,
      .waits_for_all = true,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
