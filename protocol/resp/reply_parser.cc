@@ -1,5 +1,6 @@
 #include "protocol/resp/reply_parser.h"
 
+#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <utility>
@@ -11,9 +12,98 @@ namespace kindred::resp {
 namespace {
 
 constexpr size_t kMaxDepth = 64;
-constexpr size_t kVerbatimPrefixBytes = 4;  // The length of a format prefix such as "txt:".
+
+// The first bytes of the types, and the types that they stand for.
+constexpr std::string_view kReplyMarks = "$:*+-_,#%~>=(";
+constexpr ReplyType kMarkedTypes[] = {
+    ReplyType::kBulk,     ReplyType::kInteger, ReplyType::kArray,  ReplyType::kSimpleString,
+    ReplyType::kError,    ReplyType::kNull,    ReplyType::kDouble, ReplyType::kBoolean,
+    ReplyType::kMap,      ReplyType::kSet,     ReplyType::kPush,   ReplyType::kVerbatim,
+    ReplyType::kBigNumber};
+
+ReplyStatus status_if(bool is_valid) {
+  return is_valid ? ReplyStatus::kReply : ReplyStatus::kError;
+}
+
+// Takes the bytes of a bulk or verbatim string, whose length is in `element->text`.
+ReplyStatus take_string(std::string_view* rest, ReplyElement* element) {
+  constexpr size_t kFormatBytes = 3;  // A colon follows the format.
+  const int64_t length = parse_int64(std::exchange(element->text, {})).value_or(-2);
+  if (length < 0 || length > INT64_MAX - 2) {
+    const bool is_bulk = std::exchange(element->type, ReplyType::kNull) == ReplyType::kBulk;
+    return status_if(is_bulk && length == -1);
+  }
+  const auto bytes = static_cast<size_t>(length);
+  if (rest->size() < bytes + 2) {
+    return ReplyStatus::kNeedMore;
+  }
+  const size_t prefix = element->type == ReplyType::kVerbatim ? kFormatBytes + 1 : 0;
+  if (bytes < prefix || rest->substr(bytes, 2) != "\r\n") {
+    return ReplyStatus::kError;
+  }
+  element->format = rest->substr(0, std::min(prefix, kFormatBytes));
+  element->text = rest->substr(prefix, bytes - prefix);
+  rest->remove_prefix(bytes + 2);
+  return ReplyStatus::kReply;
+}
+
+// Interprets the line in `element->text`, and takes what follows it from `rest`.
+ReplyStatus take_contents(std::string_view* rest, ReplyElement* element) {
+  const std::string_view line = element->text;
+  switch (element->type) {
+    case ReplyType::kBulk:
+    case ReplyType::kVerbatim:
+      return take_string(rest, element);
+    case ReplyType::kBoolean:
+      element->integer = line == "t" ? 1 : 0;
+      return status_if(line == "t" || line == "f");
+    case ReplyType::kInteger: {
+      const std::optional<int64_t> value = parse_int64(line);
+      element->integer = value.value_or(0);
+      return status_if(value.has_value());
+    }
+    case ReplyType::kDouble: {
+      const std::optional<double> value =
+          line == "nan" || line == "-nan" ? std::nan("") : parse_double(line);
+      element->number = value.value_or(0);
+      return status_if(value.has_value());
+    }
+    case ReplyType::kArray:
+    case ReplyType::kMap:
+    case ReplyType::kSet:
+    case ReplyType::kPush: {
+      const int64_t count = parse_int64(std::exchange(element->text, {})).value_or(-2);
+      if (element->type == ReplyType::kArray && count == -1) {
+        element->type = ReplyType::kNullArray;
+        return ReplyStatus::kReply;
+      }
+      element->children = static_cast<size_t>(count) * (element->type == ReplyType::kMap ? 2 : 1);
+      return status_if(count >= 0 && count <= INT32_MAX);
+    }
+    default:
+      return ReplyStatus::kReply;
+  }
+}
 
 }  // namespace
+
+ReplyStatus take_reply_element(std::string_view* input, ReplyElement* element) {
+  const size_t line_end = input->find("\r\n");
+  if (line_end == std::string_view::npos) {
+    return ReplyStatus::kNeedMore;
+  }
+  const size_t mark = kReplyMarks.find(input->front());
+  if (mark == std::string_view::npos) {
+    return ReplyStatus::kError;
+  }
+  *element = {.type = kMarkedTypes[mark], .text = input->substr(1, line_end - 1)};
+  std::string_view rest = input->substr(line_end + 2);
+  const ReplyStatus status = take_contents(&rest, element);
+  if (status == ReplyStatus::kReply) {
+    *input = rest;
+  }
+  return status;
+}
 
 const Reply* Reply::find(std::string_view key) const {
   for (size_t i = 0; i + 1 < elements.size(); i += 2) {
@@ -33,25 +123,25 @@ void ReplyParser::feed(std::string_view bytes) {
 }
 
 ReplyStatus ReplyParser::next(Reply& reply) {
-  for (;;) {
-    Reply element;
-    size_t children = 0;
-    const ReplyStatus status = failed_ ? ReplyStatus::kError : read_element(element, children);
-    if (status != ReplyStatus::kReply) {
-      failed_ = status == ReplyStatus::kError;
+  while (!failed_) {
+    std::string_view rest = std::string_view(buffer_).substr(pos_);
+    ReplyElement read;
+    const ReplyStatus status = take_reply_element(&rest, &read);
+    if (status == ReplyStatus::kNeedMore) {
       return status;
     }
-    if (children > 0) {
-      if (open_.size() == kMaxDepth) {
-        failed_ = true;
-        return ReplyStatus::kError;
-      }
-      open_.push_back({std::move(element), children});
+    pos_ = buffer_.size() - rest.size();
+    Reply element{read.type, std::string(read.text), read.integer, read.number, {}};
+    if (status == ReplyStatus::kError || (read.children > 0 && open_.size() == kMaxDepth)) {
+      failed_ = true;
+    } else if (read.children > 0) {
+      open_.push_back({std::move(element), read.children});
     } else if (close(element)) {
       reply = std::move(element);
       return ReplyStatus::kReply;
     }
   }
+  return ReplyStatus::kError;
 }
 
 bool ReplyParser::close(Reply& reply) {
@@ -65,120 +155,6 @@ bool ReplyParser::close(Reply& reply) {
     open_.pop_back();
   }
   return true;
-}
-
-ReplyStatus ReplyParser::read_element(Reply& reply, size_t& children) {
-  const size_t line_end = buffer_.find("\r\n", pos_);
-  if (line_end == std::string::npos) {
-    return ReplyStatus::kNeedMore;
-  }
-  if (line_end == pos_) {
-    return ReplyStatus::kError;
-  }
-  const char type = buffer_[pos_];
-  const std::string_view line = std::string_view(buffer_).substr(pos_ + 1, line_end - pos_ - 1);
-  if (type == '$' || type == '=') {
-    return read_sized(type, line, line_end, reply);
-  }
-  ReplyStatus status = ReplyStatus::kReply;
-  reply.text = line;
-  switch (type) {
-    case '+':
-      reply.type = ReplyType::kSimpleString;
-      break;
-    case '-':
-      reply.type = ReplyType::kError;
-      break;
-    case '(':
-      reply.type = ReplyType::kBigNumber;
-      break;
-    case '_':
-      reply.type = ReplyType::kNull;
-      break;
-    case '#':
-      reply.type = ReplyType::kBoolean;
-      reply.integer = line == "t" ? 1 : 0;
-      status = line == "t" || line == "f" ? ReplyStatus::kReply : ReplyStatus::kError;
-      break;
-    case ':': {
-      const std::optional<int64_t> value = parse_int64(line);
-      reply.type = ReplyType::kInteger;
-      reply.integer = value.value_or(0);
-      status = value ? ReplyStatus::kReply : ReplyStatus::kError;
-      break;
-    }
-    case ',': {
-      const std::optional<double> value =
-          line == "nan" || line == "-nan" ? std::nan("") : parse_double(line);
-      reply.type = ReplyType::kDouble;
-      reply.number = value.value_or(0);
-      status = value ? ReplyStatus::kReply : ReplyStatus::kError;
-      break;
-    }
-    default:
-      status = read_aggregate(type, line, reply, children);
-  }
-  pos_ = line_end + 2;
-  return status;
-}
-
-ReplyStatus ReplyParser::read_aggregate(char type, std::string_view size, Reply& reply,
-                                        size_t& children) {
-  const std::optional<int64_t> count = parse_int64(size);
-  reply.text.clear();
-  if (!count || *count < -1 || *count > INT32_MAX) {
-    return ReplyStatus::kError;
-  }
-  if (type == '*' && *count == -1) {
-    reply.type = ReplyType::kNullArray;
-    return ReplyStatus::kReply;
-  }
-  if (*count < 0) {
-    return ReplyStatus::kError;
-  }
-  children = static_cast<size_t>(*count) * (type == '%' ? 2 : 1);
-  switch (type) {
-    case '*':
-      reply.type = ReplyType::kArray;
-      return ReplyStatus::kReply;
-    case '%':
-      reply.type = ReplyType::kMap;
-      return ReplyStatus::kReply;
-    case '~':
-      reply.type = ReplyType::kSet;
-      return ReplyStatus::kReply;
-    case '>':
-      reply.type = ReplyType::kPush;
-      return ReplyStatus::kReply;
-    default:
-      return ReplyStatus::kError;
-  }
-}
-
-ReplyStatus ReplyParser::read_sized(char type, std::string_view size, size_t line_end,
-                                    Reply& reply) {
-  const std::optional<int64_t> length = parse_int64(size);
-  if (!length || *length < -1 || *length > INT64_MAX - 2) {
-    return ReplyStatus::kError;
-  }
-  if (*length == -1) {
-    reply.type = ReplyType::kNull;
-    pos_ = line_end + 2;
-    return type == '$' ? ReplyStatus::kReply : ReplyStatus::kError;
-  }
-  const auto bytes = static_cast<size_t>(*length);
-  const size_t start = line_end + 2;
-  if (buffer_.size() - start < bytes + 2) {
-    return ReplyStatus::kNeedMore;
-  }
-  const size_t prefix = type == '=' ? kVerbatimPrefixBytes : 0;
-  if (bytes < prefix || buffer_.compare(start + bytes, 2, "\r\n") != 0) {
-    return ReplyStatus::kError;
-  }
-  reply.type = type == '=' ? ReplyType::kVerbatim : ReplyType::kBulk;
-  reply.text.assign(buffer_, start + prefix, bytes - prefix);
-  pos_ = start + bytes + 2;
-  return ReplyStatus::kReply;
 }
 
 }  // namespace kindred::resp

@@ -41,6 +41,19 @@ struct Reply {
 
 enum class ReplyStatus : uint8_t { kReply, kNeedMore, kError };
 
+// One scalar, or the header of an aggregate. It points into the input, and has no destructor.
+struct ReplyElement {
+  ReplyType type = ReplyType::kNull;
+  std::string_view text = {};    // A string's bytes, or another scalar's line.
+  std::string_view format = {};  // The format of a verbatim string, such as "txt".
+  int64_t integer = 0;           // Also holds a boolean as 0 or 1.
+  double number = 0;
+  size_t children = 0;  // The number of nested elements that follow. A map has two for each pair.
+};
+
+// Removes the first element from `input`, which stays unchanged unless the result is kReply.
+[[nodiscard]] ReplyStatus take_reply_element(std::string_view* input, ReplyElement* element);
+
 // An incremental parser of RESP2 and RESP3 replies, for trusted input. It limits nesting to 64
 // levels but does not limit reply size. Not thread-safe.
 class ReplyParser {
@@ -59,11 +72,6 @@ class ReplyParser {
     size_t missing;
   };
 
-  // Reads one scalar or aggregate header into `reply`, and sets `children` to the number of nested
-  // elements.
-  ReplyStatus read_element(Reply& reply, size_t& children);
-  ReplyStatus read_sized(char type, std::string_view size, size_t line_end, Reply& reply);
-  ReplyStatus read_aggregate(char type, std::string_view size, Reply& reply, size_t& children);
   // Appends `reply` to the innermost open aggregate. If that completes the top-level reply, moves
   // it into `reply` and returns true.
   bool close(Reply& reply);

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "protocol/command/command_table.h"
-#include "protocol/resp/number.h"
+#include "protocol/resp/reply_parser.h"
 #include "replication/base/assert.h"
 #include "replication/types/collections/contents.h"
 #include "replication/types/collections/named_elements.h"
@@ -56,6 +56,14 @@ Operation describe_current(Call& call) {
   const CommandSpec& spec = call.spec();
   return describe(call.key(static_cast<size_t>(spec.keys.first)), spec.has(CommandFlag::kWrite),
                   &spec, call.args());
+}
+
+resp::ReplyElement first_reply_element(const Outcome& outcome) {
+  std::string_view reply = outcome.value.bytes();
+  resp::ReplyElement element;
+  return resp::take_reply_element(&reply, &element) == resp::ReplyStatus::kReply
+             ? element
+             : resp::ReplyElement();
 }
 
 /// Copies the arguments on a background thread.
@@ -251,18 +259,13 @@ Operation own_read_operation(Call& call, size_t key_index) {
 }
 
 std::optional<int64_t> integer_reply(const Outcome& outcome) {
-  const std::string_view reply = outcome.value.bytes();
-  return reply.starts_with(':') ? resp::parse_int64(reply.substr(1, reply.size() - 3))
-                                : std::nullopt;
+  const resp::ReplyElement reply = first_reply_element(outcome);
+  return reply.type == resp::ReplyType::kInteger ? std::optional(reply.integer) : std::nullopt;
 }
 
 std::optional<std::string_view> bulk_reply(const Outcome& outcome) {
-  const std::string_view reply = outcome.value.bytes();
-  if (!reply.starts_with('$') || reply.starts_with("$-")) {
-    return std::nullopt;
-  }
-  const size_t first = reply.find('\n') + 1;
-  return reply.substr(first, reply.size() - first - 2);
+  const resp::ReplyElement reply = first_reply_element(outcome);
+  return reply.type == resp::ReplyType::kBulk ? std::optional(reply.text) : std::nullopt;
 }
 
 std::string_view name_of_step(KeyHandler step) {

@@ -1,9 +1,9 @@
 #include "server/scripting/runtime/values.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <string>
 
+#include "protocol/resp/reply_parser.h"
 #include "server/scripting/runtime/runner.h"
 
 namespace kindred::scripting {
@@ -12,7 +12,7 @@ namespace {
 
 // --- replies to values ---
 
-/// Parses a trusted reply from this node. It owns no resources, because Lua errors unwind with
+/// Converts a trusted reply from this node. It owns no resources, because Lua errors unwind with
 /// longjmp.
 class ReplyPusher {
  public:
@@ -22,57 +22,41 @@ class ReplyPusher {
   void push() {
     runner_.spend(1);
     luaL_checkstack(lua_, 6, "too many results");
-    const char type = rest_.front();
-    const std::string_view line = take_line();
-    switch (type) {
-      case '+':
-        return push_field("ok", line);
-      case '-':
-        return push_failure(line);
-      case ':':
-        return lua_pushnumber(lua_, static_cast<lua_Number>(number_in(line)));
-      case '$':
-        return line.starts_with('-') ? lua_pushboolean(lua_, 0)
-                                     : push_bytes(take_bytes(number_in(line)));
-      case '*':
-        return line.starts_with('-') ? lua_pushboolean(lua_, 0) : push_array(number_in(line));
-      case '%':
-        return push_table("map", number_in(line), true);
-      case '~':
-        return push_table("set", number_in(line), false);
-      case '#':
-        return lua_pushboolean(lua_, line == "t" ? 1 : 0);
-      case '_':
-        return lua_pushnil(lua_);
-      case '(':
-        return push_field("big_number", line);
-      case ',':
-        return push_double(line);
-      case '=':
-        return push_verbatim(line);
-      default:
-        luaL_error(lua_, "the command returned an unknown RESP type");
+    const bool is_resp3_null = rest_.starts_with('_');
+    resp::ReplyElement element;
+    if (resp::take_reply_element(&rest_, &element) != resp::ReplyStatus::kReply ||
+        element.type == resp::ReplyType::kPush) {
+      luaL_error(lua_, "the command returned an unknown RESP type");
+    }
+    switch (element.type) {
+      case resp::ReplyType::kSimpleString:
+        return push_field("ok", element.text);
+      case resp::ReplyType::kError:
+        return push_failure(element.text);
+      case resp::ReplyType::kInteger:
+        return lua_pushnumber(lua_, static_cast<lua_Number>(element.integer));
+      case resp::ReplyType::kBulk:
+        return push_bytes(element.text);
+      case resp::ReplyType::kArray:
+        return push_array(static_cast<int>(element.children));
+      case resp::ReplyType::kMap:
+        return push_table("map", element.children / 2, true);
+      case resp::ReplyType::kSet:
+        return push_table("set", element.children, false);
+      case resp::ReplyType::kBoolean:
+        return lua_pushboolean(lua_, static_cast<int>(element.integer));
+      case resp::ReplyType::kBigNumber:
+        return push_field("big_number", element.text);
+      case resp::ReplyType::kDouble:
+        return push_double(element.number);
+      case resp::ReplyType::kVerbatim:
+        return push_verbatim(element);
+      default:  // The null of RESP3 becomes nil, and those of RESP2 become false.
+        return is_resp3_null ? lua_pushnil(lua_) : lua_pushboolean(lua_, 0);
     }
   }
 
  private:
-  std::string_view take_line() {
-    const size_t end = rest_.find("\r\n");
-    const std::string_view line = rest_.substr(1, end - 1);
-    rest_.remove_prefix(end + 2);
-    return line;
-  }
-
-  std::string_view take_bytes(int64_t size) {
-    const std::string_view bytes = rest_.substr(0, static_cast<size_t>(size));
-    rest_.remove_prefix(bytes.size() + 2);
-    return bytes;
-  }
-
-  /// Parses the integer in a RESP line. `line` is not NUL-terminated, but strtoll() stops at the CR
-  /// that follows it in the buffer.
-  static int64_t number_in(std::string_view line) { return std::strtoll(line.data(), nullptr, 10); }
-
   void push_bytes(std::string_view bytes) { lua_pushlstring(lua_, bytes.data(), bytes.size()); }
 
   void push_field(const char* name, std::string_view text) {
@@ -88,42 +72,35 @@ class ReplyPusher {
     lua_setfield(lua_, -2, "ignore_error_stats_update");
   }
 
-  void push_array(int64_t size) {
-    lua_createtable(lua_, static_cast<int>(size), 0);
+  void push_array(int size) {
+    lua_createtable(lua_, size, 0);
     for (int i = 1; i <= size; ++i) {
       push();
       lua_rawseti(lua_, -2, i);
     }
   }
 
-  void push_table(const char* kind, int64_t size, bool has_values) {
+  void push_table(const char* kind, size_t size, bool has_values) {
     lua_createtable(lua_, 0, 1);
     lua_createtable(lua_, 0, static_cast<int>(size));
-    for (int64_t i = 0; i < size; ++i) {
+    for (size_t i = 0; i < size; ++i) {
       push();
-      if (has_values) {
-        push();
-      } else {
-        lua_pushboolean(lua_, 1);
-      }
+      has_values ? push() : lua_pushboolean(lua_, 1);
       lua_settable(lua_, -3);
     }
     lua_setfield(lua_, -2, kind);
   }
 
-  void push_double(std::string_view line) {
+  void push_double(double number) {
     lua_createtable(lua_, 0, 1);
-    lua_pushnumber(lua_, std::strtod(line.data(), nullptr));
+    lua_pushnumber(lua_, number);
     lua_setfield(lua_, -2, "double");
   }
 
-  void push_verbatim(std::string_view line) {
-    const std::string_view bytes = take_bytes(number_in(line));
-    // A verbatim string starts with a format such as "txt" and a colon.
-    constexpr size_t kFormatBytes = 3;
+  void push_verbatim(const resp::ReplyElement& element) {
     lua_createtable(lua_, 0, 1);
-    push_field("string", bytes.substr(kFormatBytes + 1));
-    push_bytes(bytes.substr(0, kFormatBytes));
+    push_field("string", element.text);
+    push_bytes(element.format);
     lua_setfield(lua_, -2, "format");
     lua_setfield(lua_, -2, "verbatim_string");
   }
