@@ -34,6 +34,18 @@ std::string_view name_of(KeyFlag flag) {
   return kKeyFlagNames[static_cast<size_t>(flag)];
 }
 
+std::string Complexity::text() const {
+  constexpr std::string_view kGrowthSentences[] = {"", ". It may read an entire key",
+                                                   ". It may read and send an entire key",
+                                                   ". It may read, send and write an entire key"};
+  std::string sentences(bound);
+  sentences += kGrowthSentences[static_cast<size_t>(growth)];
+  if (!difference.empty()) {
+    sentences.append(". ").append(difference);
+  }
+  return sentences;
+}
+
 AclCategories acl_categories(const CommandSpec& spec) {
   AclCategories categories = spec.categories;
   if (spec.has(CommandFlag::kWrite)) {

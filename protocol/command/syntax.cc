@@ -193,27 +193,9 @@ class SyntaxParser {
 }  // namespace
 
 std::string_view name_of(SyntaxArgument::Type type) {
-  switch (type) {
-    case Type::kString:
-      return "string";
-    case Type::kInteger:
-      return "integer";
-    case Type::kDouble:
-      return "double";
-    case Type::kKey:
-      return "key";
-    case Type::kPattern:
-      return "pattern";
-    case Type::kUnixTime:
-      return "unix-time";
-    case Type::kPureToken:
-      return "pure-token";
-    case Type::kOneof:
-      return "oneof";
-    case Type::kBlock:
-      return "block";
-  }
-  return "";
+  constexpr std::string_view kTypeNames[] = {"string",    "integer",    "double", "key",  "pattern",
+                                             "unix-time", "pure-token", "oneof",  "block"};
+  return kTypeNames[static_cast<size_t>(type)];
 }
 
 std::vector<SyntaxArgument> parse_syntax(std::string_view syntax) {

@@ -33,14 +33,12 @@ JsonSettings* open_json(lua_State* lua);
 void open_redis(lua_State* lua);
 /// Pushes the redis table for a function library that is loading, with redis.register_function().
 void open_registration(lua_State* lua);
-/// Adds redis.log() and the log and version constants to the table on top of the stack.
-void open_log(lua_State* lua);
 
 /// Replaces random() and randomseed() in the math table on top of the stack with versions that use
 /// a per-script generator.
 void replace_random(lua_State* lua);
 /// Replaces the pattern functions in the string table on top of the stack with interruptible
-/// versions. See Matcher.
+/// versions.
 void replace_patterns(lua_State* lua);
 
 }  // namespace kindred::scripting

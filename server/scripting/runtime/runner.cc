@@ -7,7 +7,6 @@
 #include "protocol/resp/number.h"
 #include "replication/base/assert.h"
 #include "server/scripting/runtime/engine.h"
-#include "server/scripting/runtime/stack.h"
 #include "server/scripting/runtime/values.h"
 
 namespace kindred::scripting {

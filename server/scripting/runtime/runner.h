@@ -14,7 +14,6 @@
 
 #include "protocol/resp/writer.h"
 #include "protocol/scripts/library.h"
-#include "server/scripting/api/random.h"
 #include "server/scripting/runtime/fiber.h"
 #include "server/scripting/runtime/heap.h"
 #include "server/scripting/runtime/sandbox.h"
@@ -33,6 +32,21 @@ struct Invocation {
   std::span<const std::string_view> args;
   int32_t seed = 0;                                       // The seed of math.random.
   resp::RespVersion version = resp::RespVersion::kResp2;  // The protocol of the result.
+};
+
+/// The generator behind Redis's math.random (drand48). A seed gives the same sequence on every
+/// machine.
+class ScriptRandom {
+ public:
+  void seed(int32_t value) { state_ = uint64_t{static_cast<uint32_t>(value)} << 16 | 0x330E; }
+  /// Returns a number in the range [0, 1).
+  double next() {
+    state_ = (state_ * 0x5DEECE66D + 0xB) % (uint64_t{1} << 48);
+    return static_cast<double>((state_ >> 17) % INT32_MAX) / INT32_MAX;
+  }
+
+ private:
+  uint64_t state_ = 0;
 };
 
 /// A Lua interpreter that runs one script at a time on a fiber. Call a start method, and then call

@@ -10,7 +10,7 @@
 
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/runtime/runner.h"
-#include "server/scripting/runtime/stack.h"
+#include "server/scripting/runtime/values.h"
 
 extern "C" {
 #include <lua-bitop.h>
