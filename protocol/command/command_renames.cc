@@ -8,17 +8,19 @@
 
 namespace kindred::commands {
 
-std::string CommandRenames::rename(std::string_view from, std::string_view to) {
+Result<> CommandRenames::rename(std::string_view from, std::string_view to) {
   if (!is_in_use(from)) {
-    return "names '" + std::string(from) + "', which is not a command or has already been renamed";
+    return make_error("names '" + std::string(from) +
+                      "', which is not a command or has already been renamed");
   }
   if (is_in_use(to) && !resp::equals_ignoring_case(from, to)) {
-    return "gives '" + std::string(from) + "' the name of another command; choose a different name";
+    return make_error("gives '" + std::string(from) +
+                      "' the name of another command; choose a different name");
   }
   const std::string command = resp::lower_case(original(from));
   std::erase_if(entries_, [&](const Entry& entry) { return entry.original == command; });
   entries_.push_back({command, std::string(to)});
-  return "";
+  return {};
 }
 
 std::string_view CommandRenames::look_up(std::string_view name) const {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "protocol/command/command_spec.h"
+#include "replication/base/result.h"
 
 namespace kindred::commands {
 
@@ -22,9 +23,9 @@ class CommandRenames {
   CommandRenames() = default;
   explicit CommandRenames(std::vector<Entry> entries) : entries_(std::move(entries)) {}
 
-  /// Renames the command that is currently called `from`, or disables it if `to` is empty. Returns
-  /// an empty string, or an error worded to follow "directive 'rename-command' ".
-  [[nodiscard]] std::string rename(std::string_view from, std::string_view to);
+  /// Renames the command that is currently called `from`, or disables it if `to` is empty. An error
+  /// is worded to follow "directive 'rename-command' ".
+  Result<> rename(std::string_view from, std::string_view to);
 
   /// Returns the name to look up in the command table when a client sends `name`. It is empty if
   /// that command has been renamed or disabled.

@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 #include "replication/base/fields.h"
 #include "replication/catalog/messages.h"
 
@@ -33,12 +33,12 @@ void source_field(auto& io, catalog::CatalogKind kind, std::string_view name,
     if (is_library) {
       io(entry.library()->functions);
     }
-  } else if (std::string error; !is_library) {
-    entry.source = scripts::make_script(io.stream.sized(), &error);
+  } else if (!is_library) {
+    entry.source = scripts::make_script(io.stream.sized()).value_or(nullptr);
     io.check(entry.source != nullptr && entry.source->sha == name);
   } else {
     const std::shared_ptr<catalog::Library> library =
-        scripts::make_library(io.stream.sized(), &error);
+        scripts::make_library(io.stream.sized()).value_or(nullptr);
     io.check(library != nullptr && library->name == name);
     if (library != nullptr) {
       io(library->functions);

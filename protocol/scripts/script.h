@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "replication/base/result.h"
 #include "replication/catalog/source.h"
 
 namespace kindred::scripts {
@@ -17,8 +19,17 @@ namespace kindred::scripts {
 /// Returns the SHA-1 digest of `bytes` in hexadecimal.
 [[nodiscard]] std::string sha1_hex(std::string_view bytes);
 
-/// Creates a script from its source. Returns null and sets `error` if the shebang line is invalid.
-[[nodiscard]] std::shared_ptr<const catalog::Script> make_script(std::string_view body,
-                                                                 std::string* error);
+/// Creates a script from its source. Fails if the shebang line is invalid.
+Result<std::shared_ptr<const catalog::Script>> make_script(std::string_view body);
+
+inline constexpr const char* kBadLibraryName =
+    "Library names can only contain letters, numbers, or underscores(_) and must be at least one "
+    "character long";
+/// Returns the error message for an invalid library or function name, or null if the name is valid.
+[[nodiscard]] const char* library_name_error(std::string_view name);
+
+/// Creates a library from its source. Its functions are unknown until the code has run. Fails
+/// unless the first line is a valid "#!lua name=...".
+Result<std::shared_ptr<catalog::Library>> make_library(std::string_view body);
 
 }  // namespace kindred::scripts

@@ -12,6 +12,8 @@ namespace kindred::access {
 
 namespace {
 
+constexpr const char* kUnknownCommand = "Unknown command or category name in ACL";
+
 bool has_blanks(std::string_view text) {
   return std::ranges::any_of(text, [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
@@ -33,37 +35,9 @@ bool is_replaced_by(std::string_view earlier, std::string_view name) {
 
 }  // namespace
 
-std::string_view text_of(RuleDefect defect) {
-  switch (defect) {
-    case RuleDefect::kNone:
-      return "";
-    case RuleDefect::kSyntax:
-      return "Syntax error";
-    case RuleDefect::kUnknownCommand:
-      return "Unknown command or category name in ACL";
-    case RuleDefect::kPatternAfterAllKeys:
-      return "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does "
-             "not have any effect. Try 'resetkeys' to start with an empty list of patterns";
-    case RuleDefect::kPatternAfterAllChannels:
-      return "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and "
-             "does not have any effect. Try 'resetchannels' to start with an empty list of "
-             "channels";
-    case RuleDefect::kBadPasswordHash:
-      return "The password hash must be exactly 64 characters and contain only lowercase "
-             "hexadecimal characters";
-    case RuleDefect::kNoSuchPassword:
-      return "The password you are trying to remove from the user does not exist";
-    case RuleDefect::kFirstArgOfSubcommand:
-      return "Allowing first-arg of a subcommand is not supported";
-    case RuleDefect::kBadLimit:
-      return "A limit must be a number from 0 to 1000000000000";
-  }
-  return "";
-}
-
 // --- rules ---
 
-RuleDefect Selector::apply(std::string_view rule) {
+Result<> Selector::apply(std::string_view rule) {
   if (resp::equals_ignoring_case(rule, "allkeys") || rule == "~*") {
     all_keys_ = true;
     keys_.clear();
@@ -91,14 +65,16 @@ RuleDefect Selector::apply(std::string_view rule) {
   } else if (rule.starts_with('+') || rule.starts_with('-')) {
     return change_command(rule.substr(1), rule[0] == '+');
   } else if (!resp::equals_ignoring_case(rule, "alldbs")) {  // Valkey saves this default rule.
-    return RuleDefect::kSyntax;
+    return make_error(kRuleSyntaxError);
   }
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect Selector::add_key_pattern(std::string_view rule) {
+Result<> Selector::add_key_pattern(std::string_view rule) {
   if (all_keys_) {
-    return RuleDefect::kPatternAfterAllKeys;
+    return make_error(
+        "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not "
+        "have any effect. Try 'resetkeys' to start with an empty list of patterns");
   }
   uint8_t access = kRead | kWrite;
   if (rule[0] == '%') {
@@ -108,17 +84,17 @@ RuleDefect Selector::add_key_pattern(std::string_view rule) {
       const char letter = resp::ascii_upper(rule[0]);
       const uint8_t bit = letter == 'R' ? kRead : letter == 'W' ? kWrite : 0;
       if (bit == 0 || (access & bit) != 0) {
-        return RuleDefect::kSyntax;
+        return make_error(kRuleSyntaxError);
       }
       access |= bit;
     }
     if (rule.empty() || access == 0) {
-      return RuleDefect::kSyntax;
+      return make_error(kRuleSyntaxError);
     }
   }
   const std::string_view glob = rule.substr(1);
   if (has_blanks(glob)) {
-    return RuleDefect::kSyntax;
+    return make_error(kRuleSyntaxError);
   }
   const auto known = std::ranges::find(keys_, glob, &KeyPattern::glob);
   if (known != keys_.end()) {
@@ -126,27 +102,29 @@ RuleDefect Selector::add_key_pattern(std::string_view rule) {
   } else {
     keys_.push_back({access, std::string(glob)});
   }
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect Selector::add_channel_pattern(std::string_view rule) {
+Result<> Selector::add_channel_pattern(std::string_view rule) {
   const std::string_view glob = rule.substr(1);
   if (all_channels_) {
-    return RuleDefect::kPatternAfterAllChannels;
+    return make_error(
+        "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does "
+        "not have any effect. Try 'resetchannels' to start with an empty list of channels");
   }
   if (has_blanks(glob)) {
-    return RuleDefect::kSyntax;
+    return make_error(kRuleSyntaxError);
   }
   if (std::find(channels_.begin(), channels_.end(), glob) == channels_.end()) {
     channels_.emplace_back(glob);
   }
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect Selector::change_category(std::string_view name, bool allow) {
+Result<> Selector::change_category(std::string_view name, bool allow) {
   const auto category = commands::find_category(name);
   if (!category) {
-    return RuleDefect::kUnknownCommand;
+    return make_error(kUnknownCommand);
   }
   for (const commands::CommandSpec* command : commands::all_commands()) {
     if (commands::acl_categories(*command).has(*category)) {
@@ -159,52 +137,52 @@ RuleDefect Selector::change_category(std::string_view name, bool allow) {
     }
   }
   note_rule("@" + resp::lower_case(name), allow);
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect Selector::change_command(std::string_view name, bool allow) {
+Result<> Selector::change_command(std::string_view name, bool allow) {
   const commands::CommandSpec* spec = commands::find_command_by_full_name(name);
   if (spec == nullptr && commands::is_missing_command(name.substr(0, name.find('|')))) {
     // The rule names a Redis command that Kindred lacks. Keep it so that Redis ACL files load.
     all_commands_ = all_commands_ && allow;
     note_rule(resp::lower_case(name), allow);
-    return RuleDefect::kNone;
+    return {};
   }
   if (spec == nullptr) {
     return allow && name.find('|') != std::string_view::npos ? allow_first_arg(name)
-                                                             : RuleDefect::kUnknownCommand;
+                                                             : make_error(kUnknownCommand);
   }
   change(*spec, allow);
   for (const commands::CommandSpec& subcommand : spec->subcommands) {
     change(subcommand, allow);
   }
   note_rule(spec->name, allow);
-  return RuleDefect::kNone;
+  return {};
 }
 
 /// Handles rules such as +select|0, which allow a command only with a given first argument.
-RuleDefect Selector::allow_first_arg(std::string_view rule) {
+Result<> Selector::allow_first_arg(std::string_view rule) {
   const size_t bar = rule.rfind('|');
   const commands::CommandSpec* spec = commands::find_command_by_full_name(rule.substr(0, bar));
   const std::string_view argument = rule.substr(bar + 1);
   if (spec == nullptr) {
-    return RuleDefect::kUnknownCommand;
+    return make_error(kUnknownCommand);
   }
   if (commands::short_name(*spec).size() != spec->name.size()) {
-    return RuleDefect::kFirstArgOfSubcommand;
+    return make_error("Allowing first-arg of a subcommand is not supported");
   }
   if (spec->is_container()) {
-    return RuleDefect::kUnknownCommand;
+    return make_error(kUnknownCommand);
   }
   if (argument.empty() || has_blanks(argument)) {
-    return RuleDefect::kSyntax;
+    return make_error(kRuleSyntaxError);
   }
   std::vector<std::string>& known = first_args_[spec->id];
   if (std::find(known.begin(), known.end(), argument) == known.end()) {
     known.emplace_back(argument);
   }
   note_rule(std::string(spec->name) + "|" + std::string(argument), true);
-  return RuleDefect::kNone;
+  return {};
 }
 
 void Selector::change(const commands::CommandSpec& spec, bool allow) {

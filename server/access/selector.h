@@ -9,23 +9,12 @@
 #include <vector>
 
 #include "protocol/command/command_spec.h"
+#include "replication/base/result.h"
 
 namespace kindred::access {
 
-/// The reason why an ACL rule is invalid, or `kNone` if it is valid.
-enum class RuleDefect : uint8_t {
-  kNone,
-  kSyntax,
-  kUnknownCommand,
-  kPatternAfterAllKeys,
-  kPatternAfterAllChannels,
-  kBadPasswordHash,
-  kNoSuchPassword,
-  kFirstArgOfSubcommand,
-  kBadLimit,
-};
-/// Returns the error message for an invalid rule, in Redis's wording.
-std::string_view text_of(RuleDefect defect);
+/// The error for a malformed rule. Like the errors for other invalid rules, it has Redis's wording.
+inline constexpr const char* kRuleSyntaxError = "Syntax error";
 
 /// The permission check that a request failed. The values are listed in the order in which the
 /// checks run.
@@ -45,7 +34,7 @@ struct Refusal {
 class Selector {
  public:
   /// Applies one command, key or channel rule, such as +get, -@all, %R~key* or &channel*.
-  [[nodiscard]] RuleDefect apply(std::string_view rule);
+  Result<> apply(std::string_view rule);
 
   /// Checks whether the request is allowed. `args` starts with the command name and must have
   /// passed spec.accepts_arg_count().
@@ -76,11 +65,11 @@ class Selector {
     bool operator==(const KeyPattern&) const = default;
   };
 
-  RuleDefect add_key_pattern(std::string_view rule);
-  RuleDefect add_channel_pattern(std::string_view rule);
-  RuleDefect change_category(std::string_view name, bool allow);
-  RuleDefect change_command(std::string_view name, bool allow);
-  RuleDefect allow_first_arg(std::string_view rule);
+  Result<> add_key_pattern(std::string_view rule);
+  Result<> add_channel_pattern(std::string_view rule);
+  Result<> change_category(std::string_view name, bool allow);
+  Result<> change_command(std::string_view name, bool allow);
+  Result<> allow_first_arg(std::string_view rule);
   void change(const commands::CommandSpec& spec, bool allow);
   void set_all_commands(bool allow);
   void note_rule(std::string_view rule, bool allow);

@@ -25,12 +25,13 @@ std::vector<std::string_view> words_of(std::string_view text, std::string_view b
   return words;
 }
 
-RuleDefect User::apply(std::string_view rule) {
+Result<> User::apply(std::string_view rule) {
   if (rule.empty()) {
-    return RuleDefect::kNone;
+    return {};
   }
   if (rule.front() == '(') {
-    return rule.back() == ')' ? add_selector(rule.substr(1, rule.size() - 2)) : RuleDefect::kSyntax;
+    return rule.back() == ')' ? add_selector(rule.substr(1, rule.size() - 2))
+                              : make_error(kRuleSyntaxError);
   }
   if (rule.front() == '>' || rule.front() == '<') {
     const PasswordDigest digest = digest_of(rule.substr(1));
@@ -39,7 +40,9 @@ RuleDefect User::apply(std::string_view rule) {
   if (rule.front() == '#' || rule.front() == '!') {
     const auto digest = digest_from_hex(rule.substr(1));
     if (!digest) {
-      return RuleDefect::kBadPasswordHash;
+      return make_error(
+          "The password hash must be exactly 64 characters and contain only lowercase hexadecimal "
+          "characters");
     }
     return rule.front() == '#' ? add_password(*digest) : remove_password(*digest);
   }
@@ -70,16 +73,16 @@ RuleDefect User::apply(std::string_view rule) {
   } else {
     return selectors_.front().apply(rule);
   }
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect User::set_limit(std::string_view number, uint64_t* limit) {
+Result<> User::set_limit(std::string_view number, uint64_t* limit) {
   const auto given = resp::parse_int64(number);
   if (!given || *given < 0 || *given > kLimitMax) {
-    return RuleDefect::kBadLimit;
+    return make_error("A limit must be a number from 0 to 1000000000000");
   }
   *limit = static_cast<uint64_t>(*given);
-  return RuleDefect::kNone;
+  return {};
 }
 
 void User::reset() {
@@ -89,30 +92,32 @@ void User::reset() {
   payloads_ = Payloads::kSanitize;
 }
 
-RuleDefect User::add_selector(std::string_view rules) {
+Result<> User::add_selector(std::string_view rules) {
   Selector selector;
   for (const std::string_view rule : words_of(rules, " ")) {
     // A pattern that ends in ')' would close the selector early when the saved rules are parsed
     // again.
-    const RuleDefect defect = rule.ends_with(')') ? RuleDefect::kSyntax : selector.apply(rule);
-    if (defect != RuleDefect::kNone) {
-      return defect;
+    if (rule.ends_with(')')) {
+      return make_error(kRuleSyntaxError);
     }
+    KINDRED_TRY(selector.apply(rule));
   }
   selectors_.push_back(std::move(selector));
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect User::add_password(const PasswordDigest& digest) {
+Result<> User::add_password(const PasswordDigest& digest) {
   needs_no_password_ = false;
   if (std::find(passwords_.begin(), passwords_.end(), digest) == passwords_.end()) {
     passwords_.push_back(digest);
   }
-  return RuleDefect::kNone;
+  return {};
 }
 
-RuleDefect User::remove_password(const PasswordDigest& digest) {
-  return std::erase(passwords_, digest) > 0 ? RuleDefect::kNone : RuleDefect::kNoSuchPassword;
+Result<> User::remove_password(const PasswordDigest& digest) {
+  return std::erase(passwords_, digest) > 0
+             ? Result<>()
+             : make_error("The password you are trying to remove from the user does not exist");
 }
 
 void User::set_only_password(std::string_view password) {
@@ -190,23 +195,6 @@ std::string User::rules_text() const {
     text += " (" + selectors_[i].rules_text() + ")";
   }
   return text;
-}
-
-bool join_selectors(std::span<const std::string_view> words, std::vector<std::string>* rules,
-                    std::string* unmatched) {
-  bool is_open = false;
-  std::string first;
-  for (const std::string_view word : words) {
-    if (is_open) {
-      rules->back().append(" ").append(word);
-    } else {
-      rules->emplace_back(word);
-      first = word;
-    }
-    is_open = rules->back().starts_with('(') && !word.ends_with(')');
-  }
-  *unmatched = is_open ? first : "";
-  return !is_open;
 }
 
 }  // namespace kindred::access

@@ -28,7 +28,7 @@ class User {
   std::span<const Selector> selectors() const { return selectors_; }
 
   /// Applies one ACL rule. An invalid rule changes nothing.
-  [[nodiscard]] RuleDefect apply(std::string_view rule);
+  Result<> apply(std::string_view rule);
   /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
   void set_only_password(std::string_view password);
 
@@ -70,10 +70,10 @@ class User {
  private:
   enum class Payloads : uint8_t { kUnspecified, kSanitize, kSkipSanitize };
 
-  RuleDefect add_selector(std::string_view rules);
-  RuleDefect add_password(const PasswordDigest& digest);
-  RuleDefect remove_password(const PasswordDigest& digest);
-  RuleDefect set_limit(std::string_view number, uint64_t* limit);
+  Result<> add_selector(std::string_view rules);
+  Result<> add_password(const PasswordDigest& digest);
+  Result<> remove_password(const PasswordDigest& digest);
+  Result<> set_limit(std::string_view number, uint64_t* limit);
   void reset();
 
   std::string name_;
@@ -90,10 +90,5 @@ class User {
 
 /// Splits `text` at any of the characters in `blanks`. The results point into `text`.
 std::vector<std::string_view> words_of(std::string_view text, std::string_view blanks);
-
-/// Converts words to rules, joining the words of each parenthesised selector into one rule. Returns
-/// false if a parenthesis is not closed, and sets `*unmatched` to the word that opened it.
-[[nodiscard]] bool join_selectors(std::span<const std::string_view> words,
-                                  std::vector<std::string>* rules, std::string* unmatched);
 
 }  // namespace kindred::access

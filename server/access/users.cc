@@ -1,7 +1,6 @@
 #include "server/access/users.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "protocol/resp/ascii.h"
@@ -25,46 +24,46 @@ bool is_user_name(std::string_view name) {
          std::ranges::none_of(name, [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
 
-struct FailedRule {
-  std::string rule;
-  RuleDefect defect = RuleDefect::kNone;
-};
-
-std::optional<FailedRule> apply_all(User& user, std::span<const std::string> rules) {
-  for (const std::string& rule : rules) {
-    const RuleDefect defect = user.apply(rule);
-    if (defect != RuleDefect::kNone) {
-      return FailedRule{rule, defect};
+/// Converts words to rules, joining the words of each parenthesised selector into one rule.
+Result<std::vector<std::string>> join_selectors(std::span<const std::string_view> words) {
+  std::vector<std::string> rules;
+  bool is_open = false;
+  std::string_view first;
+  for (const std::string_view word : words) {
+    if (is_open) {
+      rules.back().append(" ").append(word);
+    } else {
+      rules.emplace_back(word);
+      first = word;
     }
+    is_open = rules.back().starts_with('(') && !word.ends_with(')');
   }
-  return std::nullopt;
-}
-
-std::string unmatched_text(const std::string& begin) {
-  return "Unmatched parenthesis in acl selector starting at '" + begin + "'.";
+  if (is_open) {
+    return make_error("Unmatched parenthesis in acl selector starting at '" + std::string(first) +
+                      "'.");
+  }
+  return rules;
 }
 
 /// Adds a new user with the rules in `words`, replacing any user of that name. On failure, changes
-/// nothing and returns an error message.
-std::string define_user(Users& users, std::string_view name,
-                        std::span<const std::string_view> words) {
-  std::vector<std::string> rules;
-  std::string unmatched;
-  if (!join_selectors(words, &rules, &unmatched)) {
-    return unmatched_text(unmatched);
-  }
+/// nothing.
+Result<> define_user(Users& users, std::string_view name, std::span<const std::string_view> words) {
+  const auto rules = join_selectors(words);
+  KINDRED_TRY(rules);
   User user{std::string(name)};
-  if (const auto failed = apply_all(user, rules)) {
-    return "Error in applying operation '" + rule_without_secret(failed->rule) +
-           "': " + std::string(text_of(failed->defect));
+  for (const std::string& rule : *rules) {
+    if (const Result<> applied = user.apply(rule); !applied) {
+      return make_error("Error in applying operation '" + rule_without_secret(rule) +
+                        "': " + applied.error());
+    }
   }
   users.put(std::move(user));
-  return "";
+  return {};
 }
 
 /// Like define_user(), for a configuration or ACL file, whose rules follow an implicit `reset`.
-std::string define_from_file(Users& users, std::string_view name,
-                             std::span<const std::string_view> words) {
+Result<> define_from_file(Users& users, std::string_view name,
+                          std::span<const std::string_view> words) {
   std::vector<std::string_view> rules = {"reset"};
   rules.insert(rules.end(), words.begin(), words.end());
   return define_user(users, name, rules);
@@ -113,39 +112,39 @@ std::vector<std::string> Users::lines() const {
   return lines;
 }
 
-std::string set_user(Users& users, std::string_view name, std::span<const std::string_view> words) {
+Result<> set_user(Users& users, std::string_view name, std::span<const std::string_view> words) {
   if (!is_user_name(name)) {
-    return "ERR Usernames can't contain spaces or null characters";
+    return make_error("ERR Usernames can't contain spaces or null characters");
   }
-  std::vector<std::string> rules;
-  std::string unmatched;
-  if (!join_selectors(words, &rules, &unmatched)) {
-    return "ERR " + unmatched_text(unmatched);
+  const auto rules = join_selectors(words);
+  if (!rules) {
+    return make_error("ERR " + rules.error());
   }
   const auto known = users.find(name);
   User user = known != nullptr ? *known : User{std::string(name)};
-  if (const auto failed = apply_all(user, rules)) {
-    return "ERR Error in ACL SETUSER modifier '" + failed->rule +
-           "': " + std::string(text_of(failed->defect));
+  for (const std::string& rule : *rules) {
+    if (const Result<> applied = user.apply(rule); !applied) {
+      return make_error("ERR Error in ACL SETUSER modifier '" + rule + "': " + applied.error());
+    }
   }
   users.put(std::move(user));
-  return "";
+  return {};
 }
 
-std::string apply_change(const UserChange& change, Users& users, uint64_t* count) {
-  *count = 0;
+Result<uint64_t> apply_change(const UserChange& change, Users& users) {
   if (change.kind == UserChange::Kind::kSet) {
-    *count = 1;
     const std::vector<std::string_view> words(change.words.begin(), change.words.end());
-    return set_user(users, change.name, words);
+    KINDRED_TRY(set_user(users, change.name, words));
+    return 1;
   }
   if (std::ranges::count(change.words, kDefaultUser) != 0) {
-    return "ERR The 'default' user cannot be removed";
+    return make_error("ERR The 'default' user cannot be removed");
   }
+  uint64_t count = 0;
   for (const std::string& name : change.words) {
-    *count += users.remove(name) ? 1 : 0;
+    count += users.remove(name) ? 1 : 0;
   }
-  return "";
+  return count;
 }
 
 void keep_meters(const Users& before, Users* users) {
@@ -164,7 +163,7 @@ Users with_committed(Users users, const std::vector<membership::CommittedUser>& 
   for (const membership::CommittedUser& user : committed) {
     if (user.rules.empty()) {
       users.remove(user.name);
-    } else if (!define_user(users, user.name, words_of(user.rules, kBlanks)).empty()) {
+    } else if (!define_user(users, user.name, words_of(user.rules, kBlanks))) {
       users.put(User(user.name));
     }
   }
@@ -198,15 +197,15 @@ bool commit_users(const Users& users, std::span<const std::string> names,
   return true;
 }
 
-std::string add_configured_user(Users& users, std::span<const std::string> words) {
+Result<> add_configured_user(Users& users, std::span<const std::string> words) {
   if (words.empty() || !is_user_name(words[0])) {
-    return "needs a user's name and rules";
+    return make_error("needs a user's name and rules");
   }
   const std::vector<std::string_view> rules(words.begin() + 1, words.end());
   return define_from_file(users, words[0], rules);
 }
 
-std::string load_users(std::string_view text, const std::string& path, Users* users) {
+Result<> load_users(std::string_view text, const std::string& path, Users* users) {
   Users loaded;
   std::string errors;
   size_t number = 0;
@@ -220,30 +219,28 @@ std::string load_users(std::string_view text, const std::string& path, Users* us
       continue;
     }
     const std::string where = path + ":" + std::to_string(number);
-    std::string error;
     if (words.size() < 2 || words[0] != "user") {
       errors += where + " should start with user keyword followed by the username. ";
       continue;
     }
-    if (!is_user_name(words[1])) {
-      error = "Syntax error";
-    } else if (std::find(seen.begin(), seen.end(), words[1]) != seen.end()) {
-      error = "Duplicate user '" + std::string(words[1]) + "'";
-    } else {
-      error = define_from_file(loaded, words[1], std::span(words).subspan(2));
+    Result<> defined = make_error(kRuleSyntaxError);
+    if (is_user_name(words[1])) {
+      defined = std::ranges::count(seen, words[1]) != 0
+                    ? make_error("Duplicate user '" + std::string(words[1]) + "'")
+                    : define_from_file(loaded, words[1], std::span(words).subspan(2));
     }
     seen.push_back(words[1]);
-    if (!error.empty()) {
-      errors.append(where).append(": ").append(error).append(". ");
+    if (!defined) {
+      errors.append(where).append(": ").append(defined.error()).append(". ");
     }
   }
   if (!errors.empty()) {
-    return errors +
-           "WARNING: ACL errors detected, no change to the previously active ACL rules was "
-           "performed";
+    return make_error(errors +
+                      "WARNING: ACL errors detected, no change to the previously active ACL rules "
+                      "was performed");
   }
   *users = std::move(loaded);
-  return "";
+  return {};
 }
 
 std::string file_text(const Users& users) {

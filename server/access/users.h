@@ -54,8 +54,7 @@ enum class Replacement : uint8_t {
 
 /// Applies ACL SETUSER rules to the named user, creating it if necessary. On failure, changes
 /// nothing and returns an error reply without the leading '-'.
-[[nodiscard]] std::string set_user(Users& users, std::string_view name,
-                                   std::span<const std::string_view> words);
+Result<> set_user(Users& users, std::string_view name, std::span<const std::string_view> words);
 
 /// The reply to ACL LOAD and ACL SAVE if no ACL file is configured.
 inline constexpr std::string_view kNoAclFile =
@@ -70,9 +69,9 @@ struct UserChange {
   std::string name;                // The user name, for kSet.
   std::vector<std::string> words;  // The rules for kSet, or the user names for kDelete.
 };
-/// Applies a kSet or kDelete change and sets `*count` to the number of users affected. On failure,
+/// Applies a kSet or kDelete change and returns the number of users affected. On failure,
 /// leaves `users` unchanged and returns an error reply without the leading '-'.
-[[nodiscard]] std::string apply_change(const UserChange& change, Users& users, uint64_t* count);
+Result<uint64_t> apply_change(const UserChange& change, Users& users);
 
 /// Transfers the rate meters in `before` to the rate-limited users of the same names, so that
 /// reloading users does not reset their consumption.
@@ -89,12 +88,12 @@ void keep_meters(const Users& before, Users* users);
                                 std::vector<membership::CommittedUser>* committed);
 
 /// Defines a user from the arguments of a `user` directive, replacing any earlier definition.
-/// Returns an error message with passwords redacted, or an empty string on success.
-[[nodiscard]] std::string add_configured_user(Users& users, std::span<const std::string> words);
+/// Passwords are redacted from the error.
+Result<> add_configured_user(Users& users, std::span<const std::string> words);
 
 /// Replaces `users` with the contents of an ACL file. If the file omits the default user, that user
 /// returns to its initial state. On failure, returns all errors and leaves `users` unchanged.
-[[nodiscard]] std::string load_users(std::string_view text, const std::string& path, Users* users);
+Result<> load_users(std::string_view text, const std::string& path, Users* users);
 std::string file_text(const Users& users);
 
 }  // namespace kindred::access

@@ -89,8 +89,11 @@ std::string check_include(Config&, Words words) {
 }
 
 std::string add_rename(Config& config, Words words) {
-  return words.size() == 2 ? config.renames.rename(words[0], words[1])
-                           : "must be a command and its new name, or \"\" to disable it";
+  if (words.size() != 2) {
+    return "must be a command and its new name, or \"\" to disable it";
+  }
+  const Result<> renamed = config.renames.rename(words[0], words[1]);
+  return renamed ? "" : renamed.error();
 }
 
 std::string set_admin_hosts(Config& config, Words words) {
@@ -269,9 +272,8 @@ std::string add_engine_secret(Config& config, Words words) {
 
 std::string add_user(Config& config, Words words) {
   access::Users scratch;
-  std::string error = access::add_configured_user(scratch, words);
-  if (!error.empty()) {
-    return error;
+  if (const Result<> added = access::add_configured_user(scratch, words); !added) {
+    return added.error();
   }
   for (const auto& known : config.users) {
     if (known[0] == words[0]) {

@@ -31,7 +31,8 @@ std::string load_acl_file(const std::string& path, access::Users* users) {
   if (!stream || !(text << stream.rdbuf())) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
   }
-  return access::load_users(text.str(), path, users);
+  const Result<> loaded = access::load_users(text.str(), path, users);
+  return loaded ? "" : loaded.error();
 }
 
 }  // namespace
@@ -43,9 +44,8 @@ std::string load_local_users(const config::Config& config, access::Users* users)
     users->put(std::move(user));
   }
   for (const auto& words : config.users) {
-    const std::string wrong = access::add_configured_user(*users, words);
-    if (!wrong.empty()) {
-      return "directive 'user': " + wrong;
+    if (const Result<> added = access::add_configured_user(*users, words); !added) {
+      return "directive 'user': " + added.error();
     }
   }
   if (!config.aclfile.empty()) {
@@ -126,9 +126,10 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
   ports_.edit_cluster_config(
       [this, own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
         access::Users users = access::with_committed(*own, next->users);
-        std::string error = access::apply_change(change, users, count.get());
-        if (!error.empty()) {
-          return error;
+        const Result<uint64_t> changed = access::apply_change(change, users);
+        *count = changed.value_or(0);
+        if (!changed) {
+          return changed.error();
         }
         const std::vector<std::string> names =
             change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 #include "replication/catalog/catalog.h"
 
 namespace kindred::scripting {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "protocol/scripts/catalog_bytes.h"
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 #include "replication/catalog/catalog_sync.h"
 #include "tests/scenarios/faulty_network.h"
 
@@ -86,9 +86,9 @@ class CatalogCluster {
 
   /// Returns a new version of a library. All libraries named rival* define the same function.
   std::shared_ptr<const Library> new_library(const std::string& name) {
-    std::string error;
-    const auto library = scripts::make_library(
-        "#!lua name=" + name + "\n--" + std::to_string(network_.now_ms()), &error);
+    const auto library =
+        scripts::make_library("#!lua name=" + name + "\n--" + std::to_string(network_.now_ms()))
+            .value();
     library->functions.push_back({name.starts_with("rival") ? "contested" : name, {}, {}});
     return library;
   }
@@ -100,9 +100,8 @@ class CatalogCluster {
     const std::string name = (number < 3 ? "rival" : "library") + std::to_string(number);
     const auto before = node.catalog.table();
     const uint64_t choice = network_.below(200);
-    std::string error;
     if (choice < 20) {
-      acknowledge(id, node.catalog.load_script(scripts::make_script("--" + name, &error), now.ms));
+      acknowledge(id, node.catalog.load_script(scripts::make_script("--" + name).value(), now.ms));
     } else if (choice < 45) {
       acknowledge(
           id,

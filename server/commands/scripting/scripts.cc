@@ -315,15 +315,10 @@ void start_adding(Call& call, const Libraries& libraries, Policy policy, bool is
 /// delay other cluster messages.
 constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
-/// Parses a library's source. On failure, writes an error reply and returns null.
-std::shared_ptr<catalog::Library> read_library(Call& call, std::string_view body) {
-  std::string error;
-  std::shared_ptr<catalog::Library> library = scripts::make_library(body, &error);
-  if (library == nullptr) {
-    call.error("ERR " + error);
-  } else if (body.size() > kLibraryBytesMax) {
-    call.error("ERR the library '" + library->name + "' is larger than 1 MB");
-    return nullptr;
+Result<std::shared_ptr<catalog::Library>> read_library(std::string_view body) {
+  auto library = scripts::make_library(body);
+  if (library && body.size() > kLibraryBytesMax) {
+    return make_error("the library '" + (*library)->name + "' is larger than 1 MB");
   }
   return library;
 }
@@ -337,10 +332,11 @@ void run_function_load(Call& call) {
     }
     policy = Policy::kReplace;
   }
-  std::shared_ptr<catalog::Library> library = read_library(call, call.arg(last));
-  if (library == nullptr) {
-    return;
+  const auto read = read_library(call.arg(last));
+  if (!read) {
+    return call.error("ERR " + read.error());
   }
+  const std::shared_ptr<catalog::Library>& library = *read;
   scripting::SharedCatalog& libraries = call.hub().scripts().catalog();
   if (policy == Policy::kAppend && libraries.table()->libraries.contains(library->name) &&
       !libraries.with_lock([&](const catalog::Catalog& catalog) {
@@ -406,10 +402,11 @@ void run_function_restore(Call& call) {
   Libraries libraries;
   libraries.reserve(bodies->size());
   for (const std::string& body : *bodies) {
-    libraries.push_back(read_library(call, body));
-    if (libraries.back() == nullptr) {
-      return;
+    const auto library = read_library(body);
+    if (!library) {
+      return call.error("ERR " + library.error());
     }
+    libraries.push_back(*library);
   }
   start_adding(call, libraries, policy, /*is_restore=*/true);
 }

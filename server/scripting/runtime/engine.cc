@@ -29,24 +29,24 @@ ScriptEngine::ScriptEngine(Log log) : log_(std::move(log)) {}
 
 ScriptEngine::~ScriptEngine() = default;
 
-bool ScriptEngine::check_syntax(const catalog::Script& script, std::string* error) {
+Result<> ScriptEngine::check_syntax(const catalog::Script& script) {
   const auto begin = std::chrono::steady_clock::now();
   const bool may_check =
       script.body.size() <= kShortScriptBytes || checks_paid_ < begin + kCheckCredit;
   ScriptRunner* const runner = may_check ? take_runner() : nullptr;
   if (runner == nullptr) {
-    return true;
+    return {};
   }
   runner->start_compile(script);
   bool has_ended = false;
   for (int slices = 0; slices < kSyntaxTimeSlicesMax && !has_ended; ++slices) {
     has_ended = runner->resume() == ScriptRunner::Pause::kEnd;
   }
-  *error = has_ended ? runner->error() : "";
+  const std::string error = has_ended ? runner->error() : "";
   recycle(runner);
   checks_paid_ =
       std::max(checks_paid_, begin) + kCheckPrice * (std::chrono::steady_clock::now() - begin);
-  return error->empty();
+  return error.empty() ? Result<>() : make_error(error);
 }
 
 ScriptRunner* ScriptEngine::take_runner() {

@@ -33,10 +33,9 @@ class ScriptEngine {
   ScriptEngine(const ScriptEngine&) = delete;
   ScriptEngine& operator=(const ScriptEngine&) = delete;
 
-  /// Returns false if the script does not compile, and stores the message in `error`. It gives up
-  /// and returns true after about 50 ms, or at once if recent checks have taken long. An error is
-  /// then reported when the script runs.
-  [[nodiscard]] bool check_syntax(const catalog::Script& script, std::string* error);
+  /// Fails if the script does not compile. It gives up and succeeds after about 50 ms, or at once
+  /// if recent checks have taken long. An error is then reported when the script runs.
+  Result<> check_syntax(const catalog::Script& script);
 
   /// Returns an idle runner, which the engine owns, or null if 1,000 runners are in use.
   [[nodiscard]] ScriptRunner* take_runner();

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "protocol/resp/writer.h"
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 #include "server/scripting/runtime/fiber.h"
 #include "server/scripting/runtime/heap.h"
 #include "server/scripting/runtime/sandbox.h"

@@ -71,12 +71,13 @@ std::shared_ptr<const catalog::Script> cache_script(WorkerScripts& scripts, std:
   if (known != nullptr) {
     return known;
   }
-  std::string reason;
-  known = scripts::make_script(body, &reason);
-  if (known == nullptr || !scripts.engine().check_syntax(*known, &reason)) {
-    *error = "ERR " + reason;
+  const auto made = scripts::make_script(body);
+  const Result<> checked = made ? scripts.engine().check_syntax(**made) : make_error(made.error());
+  if (!checked) {
+    *error = "ERR " + checked.error();
     return nullptr;
   }
+  known = *made;
   scripts.catalog().cache_script(known);
   return known;
 }
@@ -105,17 +106,17 @@ std::optional<ScriptRequest> parse_script_request(WorkerScripts& scripts,
 }
 
 bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
-  std::string error;
   if (!request->function.empty()) {
     const auto table = scripts.catalog().table();
     const catalog::LibraryTable::Function* const found = table->find(request->function);
     const bool is_same = found != nullptr && found->library->sha == request->sha;
-    request->library = is_same ? found->library : scripts::make_library(request->body, &error);
+    request->library =
+        is_same ? found->library : scripts::make_library(request->body).value_or(nullptr);
     return request->library != nullptr;
   }
   request->script = scripts.catalog().find_script(request->sha);
   if (request->script == nullptr) {
-    request->script = scripts::make_script(request->body, &error);
+    request->script = scripts::make_script(request->body).value_or(nullptr);
     if (request->script == nullptr || request->script->sha != request->sha) {
       return false;
     }

@@ -47,15 +47,15 @@ void check_alike(const User& a, const User& b, std::string_view word) {
 void check_rules(std::string_view text) {
   Users users;
   const std::vector<std::string_view> words = split(text, ' ');
-  const std::string error = set_user(users, "fuzzed", words);
+  const bool is_set = set_user(users, "fuzzed", words).has_value();
   const auto user = users.find("fuzzed");
-  require((user != nullptr) == error.empty());
+  require((user != nullptr) == is_set);
   if (user == nullptr) {
     return;
   }
   const std::string told = user->rules_text();
   Users again;
-  require(set_user(again, "fuzzed", split(told, ' ')).empty());
+  require(set_user(again, "fuzzed", split(told, ' ')).has_value());
   const auto same = again.find("fuzzed");
   require(same->rules_text() == told);
   check_alike(*user, *same, words.empty() ? "" : words.back());
@@ -66,12 +66,12 @@ void check_file(std::string_view text) {
   User known{"known"};
   users.put(known);
   const std::vector<std::string> before = users.lines();
-  if (!load_users(text, "file", &users).empty()) {
+  if (!load_users(text, "file", &users)) {
     require(users.lines() == before);
     return;
   }
   Users again;
-  require(load_users(file_text(users), "file", &again).empty());
+  require(load_users(file_text(users), "file", &again).has_value());
   require(again.names() == users.names());
 }
 

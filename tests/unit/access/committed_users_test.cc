@@ -19,7 +19,7 @@ Users users_of(const std::vector<std::string>& lines) {
   for (const std::string& line : lines) {
     text += "user " + line + "\n";
   }
-  EXPECT_EQ(load_users(text, "file", &users), "");
+  EXPECT_TRUE(load_users(text, "file", &users));
   return users;
 }
 
@@ -57,7 +57,7 @@ TEST(CommittedUsers, UnknownRulesDisableTheUser) {
 TEST(CommittedUsers, AreListedAsTheyWereMade) {
   Users users;
   const std::vector<std::string_view> rules = {"on", "nopass", "resetchannels", "&foo", "+@all"};
-  ASSERT_EQ(set_user(users, "app", rules), "");
+  ASSERT_TRUE(set_user(users, "app", rules));
   std::vector<membership::CommittedUser> committed;
   ASSERT_TRUE(commit_users(users, std::vector<std::string>{"app"}, &committed));
   EXPECT_EQ(rules_of(with_committed(Users(), committed), "app"),

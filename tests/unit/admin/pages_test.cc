@@ -23,7 +23,7 @@ class AdminRoutes : public testing::Test {
          {std::pair("default", std::vector<std::string_view>{"resetpass", ">right"}),
           std::pair("alice", std::vector<std::string_view>{"on", ">pw", "+info"}),
           std::pair("bob", std::vector<std::string_view>{"off", ">pw", "+@all"})}) {
-      EXPECT_EQ(access::set_user(users_, name, rules), "");
+      EXPECT_TRUE(access::set_user(users_, name, rules));
     }
   }
 
@@ -95,7 +95,7 @@ TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   EXPECT_EQ(get("/healthz"), "/healthz");
   EXPECT_EQ(get("/readyz"), "/readyz");
   EXPECT_EQ(get("/nothing"), "404");
-  EXPECT_EQ(access::set_user(users_, "default", access::words_of("nopass -info", " ")), "");
+  EXPECT_TRUE(access::set_user(users_, "default", access::words_of("nopass -info", " ")));
   EXPECT_EQ(get("/metrics"), "401") << "Without a login, the default user's rights apply.";
   EXPECT_EQ(get("/ring"), "/ring");
 }

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <memory>
 #include <string>
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 
 namespace kindred {
 
@@ -14,8 +14,7 @@ using namespace catalog;
 namespace {
 
 CatalogUpdate sample_update() {
-  std::string defect;
-  const std::shared_ptr<Library> library = scripts::make_library("#!lua name=lib\ncode", &defect);
+  const std::shared_ptr<Library> library = scripts::make_library("#!lua name=lib\ncode").value();
   LibraryFunction function;
   function.name = "f";
   function.flags.are_given = true;

@@ -1,4 +1,4 @@
-#include "protocol/scripts/library.h"
+#include "protocol/scripts/script.h"
 
 #include <gtest/gtest.h>
 
@@ -18,11 +18,9 @@ using Pause = scripting::ScriptRunner::Pause;
 class LibraryTest : public testing::Test {
  protected:
   std::shared_ptr<const catalog::Library> library(std::string_view code) {
-    std::string error;
-    std::shared_ptr<const catalog::Library> made =
-        scripts::make_library("#!lua name=lib\n" + std::string(code), &error);
-    EXPECT_NE(made, nullptr) << error;
-    return made;
+    const auto made = scripts::make_library("#!lua name=lib\n" + std::string(code));
+    EXPECT_TRUE(made) << made.error();
+    return made.value_or(nullptr);
   }
 
   /// Loads the library. Returns the error, or an empty string on success.
@@ -130,11 +128,11 @@ TEST_F(LibraryTest, FunctionMetadataIsBounded) {
 }
 
 TEST_F(LibraryTest, NamesAreBounded) {
-  std::string error;
   const std::string longest(255, 'a');
-  EXPECT_NE(scripts::make_library("#!lua name=" + longest + "\n", &error), nullptr);
-  EXPECT_EQ(scripts::make_library("#!lua name=" + longest + "a\n", &error), nullptr);
-  EXPECT_NE(error.find("255 characters"), std::string::npos) << error;
+  EXPECT_TRUE(scripts::make_library("#!lua name=" + longest + "\n"));
+  const auto too_long = scripts::make_library("#!lua name=" + longest + "a\n");
+  ASSERT_FALSE(too_long);
+  EXPECT_NE(too_long.error().find("255 characters"), std::string::npos) << too_long.error();
   const std::string code = "redis.register_function(('a'):rep(";
   EXPECT_EQ(load(library(code + "255), function() end)")), "");
   EXPECT_NE(load(library(code + "256), function() end)")).find("255 characters"),
@@ -142,9 +140,8 @@ TEST_F(LibraryTest, NamesAreBounded) {
 }
 
 TEST(Library, ItsFirstLineNamesIt) {
-  std::string error;
-  EXPECT_EQ(scripts::make_library("#!LUA name='a_1'\nx", &error)->name, "a_1");
-  EXPECT_EQ(scripts::make_library("#!lua name=a\nx", &error)->code(), "\nx");
+  EXPECT_EQ(scripts::make_library("#!LUA name='a_1'\nx").value()->name, "a_1");
+  EXPECT_EQ(scripts::make_library("#!lua name=a\nx").value()->code(), "\nx");
   const std::string_view bad[][2] = {
       {"return 1", "Missing library metadata"},
       {"#!lua name=a", "Invalid library metadata"},
@@ -155,8 +152,9 @@ TEST(Library, ItsFirstLineNamesIt) {
       {"#! name=a\n", "Engine '' not found"},
       {"#!lua name=a-b\n", scripts::kBadLibraryName}};
   for (const auto& [body, told] : bad) {
-    EXPECT_EQ(scripts::make_library(body, &error), nullptr);
-    EXPECT_EQ(error, told);
+    const auto made = scripts::make_library(body);
+    ASSERT_FALSE(made);
+    EXPECT_EQ(made.error(), told);
   }
 }
 

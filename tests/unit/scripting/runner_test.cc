@@ -268,15 +268,14 @@ TEST_F(RunnerTest, TheCompilerIsInterruptible) {
   for (int i = 0; i < 500'000; ++i) {
     slow += " and a";
   }
-  std::string error;
-  EXPECT_TRUE(engine_.check_syntax(script_of(slow), &error)) << error;
+  EXPECT_TRUE(engine_.check_syntax(script_of(slow)));
   const Script wrong = script_of(slow.substr(0, 20'000) + " +");
   int unchecked = 0;
   for (int flood = 0; flood < 1000; ++flood) {
-    unchecked += engine_.check_syntax(wrong, &error) ? 1 : 0;
+    unchecked += engine_.check_syntax(wrong) ? 1 : 0;
   }
   EXPECT_GT(unchecked, 100);
-  EXPECT_FALSE(engine_.check_syntax(script_of("short and wrong"), &error));
+  EXPECT_FALSE(engine_.check_syntax(script_of("short and wrong")));
   expect_interruptible("", slow, std::vector<std::string_view>{"a"});
   expect_interruptible("", "loadstring(ARGV[1])", std::vector<std::string_view>{slow});
 }
@@ -485,8 +484,7 @@ TEST_F(RunnerTest, RejectsBytecode) {
   Script script;
   script.sha = scripts::sha1_hex("x");
   script.body = "\033Lua";
-  std::string error;
-  EXPECT_FALSE(engine_.check_syntax(script, &error));
+  EXPECT_FALSE(engine_.check_syntax(script));
   EXPECT_EQ(run("return loadstring(string.dump(function() end)) == nil"), ":1\r\n");
   EXPECT_NE(run("return ({load(function() return '\\27Lua' end)})[2]").find("unexpected symbol"),
             std::string::npos);

@@ -418,7 +418,7 @@ TEST_F(AclTest, LimitsAreReportedAndKept) {
   ASSERT_EQ(bob.elements.size(), 14U);
   EXPECT_EQ(bob.elements[13].text, "ratelimit:5 bytelimit:6");
   access::Users users;
-  ASSERT_EQ(access::load_users(access::file_text(worker_.hub().users()), "f", &users), "");
+  ASSERT_TRUE(access::load_users(access::file_text(worker_.hub().users()), "f", &users));
   EXPECT_EQ(users.find("bob")->limits(), (access::RateLimits{5, 6}));
   say(session_, "ACL SETUSER bob reset");
   EXPECT_TRUE(worker_.hub().users().find("bob")->limits().none());

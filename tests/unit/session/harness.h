@@ -49,7 +49,7 @@ class Worker {
   void set_user(std::string_view name, std::string_view rules,
                 access::Replacement why = access::Replacement::kEdit) {
     auto users = std::make_shared<access::Users>(hub_.users());
-    EXPECT_EQ(access::set_user(*users, name, access::words_of(rules, " ")), "");
+    EXPECT_TRUE(access::set_user(*users, name, access::words_of(rules, " ")));
     hub_.set_users(std::move(users), why);
   }
   void set_password(const std::string& password) { set_user("default", "resetpass >" + password); }

@@ -285,17 +285,16 @@ void OkService::info(ClientToken token, std::vector<std::string> sections) {
 
 void OkService::change_users(ClientToken token, access::UserChange change) {
   auto users = std::make_shared<access::Users>(hub_.users());
-  uint64_t count = 0;
   const bool has_file = change.kind == access::UserChange::Kind::kLoad ||
                         change.kind == access::UserChange::Kind::kSave;
-  const std::string error =
-      has_file ? std::string(access::kNoAclFile) : access::apply_change(change, *users, &count);
-  if (!error.empty()) {
-    client_.status_done(token, std::string(error));
+  const Result<uint64_t> count =
+      has_file ? make_error(std::string(access::kNoAclFile)) : access::apply_change(change, *users);
+  if (!count) {
+    client_.status_done(token, std::string(count.error()));
     return;
   }
   hub_.set_users(std::move(users));
-  client_.number_done(token, count);
+  client_.number_done(token, *count);
 }
 
 void OkService::config_set(ClientToken token,

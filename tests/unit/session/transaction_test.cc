@@ -291,7 +291,7 @@ TEST_F(TransactionTest, AUserWhoseRulesChangeMeanwhileFinishesWhatHasBegun) {
   roll_back();
   auto users = std::make_shared<access::Users>(worker_.hub().users());
   access::User user = users->default_user();
-  ASSERT_EQ(user.apply("-set"), access::RuleDefect::kNone);
+  ASSERT_TRUE(user.apply("-set"));
   users->put(std::move(user));
   worker_.hub().set_users(users);
   answer(0);

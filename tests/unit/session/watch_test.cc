@@ -458,7 +458,7 @@ TEST_F(WatchTest, ForbiddenCommandsAreExcluded) {
   receive(session_, line("MULTI") + line("SET {t}a 1") + line("GET {t}a") + line("APPEND {t}a 2"));
   auto users = std::make_shared<access::Users>(worker_.hub().users());
   access::User user = users->default_user();
-  ASSERT_EQ(user.apply("-get"), access::RuleDefect::kNone);
+  ASSERT_TRUE(user.apply("-get"));
   users->put(std::move(user));
   worker_.hub().set_users(std::move(users));
   receive(session_, line("EXEC"));
