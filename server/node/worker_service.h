@@ -151,7 +151,6 @@ class WorkerService final : public session::NodeService {
   uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
   uint64_t mono_us() override { return worker_.state().now.mono_us; }
   uint64_t precise_us() override { return io::Loop::mono_us(); }
-  void end_pause_after(uint64_t ms) override { worker_.end_pause_after(ms); }
   void prefetch(std::span<const KeyRef> keys) override { worker_.prefetch(keys); }
 
  private:

@@ -44,11 +44,8 @@ bool exceeds_sentinel_subscriptions(Session& session, const commands::CommandSpe
   if (spec.id != commands::CommandId::kSubscribe && spec.id != commands::CommandId::kPsubscribe) {
     return false;
   }
-  size_t bytes = session.subscriber().subscriptions().memory_bytes();
-  for (const std::string_view name : args) {
-    bytes += name.size();
-  }
-  return bytes > kSubscriptionBytesMax;
+  return session.subscriber().subscriptions().memory_bytes() + argument_bytes(args) >
+         kSubscriptionBytesMax;
 }
 
 std::string_view denied_at_exec(access::Denial denial) {
@@ -85,13 +82,9 @@ std::string charge_rate_limits(Session& session, const commands::CommandSpec& sp
       spec.id == commands::CommandId::kDiscard) {
     return {};
   }
-  size_t bytes = 0;
-  for (const std::string_view arg : args) {
-    bytes += arg.size();
-  }
   const access::RateLimits& limits = session.user().limits();
   const access::RateMeter::Over over =
-      session.user().meter().take(limits, bytes, session.hub().service().mono_us());
+      session.user().meter().take(limits, argument_bytes(args), session.hub().service().mono_us());
   if (over == access::RateMeter::Over::kNothing) {
     return {};
   }
@@ -263,8 +256,9 @@ void note_wrong_password(Session& session) {
     return;
   }
   const uint32_t failures = session.auth().note_wrong_password();
-  session.hub().scheduler().schedule_login_delay(
-      session, uint64_t{session.hub().settings().login_delay_ms} * failures);
+  SessionHub& hub = session.hub();
+  hub.sessions().set_timer(
+      session, hub.service().mono_ms() + uint64_t{hub.settings().login_delay_ms} * failures);
   // Close the connection after too many wrong passwords. The socket is neither read nor written
   // during a login delay, so a client that pipelined many attempts and then disconnected would
   // otherwise keep its session for a long time.
@@ -292,7 +286,7 @@ void update_user(Session& session, const access::Users& users, access::Replaceme
   if (!session.info().is_sentinel && !may_keep_listening(session)) {
     end_for_user(session, "its ACL user may no longer receive what it has subscribed to");
   } else if (!session.auth().is_authenticated()) {
-    session.hub().scheduler().note_changed(session);  // Its time to log in starts or ends.
+    session.hub().sessions().note_changed(session);  // Its time to log in starts or ends.
   }
 }
 

@@ -68,14 +68,12 @@ bool may_cross_wan(Session& session, const commands::CommandSpec& spec,
 
 }  // namespace
 
-Lane choose_lane(Session& session, const commands::CommandSpec& spec,
+Need choose_lane(Session& session, const commands::CommandSpec& spec,
                  std::span<const std::string_view> args) {
-  if (session.internal().is_in_procedure) {
-    return kSiteLane;  // The operations in kWanLane may be waiting for this procedure.
-  }
-  const bool is_behind_wan =
-      session.schedule().lane == kWanLane && session.schedule().requests != 0;
-  return is_behind_wan || may_cross_wan(session, spec, args) ? kWanLane : kSiteLane;
+  const Account& account = session.account();
+  const bool is_behind_wan = account.lane == Need::kWanOperations && account.operations != 0;
+  return is_behind_wan || may_cross_wan(session, spec, args) ? Need::kWanOperations
+                                                             : Need::kOperations;
 }
 
 bool stays_in_site(Session& session, uint8_t database, const commands::CommandSpec& spec,

@@ -19,8 +19,9 @@ bool stays_in_site(Session& session, uint8_t database, const commands::CommandSp
                    std::span<const std::string_view> args);
 
 /// Returns the lane that admits the command in a cluster with several sites. A connection stays in
-/// kWanLane until its operations have finished, because later replies must wait for them anyway.
-Lane choose_lane(Session& session, const commands::CommandSpec& spec,
+/// the WAN lane until its operations have finished, because later replies must wait for them
+/// anyway.
+Need choose_lane(Session& session, const commands::CommandSpec& spec,
                  std::span<const std::string_view> args);
 
 /// Returns whether a command of a strictly ordered pipeline may share a transaction with its

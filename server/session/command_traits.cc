@@ -132,6 +132,21 @@ bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_vi
          (spec.id != commands::CommandId::kHsetex || sets_fields_without(args, {"keepttl"}));
 }
 
+bool may_have_large_reply(const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args) {
+  switch (spec.id) {
+    case commands::CommandId::kExec:
+    case commands::CommandId::kGetdel:
+    case commands::CommandId::kGetex:
+    case commands::CommandId::kGetset:
+      return true;
+    case commands::CommandId::kSet:
+      return args.size() > 3 && has_any_option(args.subspan(3), {"get"});
+    default:
+      return spec.has(commands::CommandFlag::kReadonly) || runs_script(spec);
+  }
+}
+
 bool is_on_keys(const commands::CommandSpec& spec) {
   return spec.keys.first != 0 && !spec.keys.flags.has(commands::KeyFlag::kNotKey);
 }

@@ -33,6 +33,18 @@ bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::
 /// Returns whether a mergeable write adds data regardless of the key's current contents.
 bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 
+/// Returns whether the reply may contain stored data, whose size is not known in advance.
+bool may_have_large_reply(const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args);
+
+inline size_t argument_bytes(std::span<const std::string_view> args) {
+  size_t bytes = 0;
+  for (const std::string_view arg : args) {
+    bytes += arg.size();
+  }
+  return bytes;
+}
+
 /// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.
 bool is_on_keys(const commands::CommandSpec& spec);
 

@@ -13,8 +13,6 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
     : settings_(settings),
       counters_(counters),
       random_(prng_seed),
-      scheduler_(sessions_, settings, [this] { return service_->mono_ms(); }),
-      blocked_(std::bind_front(&SessionHub::notify_waiter, this)),
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
       pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this),
@@ -55,7 +53,7 @@ Session* SessionHub::open(std::string peer_address, std::string local_address, i
   info.is_sentinel = is_sentinel;
   info.created_ms = gateway_.now_ms();
   info.last_active_ms = gateway_.now_ms();
-  Session* const session = sessions_.add(*this, std::move(info));
+  Session* const session = sessions_.add(std::move(info));
   if (session != nullptr) {
     ++stats().connections_received;
   }
@@ -71,7 +69,7 @@ void SessionHub::close(SessionId id) {
 
 void SessionHub::start_stop() {
   is_stopping_ = true;
-  blocked_.notify_all(
+  sessions_.notify_waiters(
       [](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kStopping); });
 }
 
@@ -91,16 +89,14 @@ void SessionHub::begin_iteration() {
     job();
   }
   for (const ClientToken token : std::exchange(tasks_to_wake_, {})) {
-    scheduler_.count_request(sessions_.requester(TokenParts::unpack(token).session));
+    gate_.count_request(sessions_.requester(TokenParts::unpack(token).session).account());
     number_done(token, 0);
   }
-  scheduler_.end_yields();
+  gate_.release(Need::kNextIteration);
 }
 
 void SessionHub::resume() {
-  flow_.resume();
-  window_.resume();
-  scheduler_.resume();
+  gate_.resume();
   if (gateway_.router().is_migrating()) {
     gateway_.router().advance(service_->mono_ms());
   }
@@ -114,13 +110,16 @@ void SessionHub::resume() {
   tracking_.end_iteration();
 }
 
-void SessionHub::pause(uint64_t for_ms, bool only_writes) {
+void SessionHub::fire_timers() {
   const uint64_t now_ms = service_->mono_ms();
-  service_->end_pause_after(pause_.extend(now_ms + for_ms, only_writes) - now_ms);
+  sessions_.fire_timers(now_ms);
+  if (gate_.is_paused() && gate_.pause_ends_ms() <= now_ms) {
+    end_pause();
+  }
 }
 
 void SessionHub::end_pause() {
-  pause_.end(sessions_, scheduler_);
+  gate_.end_pause();
   renew_waits();
 }
 
@@ -252,15 +251,7 @@ void SessionHub::wake(ClientToken token) {
 }
 
 void SessionHub::renew_waits() {
-  blocked_.notify_all([](Waiter& waiter, Call& call) { waiter.owners_changed(call); });
-}
-
-bool SessionHub::notify_waiter(SessionId id, const BlockedClients::Event& event) {
-  Session* const session = sessions_.find(id);
-  if (session != nullptr) {
-    session->notify_waiter(event);
-  }
-  return session != nullptr;
+  sessions_.notify_waiters([](Waiter& waiter, Call& call) { waiter.owners_changed(call); });
 }
 
 bool SessionHub::unblock_client(uint64_t client_id, WaitEnd end) {

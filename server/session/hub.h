@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -10,11 +11,7 @@
 #include "server/access/access_log.h"
 #include "server/access/users.h"
 #include "server/load/hot_keys.h"
-#include "server/session/clients/blocked_clients.h"
-#include "server/session/clients/client_pause.h"
-#include "server/session/clients/flow_control.h"
-#include "server/session/clients/request_window.h"
-#include "server/session/clients/scheduler.h"
+#include "server/session/clients/admission_gate.h"
 #include "server/session/clients/session_table.h"
 #include "server/session/diagnostics/command_metrics.h"
 #include "server/session/diagnostics/slow_log.h"
@@ -36,7 +33,7 @@ namespace kindred::session {
 /// worker's thread may use it.
 ///
 /// In each event loop iteration, the worker handles socket reads and responses and then calls
-/// resume(). For each session in SessionScheduler::take_changed(), it sends output(), closes the
+/// resume(). For each session in SessionTable::take_changed(), it sends output(), closes the
 /// connection if wants_close(), and starts or stops reading according to wants_read().
 class SessionHub final : public ServiceClient {
  public:
@@ -82,15 +79,22 @@ class SessionHub final : public ServiceClient {
   /// Returns whether any session or job has postponed work to the next event loop iteration. If so,
   /// the worker must poll the sockets and then call begin_iteration() to continue that work.
   bool any_yields() const {
-    return scheduler_.any_yields() || !tasks_to_wake_.empty() || !jobs_.empty();
+    return gate_.is_wanted(Need::kNextIteration) || !tasks_to_wake_.empty() || !jobs_.empty();
   }
   void begin_iteration();
   /// Continues the sessions whose commands no longer have to wait, and then sends the pending
   /// keyspace notifications and cache invalidations.
   void resume();
+  /// Returns the monotonic time at which the worker must call fire_timers() and resume(), or
+  /// kNever.
+  uint64_t next_timer_ms() const {
+    return std::min(sessions_.next_timer_ms(), gate_.next_timer_ms());
+  }
+  void fire_timers();
 
-  /// Implements CLIENT PAUSE. An existing pause is never shortened.
-  void pause(uint64_t for_ms, bool only_writes);
+  void pause(uint64_t for_ms, bool only_writes) {
+    gate_.pause(service_->mono_ms() + for_ms, only_writes);
+  }
   void end_pause();
 
   /// Returns this worker's part of the answer to a query that is sent to all workers of all nodes,
@@ -124,11 +128,8 @@ class SessionHub final : public ServiceClient {
   void run_next_iteration(std::function<void()> job) { jobs_.push_back(std::move(job)); }
 
   SessionTable& sessions() { return sessions_; }
-  SessionScheduler& scheduler() { return scheduler_; }
-  RequestWindow& window() { return window_; }
-  FlowControl& flow() { return flow_; }
+  AdmissionGate& gate() { return gate_; }
   StoreGateway& gateway() { return gateway_; }
-  ClientPause& client_pause() { return pause_; }
   SharedCounters& counters() { return counters_; }
   SessionStats& stats() { return metrics_.stats(); }
   SessionSettings& settings() { return settings_; }
@@ -140,7 +141,6 @@ class SessionHub final : public ServiceClient {
   const access::Users& users() const { return *users_; }
   access::AccessLog& access_log() { return *access_log_; }
   uint64_t random() { return random_(); }
-  BlockedClients& blocked_clients() { return blocked_; }
   WorkerScripts& scripts() { return *scripts_; }
   CommandMetrics& metrics() { return metrics_; }
   SlowLog& slow_log() { return slow_log_; }
@@ -158,7 +158,6 @@ class SessionHub final : public ServiceClient {
   void dispatch_to_task(ClientToken token, void (Task::*done)(Call&, Parameter),
                         Response& response);
   void deliver_outcome(ClientToken token, Outcome& outcome);
-  bool notify_waiter(SessionId id, const BlockedClients::Event& event);
   void push_to(SessionId id, const PubSub::Write& write);
 
   SessionSettings& settings_;
@@ -175,12 +174,8 @@ class SessionHub final : public ServiceClient {
   std::vector<ClientToken> tasks_to_wake_;   // Tasks to wake in the next event loop iteration.
   std::vector<std::function<void()>> jobs_;  // Jobs to run in the next event loop iteration.
   bool is_stopping_ = false;
-  SessionTable sessions_;
-  SessionScheduler scheduler_;
-  RequestWindow window_{*this};
-  FlowControl flow_{*this};
-  ClientPause pause_;
-  BlockedClients blocked_;
+  SessionTable sessions_{*this};
+  AdmissionGate gate_{*this};
   StoreGateway gateway_;
   std::vector<KeyRef> prefetched_;
   PubSub pubsub_;

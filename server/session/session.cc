@@ -22,8 +22,6 @@ namespace {
 
 /// How long a closing connection may leave its final replies unread.
 constexpr uint64_t kFinalOutputTimeoutMs = 60'000;
-/// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
-constexpr size_t kLargeBytes = 64 * 1024;
 
 /// Returns whether the command runs immediately inside MULTI instead of being queued.
 bool bypasses_queue(commands::CommandId id) {
@@ -53,7 +51,7 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
       info_(std::move(info)),
       reader_(hub.settings().request_limits),
       subscriber_(info_.is_sentinel ? hub.sentinel().pubsub() : hub.pubsub(), id),
-      limiter_(hub.settings(), reader_, replies_, subscriber_) {
+      account_(*this, hub.settings().long_replies_first) {
   replies_.writer().set_large_sender(this);
   set_user(hub.users().find(access::kDefaultUser), !hub.users().login_needed());
 }
@@ -184,22 +182,21 @@ void Session::process() {
   const auto begin = std::chrono::steady_clock::now();
   turn_end_us_ = 0;
   stalled_ = !run();
-  if (!schedule_.waits_for_capacity[kSiteLane]) {
-    hub_.flow().revoke(flow_share_);  // Other stalls can last as long as the client likes.
-  }
+  hub_.gate().end_turn(account_);
   if (lifecycle_.has_input_ended() && !stalled_) {
     start_close("");
   }
   const auto spent = std::chrono::steady_clock::now() - begin;
   hub_.metrics().distribute_time(
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(spent).count()));
-  hub_.scheduler().note_changed(*this);
+  hub_.sessions().note_changed(*this);
 }
 
 /// Executes commands. Returns false if the session stalled with commands left to execute.
 bool Session::run() {
   while (!lifecycle_.is_closing() || transaction_.running()) {
-    if (auth_.is_login_delayed() || schedule_.has_yielded || replies_.arguments_are_held()) {
+    if (auth_.is_login_delayed() || account_.need == Need::kNextIteration ||
+        replies_.arguments_are_held()) {
       return false;
     }
     if (transaction_.running()) {
@@ -219,39 +216,13 @@ bool Session::run() {
         return false;
       }
       if (!parse_batch() && (lifecycle_.is_closing() || !reader_.take_waiting_input())) {
-        return lifecycle_.is_closing() || reserve_input();
+        return lifecycle_.is_closing() || hub_.gate().admit_input(*this);
       }
     } else if (replies_.is_behind_barrier() || !execute_next()) {
       return false;
     }
   }
   return true;
-}
-
-/// Prepares to receive more input. Returns false if a large argument has to wait for memory.
-bool Session::reserve_input() {
-  constexpr size_t kUnreservedBytesMax = 16 * 1024;
-  if (window_share_.next_bytes == 0 &&
-      hub_.counters().client_memory.bytes() > hub_.settings().request_bytes_max) {
-    reader_.trim();
-  }
-  const size_t bytes = std::max(reader_.parser().announced_bytes(), reader_.buffered_bytes());
-  return bytes <= kUnreservedBytesMax || login_needed() || hub_.window().reserve(*this, bytes);
-}
-
-/// Returns false if a command has to wait for memory or for commands in flight. The commands of a
-/// running transaction or script never do.
-bool Session::reserve_command(std::span<const std::string_view> args, bool returns_data) {
-  if (is_internal() || transaction_.running()) {
-    return true;
-  }
-  size_t bytes = 0;
-  for (const std::string_view arg : args) {
-    bytes += arg.size();
-  }
-  const size_t memory = bytes + (returns_data ? window_share_.reply_bytes : 0);
-  return (memory < RequestWindow::kReservedBytesMin || hub_.window().reserve(*this, memory)) &&
-         hub_.flow().admit(*this, bytes + transaction_.queued_bytes());
 }
 
 /// If the session has used up its budget of requests or time and has more to do, pauses it until
@@ -267,13 +238,14 @@ bool Session::yield_if_over_budget() {
     return false;
   }
   reader_.renew_budget();
-  hub_.scheduler().yield(*this);
+  hub_.gate().wait(account_, Need::kNextIteration);
   return true;
 }
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
 bool Session::execute_next() {
-  if (!limiter_.has_capacity() || window_share_.waits_for_room || flow_share_.wanted_bytes != 0) {
+  AdmissionGate& gate = hub_.gate();
+  if (!gate.has_capacity(*this) || account_.waits_for_credit()) {
     return false;
   }
   const ParsedRequest& parsed = reader_.current();
@@ -281,10 +253,9 @@ bool Session::execute_next() {
   const commands::CommandSpec* spec = parsed.spec;
   const bool gathers = hub_.settings().strict_pipeline_order && !transaction_.queueing() &&
                        (transaction_.is_gathering() || !reader_.is_last_of_batch()) &&
-
                        hub_.service().mono_ms() >= gathers_from_ms_ &&
                        may_share_transaction(*this, spec, args) &&
-                       (window_share_.reply_bytes < RequestWindow::kReservedBytesMin ||
+                       (account_.peak_reply_bytes < AdmissionGate::kCreditBytesMin ||
                         !may_have_large_reply(*spec, args));
   if (transaction_.is_gathering() && !gathers) {
     return run_gathered();
@@ -292,31 +263,13 @@ bool Session::execute_next() {
   if (gathers && !slots().empty()) {
     return false;  // An EXEC in flight may still need `transaction_`.
   }
-  if (hub_.client_pause().hold(*this, spec)) {
-    return false;
-  }
-  const bool writes =
-      spec != nullptr && spec->has(commands::CommandFlag::kWrite) && !transaction_.queueing();
-  const FlowControl::Write verdict =
-      writes ? hub_.flow().admit_write(*this) : FlowControl::Write::kRuns;
-  if (verdict == FlowControl::Write::kWaits) {
-    return false;
-  }
-  const health::MemoryPressure pressure = hub_.counters().cluster_pressure(hub_.settings().cache);
-  if (pressure != health::MemoryPressure::kNone && spec != nullptr &&
-      waits_for_memory(*this, *spec, args, pressure)) [[unlikely]] {
-    hub_.flow().revoke(flow_share_);  // Reads may use the room meanwhile.
-    hub_.flow().hold_write(*this);
+  const AdmissionGate::Verdict verdict = gate.screen(*this, spec, args);
+  if (verdict.waits) {
     return false;
   }
   std::string error = admit_request(*this, spec, args);
-  if (error.empty() && pressure == health::MemoryPressure::kFull &&
-      is_denied_when_full(*this, *spec, args)) {
-    error = kOutOfMemory;
-  } else if (error.empty() && verdict == FlowControl::Write::kFails) {
-    error =
-        "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or "
-        "use another node";
+  if (error.empty() && (verdict.is_full || verdict.is_disk_stalled)) [[unlikely]] {
+    error = AdmissionGate::refusal(verdict, *this, *spec, args);
   }
   if (!error.empty() && transaction_.is_gathering()) {
     return run_gathered();  // Those commands must be answered first.
@@ -330,9 +283,7 @@ bool Session::execute_next() {
   } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr, spec->run)) {
     return false;
   }
-  window_share_.next_bytes = 0;
-  flow_share_.memory.since_ms = 0;
-  hub_.flow().revoke(flow_share_);
+  gate.advance(account_);
   reader_.advance();
   return true;
 }
@@ -392,7 +343,7 @@ void Session::queue(const commands::CommandSpec& spec, std::span<const std::stri
 bool Session::execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, commands::CommandHandler handler) {
   const RequestScope scope(tag_of(spec));
-  if (!limiter_.has_reply_capacity(spec, args) ||
+  if ((slots().size() >= account_.long_replies && may_have_large_reply(spec, args)) ||
       (hub_.settings().strict_pipeline_order && !slots().empty())) {
     return false;
   }
@@ -406,12 +357,10 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   const bool may_block = spec.has(commands::CommandFlag::kBlocking);
   const bool returns_data = spec.needs_cluster && !may_block && may_have_large_reply(spec, args);
   const bool uses_cluster = spec.needs_cluster || spec.id == commands::CommandId::kExec;
-  if (uses_cluster && !reserve_command(args, returns_data)) {
-    return false;
-  }
   if (uses_cluster &&
-      !hub_.scheduler().admit(
-          *this, hub_.gateway().has_several_sites() ? choose_lane(*this, spec, args) : kSiteLane)) {
+      !hub_.gate().admit(*this, args, returns_data,
+                         hub_.gateway().has_several_sites() ? choose_lane(*this, spec, args)
+                                                            : Need::kOperations)) {
     return false;
   }
   const bool skipped = replies_.skips_next();
@@ -461,10 +410,9 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   if (slot.ready) {
     note_latency(*this, slot, args);
   } else {
-    // A blocking command may wait forever, so it gives up its reservation.
-    slot.reserved_bytes = may_block ? 0 : static_cast<uint32_t>(window_share_.next_bytes);
-    window_share_.running_bytes += slot.reserved_bytes;
-    slot.flow_bytes = may_block ? 0 : FlowControl::start(flow_share_);
+    if (!may_block) {  // A blocking command may wait forever, so it gives up its credit.
+      hub_.gate().start(account_, slot);
+    }
     if (hub_.settings().slow_log_us >= 0) {
       pack_slow_args(spec, args, &slot.shown);
     }
@@ -482,7 +430,7 @@ void Session::pause_gathering() {
 
 /// Starts the gathered commands of a strictly ordered pipeline. Returns false if they have to wait.
 bool Session::run_gathered() {
-  if (!reserve_command({}, /*returns_data=*/false) || !hub_.scheduler().admit(*this, kSiteLane)) {
+  if (!hub_.gate().admit(*this, {}, /*returns_data=*/false, Need::kOperations)) {
     return false;
   }
   transaction_.run(/*silent=*/false);
@@ -522,10 +470,10 @@ bool Session::run_transaction() {
     return false;
   }
   // Unread replies normally pause execution. Do not pause while the transaction has writes left, or
-  // a client that stops reading could leave it half applied. check_output_limit() still bounds the
+  // a client that stops reading could leave it half applied. The output limit still bounds the
   // memory.
   if (transaction_.has_effects_left() ? slots().size() >= hub_.settings().in_flight_max
-                                      : !limiter_.has_capacity()) {
+                                      : !hub_.gate().has_capacity(*this)) {
     return false;
   }
   const std::span<const std::string_view> args = transaction_.next_args();
@@ -581,13 +529,13 @@ void Session::end_transaction() {
 
 void Session::count_request() {
   ++outstanding_;
-  hub_.scheduler().count_request(*this);
+  hub_.gate().count_request(account_);
 }
 
 void Session::count_response() {
   KINDRED_ASSERT(outstanding_ > 0, "A session must not get more responses than it has requested.");
   --outstanding_;
-  hub_.scheduler().count_response(*this);
+  hub_.gate().count_response(account_);
 }
 
 void Session::wake_task(uint32_t sequence) {
@@ -614,9 +562,9 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
     }
     flush_ready();
     if (stalled_) {
-      hub_.scheduler().note_stall_ended(*this);
+      hub_.sessions().note_stall_ended(*this);
     }
-    hub_.scheduler().note_changed(*this);
+    hub_.sessions().note_changed(*this);
   }
 }
 
@@ -642,11 +590,20 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
   });
 }
 
-bool Session::is_waiting() const {
-  return hub_.blocked_clients().contains(id_);
+void Session::on_timer() {
+  if (auth_.is_login_delayed()) {
+    auth_.end_login_delay();
+    hub_.sessions().note_stall_ended(*this);
+    hub_.sessions().note_changed(*this);
+  } else if (waiter_ != nullptr) {
+    // The client counts as blocked only while it has a timer. The waiter normally sets another.
+    constexpr uint64_t kNextTimeMs = 1000;
+    hub_.sessions().set_timer(*this, hub_.service().mono_ms() + kNextTimeMs);
+    notify_waiter([](Waiter& waiter, Call& call) { waiter.on_timer(call); });
+  }
 }
 
-void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& deliver) {
+void Session::notify_waiter(const Waiter::Event& deliver) {
   if (waiter_ != nullptr) {
     continue_command(token_of(slots().head(), 0),
                      [&](Call& call, ReplySlot&) { deliver(*waiter_, call); });
@@ -672,18 +629,12 @@ void Session::close_reply(uint32_t sequence) {
   if (auth_.is_limited()) {
     auth_.user()->meter().add_reply(auth_.user()->limits(), bytes, hub_.service().mono_us());
   }
-  limiter_.note_reply(bytes);
   ReplySlot& slot = slots().at(sequence);
   slot.reply_bytes = bytes;
   if (!slot.counted_keys.empty()) {
     count_late_reply(hub_.hot_keys(), slot);
   }
-  window_share_.running_bytes -= std::exchange(slot.reserved_bytes, 0);
-  hub_.flow().finish(flow_share_, std::exchange(slot.flow_bytes, 0));
-  flow_share_.last_reply_bytes = bytes;
-  if (slot.returns_data) {
-    window_share_.reply_bytes = std::max(bytes, window_share_.reply_bytes / 4 * 3);
-  }
+  hub_.gate().finish(account_, slot);
 }
 
 void Session::flush_ready() {
@@ -692,7 +643,7 @@ void Session::flush_ready() {
     if (replies_.first().task != nullptr) {
       if (waiter_ != nullptr) {
         std::exchange(waiter_, nullptr)->replied();
-        hub_.blocked_clients().set_timer(id_, 0);
+        hub_.sessions().set_timer(*this, 0);
       }
       keeps_reading_ = false;
     }
@@ -707,7 +658,7 @@ void Session::flush_ready() {
     wake_task(slots().head());
   }
   flush_pushed();
-  check_output_limit();
+  hub_.gate().check_output_limit(*this);
 }
 
 void Session::flush_pushed() {
@@ -721,37 +672,23 @@ void Session::consumed(size_t size) {
   ++hub_.stats().writes;
   hub_.stats().bytes_sent += size;
   info_.last_active_ms = hub_.service().cluster_now_ms();
-  if (stalled_ && limiter_.has_capacity()) {
-    hub_.scheduler().note_stall_ended(*this);
+  if (stalled_ && hub_.gate().has_capacity(*this)) {
+    hub_.sessions().note_stall_ended(*this);
   }
 }
 
 void Session::note_undelivered(size_t bytes) {
-  limiter_.set_undelivered_bytes(bytes);
+  account_.undelivered_bytes = bytes;
   if (!auth_.is_authenticated()) {
-    check_output_limit();
+    hub_.gate().check_output_limit(*this);
   }
 }
 
 void Session::push(const PubSub::Write& write) {
   if (!lifecycle_.is_closing()) {
     replies_.push_message(write, transaction_.running());
-    check_output_limit();
-    hub_.scheduler().note_changed(*this);
-  }
-}
-
-/// Closes the connection if its unread output exceeds the limit.
-void Session::check_output_limit() {
-  if (lifecycle_.killed() || (auth_.is_authenticated() && limiter_.is_clearly_within_limit())) {
-    return;
-  }
-  const std::string excess = limiter_.check(login_needed(), hub_.service().mono_ms());
-  if (limiter_.is_over_soft_limit()) {
-    hub_.scheduler().schedule_maintenance(*this);
-  }
-  if (!excess.empty()) {
-    kill(info_.describe() + ": " + excess);
+    hub_.gate().check_output_limit(*this);
+    hub_.sessions().note_changed(*this);
   }
 }
 
@@ -759,7 +696,7 @@ void Session::check_output_limit() {
 
 bool Session::wants_read() const {
   return !lifecycle_.is_ending() &&
-         (!stalled_ || limiter_.output_is_full() || waiter_ != nullptr || keeps_reading_);
+         (!stalled_ || hub_.gate().is_output_full(*this) || waiter_ != nullptr || keeps_reading_);
 }
 
 bool Session::wants_close() const {
@@ -769,21 +706,21 @@ bool Session::wants_close() const {
 
 void Session::keep_reading() {
   if (!std::exchange(keeps_reading_, true)) {
-    hub_.scheduler().note_changed(*this);
+    hub_.sessions().note_changed(*this);
   }
 }
 
 void Session::start_close(std::string_view reason) {
   if (lifecycle_.start_close(reason)) {
-    hub_.scheduler().note_changed(*this);
+    hub_.sessions().note_changed(*this);
   }
 }
 
 void Session::kill(std::string_view reason) {
   start_close(reason);
   lifecycle_.mark_killed();
-  count_memory();
-  hub_.scheduler().note_changed(*this);
+  hub_.gate().settle(*this);
+  hub_.sessions().note_changed(*this);
 }
 
 void Session::disconnect() {
@@ -792,14 +729,13 @@ void Session::disconnect() {
   hub_.tracking().stop(*this);
   hub_.tracking().note_closing(*this);
   lifecycle_.mark_closed();
-  hub_.flow().close(flow_share_);
-  count_memory();
+  hub_.gate().settle(*this);
   auth_.end_login_delay();
   replies_.drop_output();
   notify_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
-  hub_.blocked_clients().set_timer(id_, 0);
+  hub_.sessions().set_timer(*this, 0);
   if (transaction_.running()) {
-    hub_.scheduler().note_stall_ended(*this);
+    hub_.sessions().note_stall_ended(*this);
   }
 }
 
@@ -807,25 +743,9 @@ void Session::disconnect() {
 
 size_t Session::memory_bytes() const {
   return sizeof(*this) + reader_.memory_bytes() + replies_.memory_bytes() +
-         limiter_.copied_bytes() + order_.bytes() + write_history_.memory_bytes() +
+         account_.copied_bytes() + order_.bytes() + write_history_.memory_bytes() +
          transaction_.queued_bytes() + subscriber_.subscriptions().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
-}
-
-void Session::count_memory() {
-  hub_.window().settle(*this, replies_.held_bytes() + limiter_.copied_bytes());
-  // A closed or killed session counts as zero bytes, because its buffers are about to be freed.
-  // Clients that have not logged in have a budget of their own, so that they cannot displace
-  // others.
-  const ClientMemory::Share now = lifecycle_.is_gone() || login_needed()
-                                      ? ClientMemory::Share()
-                                      : ClientMemory::Share{memory_bytes(), info_.evictable};
-  if (now != counted_) {
-    hub_.counters().client_memory.change(std::exchange(counted_, now), now);
-  }
-  if (now.bytes > kLargeBytes) {
-    hub_.scheduler().schedule_maintenance(*this);
-  }
 }
 
 void Session::shrink_idle() {
@@ -837,20 +757,20 @@ void Session::shrink_idle() {
 }
 
 bool Session::run_maintenance() {
-  check_output_limit();
-  if (memory_bytes() > kLargeBytes) {
+  hub_.gate().check_output_limit(*this);
+  if (memory_bytes() > kIdleBytesMax) {
     shrink_idle();
-    count_memory();
+    hub_.gate().settle(*this);
   }
   const uint64_t now_ms = hub_.service().cluster_now_ms();
-  const bool has_stopped_reading = replies_.pending_bytes() + limiter_.undelivered_bytes() > 0 &&
+  const bool has_stopped_reading = replies_.pending_bytes() + account_.undelivered_bytes > 0 &&
                                    info_.last_active_ms + kFinalOutputTimeoutMs < now_ms;
   if (lifecycle_.is_ending() && has_stopped_reading && !lifecycle_.killed()) {
     kill(info_.describe() + ": did not read its final replies for " +
          std::to_string(kFinalOutputTimeoutMs / 1000) + " s");
   }
-  return !lifecycle_.killed() &&
-         (limiter_.is_over_soft_limit() || lifecycle_.is_ending() || memory_bytes() > kLargeBytes);
+  return !lifecycle_.killed() && (account_.over_soft_limit_ms != 0 || lifecycle_.is_ending() ||
+                                  memory_bytes() > kIdleBytesMax);
 }
 
 }  // namespace kindred::session

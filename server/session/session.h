@@ -7,19 +7,16 @@
 #include <string_view>
 #include <vector>
 
-#include "server/session/clients/client_memory.h"
-#include "server/session/clients/flow_control.h"
-#include "server/session/clients/request_window.h"
-#include "server/session/clients/waiter.h"
+#include "server/session/clients/admission_gate.h"
 #include "server/session/connection/authentication.h"
 #include "server/session/connection/client_info.h"
 #include "server/session/connection/lifecycle.h"
-#include "server/session/connection/output_limiter.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
 #include "server/session/pubsub/subscriber.h"
 #include "server/session/service/token.h"
+#include "server/session/task.h"
 #include "server/session/transactions/transaction.h"
 #include "server/session/transactions/watches.h"
 
@@ -31,20 +28,12 @@ class SessionHub;
 class StoreOverlay;
 struct Tracker;
 
-/// Each lane has its own limit on operations in flight, so that commands that wait for other sites
-/// cannot delay those that do not. A cluster with one site uses only kSiteLane.
-enum Lane : uint8_t { kSiteLane, kWanLane, kLaneCount };
-
-/// Records which lists of SessionScheduler and ClientPause contain a session.
-struct ScheduleFlags {
+/// Records which lists of the SessionTable contain a session, so that none has it twice.
+struct Listing {
   bool is_changed = false;
   bool is_resumable = false;
   bool is_maintained = false;
-  bool has_yielded = false;
-  bool waits_for_capacity[kLaneCount] = {};
-  bool waits_for_pause_end = false;
-  Lane lane = kSiteLane;
-  uint32_t requests = 0;  // The session's operations in flight, which all count towards `lane`.
+  uint64_t timer_ms = 0;
 };
 
 /// Describes how an internal session runs the commands of a script or transaction. In a client's
@@ -68,6 +57,9 @@ struct InternalMode {
 /// the worker's thread may use it.
 class Session final : private resp::LargeBulkSender {
  public:
+  /// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
+  static constexpr size_t kIdleBytesMax = 64 * 1024;
+
   Session(SessionHub& hub, SessionId id, ClientInfo info);
   ~Session() override;
   Session(const Session&) = delete;
@@ -102,7 +94,7 @@ class Session final : private resp::LargeBulkSender {
   /// Returns whether the worker should read from the socket. Reading normally stops while execution
   /// is stalled behind commands in flight. It continues if execution is stalled by unread replies,
   /// because a client may send a whole pipeline before it reads anything.
-  /// SessionScheduler::take_changed() reports when the result may have changed.
+  /// SessionTable::take_changed() reports when the result may have changed.
   bool wants_read() const;
   /// Returns whether to close the connection now, because the final output has been sent or the
   /// session was killed. A killed connection is closed without waiting for data in transit.
@@ -113,9 +105,6 @@ class Session final : private resp::LargeBulkSender {
   void kill(std::string_view reason);
 
   size_t memory_bytes() const;
-  /// Updates the session's share of the node's client memory. Call this after sending its output.
-  void count_memory();
-  const ClientMemory::Share& memory_share() const { return counted_; }
   /// Frees the session's buffers if it is idle.
   void shrink_idle();
   /// Frees unused memory, and closes the connection if it has exceeded the soft output limit for
@@ -136,15 +125,15 @@ class Session final : private resp::LargeBulkSender {
   /// transactions across groups that wait for each other's locks.
   void pause_gathering();
   colocation::ProcedureOrder& order() { return order_; }
+  RequestReader& reader() { return reader_; }
   const RequestReader& reader() const { return reader_; }
   ReplyQueue& replies() { return replies_; }
   const ReplyQueue& replies() const { return replies_; }
   Subscriber& subscriber() { return subscriber_; }
   const Subscriber& subscriber() const { return subscriber_; }
   Authentication& auth() { return auth_; }
-  ScheduleFlags& schedule() { return schedule_; }
-  WindowShare& window_share() { return window_share_; }
-  FlowShare& flow_share() { return flow_share_; }
+  Listing& listing() { return listing_; }
+  Account& account() { return account_; }
   const Lifecycle& lifecycle() const { return lifecycle_; }
   const InternalMode& internal() const { return internal_; }
   /// Returns the CLIENT TRACKING state, which the hub owns, or null if tracking is off.
@@ -181,13 +170,13 @@ class Session final : private resp::LargeBulkSender {
   /// The command's task owns the waiter.
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
   /// Returns whether the client is blocked on keys.
-  bool is_waiting() const;
+  bool is_waiting() const { return waiter_ != nullptr && listing_.timer_ms != 0; }
   /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
   /// its remaining blocking commands must not pop any elements.
   bool has_abandoned_wait() const { return has_abandoned_wait_; }
   void mark_wait_abandoned() { has_abandoned_wait_ = true; }
   /// Calls the function with the current waiter. Does nothing if no command is blocked.
-  void notify_waiter(const std::function<void(Waiter&, Call&)>& deliver);
+  void notify_waiter(const Waiter::Event& deliver);
 
   // --- Interface for the hub ---
 
@@ -196,6 +185,9 @@ class Session final : private resp::LargeBulkSender {
   void continue_command(const TokenParts& token, const Continuation& deliver);
   void operation_done(const TokenParts& token, Outcome& outcome);
   void woken(const TokenParts& token);
+  /// Continues a client that is blocked on keys or delayed after a wrong password. It cannot be
+  /// both, because either keeps its next command from starting.
+  void on_timer();
   void count_response();
   /// Ends the subscriptions and waits of a client that has disconnected, and discards its output.
   void disconnect();
@@ -230,8 +222,6 @@ class Session final : private resp::LargeBulkSender {
   bool run();
   bool yield_if_over_budget();
   bool execute_next();
-  bool reserve_input();
-  bool reserve_command(std::span<const std::string_view> args, bool returns_data);
   void reject(const commands::CommandSpec* spec, std::string_view text);
   void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
   bool execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
@@ -245,7 +235,6 @@ class Session final : private resp::LargeBulkSender {
   void close_reply(uint32_t sequence);
   void flush_ready();
   void flush_pushed();
-  void check_output_limit();
 
   SessionHub& hub_;
   SessionId id_;
@@ -256,16 +245,13 @@ class Session final : private resp::LargeBulkSender {
   Watches watches_;
   ReplyQueue replies_;
   Subscriber subscriber_;
-  OutputLimiter limiter_;
   Lifecycle lifecycle_;
-  ScheduleFlags schedule_;
-  WindowShare window_share_;
-  FlowShare flow_share_;
+  Listing listing_;
+  Account account_;
   InternalMode internal_;
   colocation::ProcedureOrder order_;
   uint64_t gathers_from_ms_ = 0;
   WriteHistory write_history_;
-  ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   Waiter* waiter_ = nullptr;
   Tracker* tracker_ = nullptr;
   /// The value of StoreGateway::config_changes() when this session last mapped its parsed keys to

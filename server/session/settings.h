@@ -36,15 +36,15 @@ struct SessionSettings {
   OutputLimit pubsub_output_limit{size_t{32} << 20, size_t{8} << 20, 60};
   /// The output limit for unauthenticated clients, including replies in transit.
   size_t unauthenticated_output_bytes_max = size_t{64} << 10;
-  /// Commands wait while the unsent output exceeds this size. OutputLimiter::output_is_full() has
-  /// the exceptions.
+  /// Commands wait while the unsent output exceeds this size. AdmissionGate::is_output_full()
+  /// has the exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
   CacheSettings cache;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
-  /// The limit on this worker's large requests and replies in progress. See RequestWindow.
+  /// The limit on this worker's large requests and replies in progress. See Credit.
   size_t request_bytes_max = SIZE_MAX;
-  /// The limit on the size of this worker's commands in flight. See FlowControl.
+  /// The limit on the size of this worker's commands in flight. See Credit.
   size_t running_bytes_max = SIZE_MAX;
   /// Writes wait while more than this is queued for the node's storage engine.
   size_t storage_queue_bytes_max = SIZE_MAX;

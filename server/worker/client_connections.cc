@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "server/session/clients/eviction.h"
 #include "server/tls/tls_connection.h"
 
 namespace kindred::worker {
@@ -19,7 +18,7 @@ constexpr size_t kIterationBytesMax = size_t{2} << 20;
 constexpr size_t kGatheredBytesMax = 512;
 /// The number of clients per prefetch batch. With more, data could leave the CPU cache before use.
 constexpr size_t kClientsAtOnce = 16;
-constexpr uint64_t kSessionCheckMs = 1000;
+constexpr uint64_t kLoginCheckMs = 1000;
 
 constexpr uint64_t kLoginUsMax = 10'000'000;
 /// The range of the memory that a node's clients share until they have logged in.
@@ -125,24 +124,14 @@ ClientConnections::ClientConnections(io::Loop& loop, session::SessionHub& hub,
       throttle_(throttle),
       before_commands_(std::move(before_commands)),
       closed_(std::move(closed)),
-      login_delay_timer_(loop,
-                         [this] {
-                           before_commands_();
-                           hub_.scheduler().end_login_delays();
-                         }),
-      wait_check_(loop,
-                  [this] {
-                    before_commands_();
-                    // Forget the scheduled time, so that schedule_timers() starts the timer again
-                    // if it fired before the deadline.
-                    wait_check_ms_.reset();
-                    hub_.blocked_clients().fire_timers(hub_.service().mono_ms());
-                  }),
-      session_check_(loop,
-                     [this] {
-                       before_commands_();
-                       hub_.scheduler().maintain_sessions();
-                     }),
+      hub_timer_(loop,
+                 [this] {
+                   before_commands_();
+                   // Forget the scheduled time, so that schedule_timers() starts the timer again
+                   // if it fired before the deadline.
+                   hub_timer_ms_ = session::kNever;
+                   hub_.fire_timers();
+                 }),
       yield_timer_(loop,
                    [this] {
                      before_commands_();
@@ -217,12 +206,12 @@ void ClientConnections::prefetch_keys(std::span<const session::SessionId> ids) {
 
 bool ClientConnections::pump() {
   iteration_bytes_ = 0;
-  hub_.scheduler().take_changed(&changed_);
+  hub_.sessions().take_changed(&changed_);
   for (const session::SessionId id : changed_) {
     update(id);
   }
   limit_anonymous();
-  session::evict_clients(hub_);
+  hub_.gate().evict_clients();
   schedule_timers();
   return !changed_.empty();
 }
@@ -278,25 +267,15 @@ void ClientConnections::close_late_logins() {
 
 void ClientConnections::schedule_timers() {
   if (!anonymous_.empty() && !login_check_.active()) {
-    login_check_.start(kSessionCheckMs);
+    login_check_.start(kLoginCheckMs);
   }
-  const uint64_t delay_ms = hub_.scheduler().next_login_delay_ms();
-  if (delay_ms > 0 && !login_delay_timer_.active()) {
-    login_delay_timer_.start(delay_ms);
-  }
-  if (const auto wait_ms = hub_.blocked_clients().next_timer_ms(); wait_ms != wait_check_ms_) {
-    wait_check_ms_ = wait_ms;
-    const uint64_t now_ms = hub_.service().mono_ms();
-    wait_ms ? wait_check_.start(*wait_ms > now_ms ? *wait_ms - now_ms : 0) : wait_check_.stop();
-  }
-  if (hub_.scheduler().needs_maintenance() && !session_check_.active()) {
-    session_check_.start(kSessionCheckMs);
+  // An earlier time replaces a later one. A timer that is no longer needed does no harm.
+  if (const uint64_t due_ms = hub_.next_timer_ms(); due_ms < hub_timer_ms_) {
+    hub_timer_ms_ = due_ms;
+    hub_timer_.start(due_ms - std::min(due_ms, hub_.service().mono_ms()));
   }
   if (!paused_.empty() && !pause_end_.active()) {
     pause_end_.start(pause_ms_);
-  }
-  if ((hub_.window().needs_polling() || hub_.flow().is_holding_back()) && !window_poll_.active()) {
-    window_poll_.start(session::RequestWindow::kPollMs);
   }
   if (hub_.any_yields() && !yield_timer_.active()) {
     yield_timer_.start(0);
@@ -367,7 +346,7 @@ void ClientConnections::update(session::SessionId id) {
   const size_t undelivered =
       is_draining || is_untrusted ? client.connection->undelivered_bytes() : 0;
   session->note_undelivered(std::max(undelivered, is_untrusted ? client.unread_bytes : 0));
-  session->count_memory();
+  hub_.gate().settle(*session);
   count_anonymous(client);
   // Do not wait for a killed client's output to drain, because it may never be read.
   if (session->wants_close() && (session->lifecycle().killed() || !is_draining)) {
@@ -375,7 +354,7 @@ void ClientConnections::update(session::SessionId id) {
     return;
   }
   if (session->lifecycle().is_ending()) {
-    hub_.scheduler().schedule_maintenance(*session);
+    hub_.sessions().schedule_maintenance(*session);
   }
   if (session->wants_read() && !stopping_ && !client.is_paused) {
     client.connection->start_reading();

@@ -5,7 +5,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <span>
 #include <vector>
 
@@ -79,19 +78,14 @@ class ClientConnections {
   std::vector<session::SessionId> changed_;
   std::vector<session::SessionId> gathered_;  // The sessions with input for process_gathered().
   std::vector<KeyRef> gathered_keys_;
-  io::Timer
-      login_delay_timer_;  // Resumes sessions that were delayed, for example after a failed login.
-  io::Timer
-      wait_check_;  // Fires the timeouts of clients that are blocked in commands such as BLPOP.
-  std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
-  io::Timer session_check_;                // Runs the periodic checks on sessions that need them.
+  io::Timer hub_timer_;
+  uint64_t hub_timer_ms_ = session::kNever;  // The time at which `hub_timer_` fires.
   io::Timer yield_timer_;  // Resumes sessions that yielded to let other clients run.
   std::vector<session::SessionId>
       paused_;             // The sessions pausing between chunks of a very large value.
   uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
   io::Timer pause_end_;
   size_t iteration_bytes_ = 0;  // The bytes read from all clients in this event loop iteration.
-  io::Timer window_poll_{loop_, before_commands_};  // Starts an iteration for the RequestWindow.
   /// The clients that have not logged in, keyed by whether they are small and by their id.
   std::map<std::pair<bool, uint64_t>, Client*> anonymous_;
   std::atomic<size_t> anonymous_bytes_{0};

@@ -60,8 +60,6 @@ class Worker {
                                     const std::function<void(uint64_t)>& progress);
   /// See ClientConnections::serve().
   session::Session* serve(const NewClient& client);
-  /// Schedules the end of CLIENT PAUSE.
-  void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
   /// Prefetches keys only if the node has a single worker. With several workers, most of the keys
   /// belong to other workers, so prefetching them on this thread would not help.
   void prefetch(std::span<const KeyRef> keys);
@@ -119,7 +117,6 @@ class Worker {
   KeyChangeRelay key_changes_{state_, mail_, hub_};
   WorkerShutdown shutdown_{state_, hub_, clients_};
   io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
-  io::Timer pause_end_{state_.loop, [this] { hub_.end_pause(); }};
   io::IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
 };
 

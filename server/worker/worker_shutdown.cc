@@ -21,8 +21,8 @@ void WorkerShutdown::finish_in_flight(uint64_t max_wait_ms, std::function<void()
   finish_check_.emplace(
       state_.loop, [this, max_wait_ms, finished = std::move(done), last = Progress{}]() mutable {
         const uint64_t now_us = io::Loop::mono_us();
-        if (last.answers != hub_.scheduler().answers()) {
-          last = {hub_.scheduler().answers(), now_us};
+        if (last.answers != hub_.gate().responses()) {
+          last = {hub_.gate().responses(), now_us};
         }
         if (!hub_.sessions().any_unfinished() || now_us >= last.at_us + max_wait_ms * 1000) {
           finish_check_->stop();

@@ -106,7 +106,7 @@ bool KeyWait::should_keep_waiting(const Outcome& outcome) {
 }
 
 void KeyWait::woken(Call& call, uint32_t part) {
-  if (call.hub().client_pause().is_active()) {
+  if (call.hub().gate().is_paused()) {
     // Ignore wake-ups during CLIENT PAUSE. The client registers for its keys again when the pause
     // ends.
     return;
@@ -139,14 +139,14 @@ void KeyWait::on_timer(Call& call) {
   if (has_timed_out(call)) {
     return render_end(call);
   }
-  if (std::exchange(retries_, false) && !call.hub().client_pause().is_active()) {
+  if (std::exchange(retries_, false) && !call.hub().gate().is_paused()) {
     std::vector<uint32_t> all(options_.keys);
     std::iota(all.begin(), all.end(), 0);
     return try_again(call, std::move(all));
   }
   send_wait_for_all_keys(AwaitStatus::kRenew);
   schedule_timer(call);
-  if (options_.checks && !call.hub().client_pause().is_active()) {
+  if (options_.checks && !call.hub().gate().is_paused()) {
     try_again(call, {});
   }
 }
@@ -195,7 +195,7 @@ void KeyWait::schedule_timer(Call& call) {
   const uint64_t due_ms = now_ms + kWaitRenewalMs + call.hub().random() % kWaitRenewalJitterMs;
   const uint64_t next_ms = (due_ms / kWaitRenewalTickMs + 1) * kWaitRenewalTickMs;
   const uint64_t end_ms = deadline_ms_ > now_ms ? deadline_ms_ : next_ms;
-  call.hub().blocked_clients().set_timer(call.session().id(), std::min(next_ms, end_ms));
+  call.hub().sessions().set_timer(call.session(), std::min(next_ms, end_ms));
 }
 
 bool KeyWait::has_timed_out(Call& call) const {

@@ -10,7 +10,7 @@
 
 #include "replication/causal/dot.h"
 #include "server/session/call.h"
-#include "server/session/clients/waiter.h"
+#include "server/session/task.h"
 
 namespace kindred::commands {
 

@@ -24,7 +24,7 @@ void start_transaction(Call& call) {
   session::Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
   transaction.run(call.slot().suppressed);
-  call.hub().scheduler().note_stall_ended(call.session());
+  call.hub().sessions().note_stall_ended(call.session());
 }
 
 /// Runs a MULTI queue at a partition leader. The queue is moved out of the session, so that a

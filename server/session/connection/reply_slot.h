@@ -18,11 +18,18 @@ namespace kindred::session {
 
 class Call;
 class Task;
-struct ReplySlot;
 
 /// Writes the reply of a single-operation command. It is called once, and can read the values that
 /// the handler stored in the reply slot.
 using OutcomeRenderer = void (*)(Call& call, Outcome& outcome);
+
+/// The bytes that the AdmissionGate has granted for a command's arguments and its predicted reply.
+struct Credit {
+  /// Counts against SessionSettings::request_bytes_max, from before the arguments are received.
+  size_t memory = 0;
+  /// Counts against SessionSettings::running_bytes_max, only while the command is in flight.
+  size_t transfer = 0;
+};
 
 /// Holds a command's position in its connection's reply order, from the start of the command until
 /// its reply is in the output buffer.
@@ -53,11 +60,10 @@ struct ReplySlot {
   size_t reply_bytes = 0;  // The size of the reply, once it is ready.
   /// The keys to which RING HOTKEYS attributes the reply, while it is pending.
   boost::container::small_vector<load::KeyTag, 1> counted_keys;
-  uint32_t counted_times = 0;   // The result of HotKeys::sample() for `counted_keys`.
-  uint32_t reserved_bytes = 0;  // The command's part of WindowShare::running_bytes.
-  uint32_t flow_bytes = 0;      // The command's part of FlowShare::running_bytes.
-  bool returns_data = false;    // Whether the size of the reply predicts that of later ones.
-  std::string shown;            // The arguments, saved for SLOWLOG while the command is in flight.
+  uint32_t counted_times = 0;  // The result of HotKeys::sample() for `counted_keys`.
+  Credit credit;
+  bool returns_data = false;  // Whether the size of the reply predicts that of later ones.
+  std::string shown;          // The arguments, saved for SLOWLOG while the command is in flight.
   /// Bytes that the handler saves until the reply is written, such as the key name or the encoded
   /// request.
   std::string key;

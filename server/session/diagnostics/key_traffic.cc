@@ -9,14 +9,6 @@ namespace kindred::session {
 
 namespace {
 
-size_t argument_bytes(std::span<const std::string_view> args) {
-  size_t bytes = 0;
-  for (const std::string_view arg : args) {
-    bytes += arg.size();
-  }
-  return bytes;
-}
-
 /// Divides `bytes` evenly among the command's keys. `pending` is null if the reply is included.
 void count_each_key(Session& session, const commands::CommandSpec& spec,
                     std::span<const std::string_view> args, size_t bytes, uint32_t times,

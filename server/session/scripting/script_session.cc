@@ -8,8 +8,8 @@ namespace kindred::session {
 ScriptSession::ScriptSession(Session& session) : session_(session) {
   session_.internal_.owner = this;
   // An internal session has no socket. Marking it as already listed keeps it from ever being added
-  // to the scheduler's list of sessions with output to send.
-  session_.schedule_.is_changed = true;
+  // to the table's list of sessions with output to send.
+  session_.listing_.is_changed = true;
   ++session_.depth_;  // Prevents the session from freeing its reply slot before poll() does.
 }
 

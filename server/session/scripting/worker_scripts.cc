@@ -38,7 +38,7 @@ const std::string& WorkerScripts::sha_of(std::string_view body) {
 
 std::unique_ptr<ScriptSession> WorkerScripts::take_session() {
   if (free_sessions_.empty()) {
-    Session* const internal = hub_.sessions().add(hub_, {});
+    Session* const internal = hub_.sessions().add({});
     return internal != nullptr ? std::make_unique<ScriptSession>(*internal) : nullptr;
   }
   std::unique_ptr<ScriptSession> session = std::move(free_sessions_.back());

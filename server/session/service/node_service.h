@@ -168,8 +168,6 @@ class NodeService {
   /// Reads the same clock again, which is slower.
   virtual uint64_t precise_us() { return mono_us(); }
   uint64_t mono_ms() { return mono_us() / 1000; }
-  /// Schedules SessionHub::end_pause() on this worker after `ms`, replacing any earlier schedule.
-  virtual void end_pause_after(uint64_t ms) = 0;
   /// Returns false while the node is forming or joining a cluster. Key commands then fail with
   /// LOADING.
   virtual bool ready() = 0;

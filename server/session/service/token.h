@@ -1,5 +1,6 @@
 #pragma once
 
+#include <compare>
 #include <cstdint>
 
 #include "replication/ports/ports.h"
@@ -11,7 +12,7 @@ namespace kindred::session {
 struct SessionId {
   uint32_t index = 0;
   uint16_t generation = 0;
-  friend bool operator==(const SessionId&, const SessionId&) = default;
+  friend auto operator<=>(const SessionId&, const SessionId&) = default;
 };
 
 /// The fields of a ClientToken, which routes a response back to its request: the session, the

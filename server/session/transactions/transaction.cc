@@ -5,11 +5,7 @@
 namespace kindred::session {
 
 size_t Transaction::bytes_of(std::span<const std::string_view> args) {
-  size_t bytes = sizeof(Queued);
-  for (const std::string_view arg : args) {
-    bytes += arg.size() + sizeof(std::string);
-  }
-  return bytes;
+  return sizeof(Queued) + args.size() * sizeof(std::string) + argument_bytes(args);
 }
 
 void Transaction::discard_and_fail() {

@@ -540,20 +540,20 @@ TEST_F(AclTest, AWrongPasswordHoldsTheConnectionBackForLongerEachTime) {
   receive(session, line("AUTH wrong"));
   EXPECT_EQ(sent(session), "");
   EXPECT_FALSE(session.wants_read());
-  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 100U);
   const uint64_t start_ms = worker_.service().mono_ms();
+  EXPECT_EQ(worker_.hub().next_timer_ms(), start_ms + 100);
   worker_.service().set_now_ms(start_ms + 99);
-  worker_.hub().scheduler().end_login_delays();
+  worker_.hub().fire_timers();
   EXPECT_EQ(sent(session), "");
   worker_.service().set_now_ms(start_ms + 100);
-  worker_.hub().scheduler().end_login_delays();
+  worker_.hub().fire_timers();
   worker_.hub().resume();
   EXPECT_THAT(sent(session), StartsWith("-WRONGPASS"));
-  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 0U);
+  EXPECT_EQ(worker_.hub().next_timer_ms(), session::kNever);
   receive(session, line("AUTH wrong") + line("AUTH secret"));
-  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 200U);
+  EXPECT_EQ(worker_.hub().next_timer_ms(), start_ms + 300);
   worker_.service().set_now_ms(start_ms + 300);
-  worker_.hub().scheduler().end_login_delays();
+  worker_.hub().fire_timers();
   worker_.hub().resume();
   EXPECT_THAT(sent(session), HasSubstr("\r\n+OK\r\n"));
 }
@@ -566,7 +566,7 @@ TEST_F(AclTest, TenWrongPasswordsCloseTheConnection) {
     receive(session, line("AUTH wrong"));
     EXPECT_FALSE(session.wants_close()) << "the last one is answered late, too";
     worker_.service().set_now_ms(worker_.service().mono_ms() + 1000);
-    worker_.hub().scheduler().end_login_delays();
+    worker_.hub().fire_timers();
     worker_.hub().resume();
     EXPECT_THAT(sent(session), StartsWith("-WRONGPASS"));
     EXPECT_EQ(session.wants_close(), attempt == 10);

@@ -3,10 +3,8 @@
 
 #include "protocol/record/key_codec.h"
 #include "replication/colocation/key_layout.h"
-#include "server/session/clients/blocked_clients.h"
 #include "server/session/connection/authentication.h"
 #include "server/session/connection/lifecycle.h"
-#include "server/session/connection/output_limiter.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
@@ -54,21 +52,6 @@ TEST(ReplyQueueTest, AbortsOnASecondReplyOrASkippedOne) {
   replies.close(second, false);
   EXPECT_DEATH(replies.open(second), "exactly one reply");
   EXPECT_DEATH(replies.flush_first(), "request order");
-}
-
-TEST(OutputLimiterTest, ToleratesTheSoftLimitOnlyForItsDuration) {
-  SessionSettings settings;
-  settings.output_limit = {.soft_bytes = 4, .soft_s = 1};
-  std::atomic<uint32_t> monitors{0};
-  PubSub pubsub(monitors, {});
-  const Subscriber subscriber(pubsub, {});
-  const RequestReader reader(settings.request_limits);
-  ReplyQueue replies;
-  OutputLimiter limiter(settings, reader, replies, subscriber);
-  replies.writer().ok();
-  EXPECT_EQ(limiter.check(false, 1000), "");
-  EXPECT_EQ(limiter.check(false, 2000), "");
-  EXPECT_NE(limiter.check(false, 2001), "");
 }
 
 TEST(SubscriberTest, LeavesNoSubscriptionAfterClosing) {
@@ -133,21 +116,6 @@ TEST(PubSubDeliveryTest, ReachesChannelSubscribersBeforePatternSubscribers) {
   pubsub.channels().add(SubscriptionKind::kChannel, "news", {2, 0});
   EXPECT_EQ(pubsub.publish({false, "news", "hello"}), 2U);
   EXPECT_EQ(reached, (std::vector<uint32_t>{2, 1}));
-}
-
-TEST(BlockedClientsTest, FiresOnlyTimersThatAreDue) {
-  std::vector<uint32_t> fired;
-  BlockedClients blocked([&](SessionId id, const BlockedClients::Event&) {
-    fired.push_back(id.index);
-    return true;
-  });
-  blocked.set_timer({1, 0}, 10);
-  blocked.set_timer({2, 0}, 20);
-  blocked.set_timer({1, 0}, 30);
-  blocked.fire_timers(25);
-  EXPECT_EQ(fired, std::vector<uint32_t>{2});
-  blocked.set_timer({1, 0}, 0);
-  EXPECT_EQ(blocked.size(), 1U);
 }
 
 TEST(CommandMetricsTest, DividesTheTimeOfABatchEvenly) {

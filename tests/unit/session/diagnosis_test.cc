@@ -237,10 +237,11 @@ class PauseTest : public OkTest {
 
 TEST_F(PauseTest, HoldsEverythingBackUntilItEnds) {
   EXPECT_EQ(say(session_, "CLIENT PAUSE 100"), "+OK\r\n");
-  EXPECT_EQ(worker_.service().pause_ends_ms(), worker_.service().cluster_now_ms() + 100);
+  EXPECT_EQ(worker_.hub().next_timer_ms(), worker_.service().cluster_now_ms() + 100);
   EXPECT_EQ(say(other_, "PING"), "");
   EXPECT_FALSE(other_.wants_read());
-  worker_.hub().end_pause();
+  worker_.service().set_now_ms(worker_.service().mono_ms() + 100);
+  worker_.hub().fire_timers();
   worker_.hub().resume();
   EXPECT_EQ(sent(other_), "+PONG\r\n");
   EXPECT_TRUE(other_.wants_read());
@@ -259,7 +260,7 @@ TEST_F(PauseTest, WritesAloneCanBeHeldBack) {
 TEST_F(PauseTest, ALaterPauseDoesNotShortenIt) {
   say(session_, "CLIENT PAUSE 1000 WRITE");
   say(other_, "CLIENT PAUSE 10 WRITE");
-  EXPECT_EQ(worker_.service().pause_ends_ms(), worker_.service().cluster_now_ms() + 1000);
+  EXPECT_EQ(worker_.hub().next_timer_ms(), worker_.service().cluster_now_ms() + 1000);
 }
 
 }  // namespace

@@ -144,6 +144,63 @@ TEST_F(FlowTest, AClosedWaiterBlocksNoOtherSession) {
   EXPECT_EQ(service().asked()[1].key, "c");
 }
 
+TEST_F(FlowTest, LargeCommandsWaitForTheBytesInFlight) {
+  worker_.settings().running_bytes_max = 10'000;
+  const std::string set = line("SET k " + std::string(5000, 'v'));
+  Session& first = worker_.connect();
+  Session& leaving = worker_.connect();
+  for (Session* sender : {&first, &worker_.connect(), &leaving, &session_}) {
+    receive(*sender, set);
+  }
+  EXPECT_EQ(asked(), 2U);
+  EXPECT_FALSE(session_.wants_read());
+  receive(worker_.connect(), line("SET small v"));
+  EXPECT_EQ(asked(), 3U);
+  worker_.hub().close(leaving.id());
+  worker_.hub().close(first.id());
+  resume();
+  ASSERT_EQ(asked(), 4U);
+  service().answer(3);
+  EXPECT_EQ(sent(session_), "+OK\r\n");
+
+  service().answer(0);  // The closed session must not return its credit a second time.
+  receive(worker_.connect(), set);
+  receive(worker_.connect(), set);
+  EXPECT_EQ(asked(), 5U);
+}
+
+TEST_F(FlowTest, AWaiterWhoseNeedChangesIsContinued) {
+  worker_.settings().operations_max = 1;
+  receive(session_, line("SET a 1") + line("SET b 2"));
+  worker_.hub().pause(100, /*only_writes=*/true);
+  service().answer(0);
+  resume();
+  EXPECT_EQ(asked(), 1U);
+  receive(worker_.connect(), line("GET c"));
+  ASSERT_EQ(asked(), 2U) << "a paused session does not keep its place";
+  worker_.hub().end_pause();
+  resume();
+  service().answer(1);
+  resume();
+  ASSERT_EQ(asked(), 3U);
+  EXPECT_EQ(service().asked()[2].key, "b");
+}
+
+TEST_F(FlowTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
+  Session& later = worker_.connect();
+  receive(later, line("BLPOP a 0.5"));
+  receive(session_, line("BLPOP b 0.1"));
+  service().serve(0);
+  service().serve(1);
+  ASSERT_TRUE(later.is_waiting() && session_.is_waiting());
+  EXPECT_EQ(worker_.hub().next_timer_ms(), service().mono_ms() + 100);
+  service().pass_ms(100);
+  worker_.hub().fire_timers();
+  EXPECT_EQ(sent(session_), "*-1\r\n");
+  EXPECT_FALSE(session_.is_waiting());
+  EXPECT_TRUE(later.is_waiting());
+}
+
 TEST_F(FlowTest, AnyOrderOfAnswersGivesTheSameReplies) {
   std::vector<size_t> order = {0, 1, 2, 3, 4};
   size_t base = 0;
@@ -345,14 +402,16 @@ TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   service().set_now_ms(now_ms);
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
-  EXPECT_TRUE(worker_.hub().scheduler().needs_maintenance());
+  EXPECT_EQ(worker_.hub().next_timer_ms(), now_ms + 1000);
   service().set_now_ms(now_ms + 2000);
-  worker_.hub().scheduler().maintain_sessions();
+  worker_.hub().fire_timers();
   EXPECT_FALSE(session_.lifecycle().killed());
   service().set_now_ms(now_ms + 2001);
-  worker_.hub().scheduler().maintain_sessions();
+  EXPECT_FALSE(session_.run_maintenance());
   EXPECT_TRUE(session_.lifecycle().killed());
-  EXPECT_FALSE(worker_.hub().scheduler().needs_maintenance());
+  service().set_now_ms(now_ms + 3000);
+  worker_.hub().fire_timers();
+  EXPECT_EQ(worker_.hub().next_timer_ms(), kNever);
 }
 
 TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
@@ -362,11 +421,11 @@ TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   service().answer_value(0, std::string(200, 'x'));
   sent(session_);
   service().set_now_ms(1'010'000);
-  worker_.hub().scheduler().maintain_sessions();
-  EXPECT_FALSE(worker_.hub().scheduler().needs_maintenance());
+  worker_.hub().fire_timers();
+  EXPECT_EQ(worker_.hub().next_timer_ms(), kNever);
   receive(session_, line("GET a"));
   service().answer_value(1, std::string(200, 'x'));
-  worker_.hub().scheduler().maintain_sessions();
+  session_.run_maintenance();
   EXPECT_FALSE(session_.lifecycle().killed());
 }
 
@@ -401,14 +460,14 @@ TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
 
 TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
   std::vector<SessionId> changed;
-  worker_.hub().scheduler().take_changed(&changed);
+  worker_.hub().sessions().take_changed(&changed);
   receive(session_, line("PING") + line("GET a"));
-  worker_.hub().scheduler().take_changed(&changed);
+  worker_.hub().sessions().take_changed(&changed);
   EXPECT_THAT(changed, testing::ElementsAre(session_.id()));
-  worker_.hub().scheduler().take_changed(&changed);
+  worker_.hub().sessions().take_changed(&changed);
   EXPECT_THAT(changed, IsEmpty());
   service().answer_value(0, "v");
-  worker_.hub().scheduler().take_changed(&changed);
+  worker_.hub().sessions().take_changed(&changed);
   EXPECT_THAT(changed, testing::ElementsAre(session_.id()));
 }
 

@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "server/session/clients/eviction.h"
+#include "server/session/clients/admission_gate.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
@@ -110,7 +110,6 @@ TEST_F(LimitsTest, AClientMaySendAllBeforeItReadsAny) {
   const size_t reply_bytes = std::string_view("$20\r\n\r\n").size() + 20;
   EXPECT_LT(peak_bytes_, 5 * kCommands * reply_bytes) << "small replies wait as they are sent";
   EXPECT_EQ(take_all(session_), kCommands * reply_bytes);
-  hub().scheduler().maintain_sessions();
   session_.shrink_idle();
   EXPECT_LT(session_.memory_bytes(), 64U * 1024) << "memory is given back";
 }
@@ -258,12 +257,12 @@ TEST_F(LimitsTest, AHalfClosedClientThatNeverReadsIsDisconnected) {
   const uint64_t now_ms = 1'700'000'000'000;
   receive(session_, line("PING"));
   session_.end_input();
-  session_.hub().scheduler().schedule_maintenance(session_);
+  session_.hub().sessions().schedule_maintenance(session_);
   worker_.service().set_now_ms(now_ms + 60'000);
-  hub().scheduler().maintain_sessions();
+  hub().fire_timers();
   EXPECT_FALSE(session_.lifecycle().killed());
   worker_.service().set_now_ms(now_ms + 60'001);
-  hub().scheduler().maintain_sessions();
+  session_.run_maintenance();
   EXPECT_TRUE(session_.lifecycle().killed());
 }
 
@@ -290,17 +289,17 @@ TEST_F(LimitsTest, TheLargestClientIsEvicted) {
   receive(large, line("GET k") + line("GET k"));
   receive(protected_one, repeated(line("GET k"), 2) + request({"SET", "a", value + value}));
   for (Session* session : {&session_, &small, &large, &protected_one}) {
-    session->count_memory();
+    hub().gate().settle(*session);
   }
-  evict_clients(hub());
+  hub().gate().evict_clients();
   EXPECT_FALSE(large.lifecycle().killed()) << "there is no limit";
   const size_t all = small.memory_bytes() + large.memory_bytes() + protected_one.memory_bytes() +
                      session_.memory_bytes();
   worker_.settings().client_bytes_max = all;
-  evict_clients(hub());
+  hub().gate().evict_clients();
   EXPECT_FALSE(large.lifecycle().killed()) << "they are within it";
   worker_.settings().client_bytes_max = all - 1;
-  evict_clients(hub());
+  hub().gate().evict_clients();
   EXPECT_TRUE(large.lifecycle().killed());
   EXPECT_FALSE(small.lifecycle().killed());
   EXPECT_FALSE(protected_one.lifecycle().killed());
@@ -308,12 +307,12 @@ TEST_F(LimitsTest, TheLargestClientIsEvicted) {
               HasSubstr("were over maxmemory-clients, " + std::to_string(all - 1)));
   EXPECT_EQ(hub().stats().evicted_clients, 1U);
   worker_.settings().client_bytes_max = 1;
-  evict_clients(hub());
+  hub().gate().evict_clients();
   EXPECT_TRUE(small.lifecycle().killed() && session_.lifecycle().killed());
   EXPECT_FALSE(protected_one.lifecycle().killed());
 }
 
-TEST_F(LimitsTest, LargeArgumentsWaitForTheRequestWindow) {
+TEST_F(LimitsTest, LargeArgumentsWaitForMemory) {
   worker_.settings().request_bytes_max = 90'000;
   const std::string set = request({"SET", "k", std::string(30'000, 'v')});
   std::vector<Session*> senders;
@@ -326,30 +325,17 @@ TEST_F(LimitsTest, LargeArgumentsWaitForTheRequestWindow) {
   receive(session_, request({"GET", "missing"}));
   let_run();
   EXPECT_EQ(sent(session_), "$-1\r\n") << "a single command passes the stalled clients";
-  session_.count_memory();
+  hub().gate().settle(session_);
 
   EXPECT_EQ(talk(*senders[0], set.substr(50)), "+OK\r\n");
-  senders[0]->count_memory();
+  hub().gate().settle(*senders[0]);
   let_run();
   EXPECT_TRUE(senders[3]->wants_read());
   EXPECT_FALSE(senders[4]->wants_read());
 
-  worker_.service().set_now_ms(hub().service().mono_ms() + RequestWindow::kPatienceMs);
+  worker_.service().set_now_ms(hub().service().mono_ms() + AdmissionGate::kPatienceMs);
   let_run();
   EXPECT_EQ(talk(*senders[4], set.substr(50)), "+OK\r\n") << "stalled clients stop counting";
-}
-
-TEST_F(LimitsTest, LargeCommandsWaitForTheBytesInFlight) {
-  worker_.settings().running_bytes_max = 10'000;
-  Session& first = worker_.connect();
-  ASSERT_TRUE(hub().flow().admit(first, 5000));
-  ASSERT_TRUE(hub().flow().admit(worker_.connect(), 5000));
-  EXPECT_EQ(say(session_, "SET k " + std::string(3000, 'v')), "");
-  EXPECT_FALSE(session_.wants_read());
-  EXPECT_EQ(say(worker_.connect(), "SET small v"), "+OK\r\n");
-  hub().close(first.id());
-  let_run();
-  EXPECT_EQ(sent(session_), "+OK\r\n");
 }
 
 TEST_F(LimitsTest, WritesWaitForTheStorageQueueWhileItMoves) {
@@ -385,15 +371,15 @@ TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
   Session& large = *there.open("127.0.0.1:2", "127.0.0.1:6379", 2);
   talk(small, request({"SET", "k", std::string(200'000, 'v')}));
   talk(large, request({"SET", "k", std::string(1'000'000, 'v')}));
-  small.count_memory();
-  large.count_memory();
+  here.gate().settle(small);
+  there.gate().settle(large);
   settings.client_bytes_max = large.memory_bytes();
-  evict_clients(here);
+  here.gate().evict_clients();
   EXPECT_FALSE(small.lifecycle().killed());
   EXPECT_FALSE(large.lifecycle().killed()) << "it is the other worker's to let it go";
-  evict_clients(there);
+  there.gate().evict_clients();
   EXPECT_TRUE(large.lifecycle().killed());
-  evict_clients(here);
+  here.gate().evict_clients();
   EXPECT_FALSE(small.lifecycle().killed()) << "now there is room";
 }
 

@@ -103,8 +103,6 @@ class OkService final : public session::NodeService {
   uint64_t cluster_now_ms() override { return now_ms_; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
   uint64_t precise_us() override { return (now_ms_ += step_ms_) * 1000; }
-  void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }
-  uint64_t pause_ends_ms() const { return pause_ends_ms_; }
   bool ready() override { return ready_; }
   void prefetch(std::span<const KeyRef>) override {}
 
@@ -131,7 +129,6 @@ class OkService final : public session::NodeService {
   Stamp last_stamp_ = 0;
   uint64_t step_ms_ = 0;
   uint64_t now_ms_ = 1'700'000'000'000;
-  uint64_t pause_ends_ms_ = 0;
   uint64_t last_save_s_ = now_ms_ / 1000;
   bool ready_ = true;
   bool stopped_ = false;

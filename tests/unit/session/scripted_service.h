@@ -176,7 +176,6 @@ class ScriptedService final : public session::NodeService {
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
-  void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
   void prefetch(std::span<const KeyRef> keys) override { prefetches_ += keys.size(); }
   void run_in_background(ClientToken token, std::function<void()> job) override {
