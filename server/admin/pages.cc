@@ -7,7 +7,7 @@
 #include "protocol/resp/reply_parser.h"
 #include "server/admin/browser_checks.h"
 #include "server/admin/reply_json.h"
-#include "server/metrics/prometheus.h"
+#include "server/metrics/metrics.h"
 
 namespace kindred::admin {
 

@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "server/session/diagnostics/stats.h"
+
 namespace kindred::metrics {
 
 /// Counts the gossip messages and bytes, including frame headers, that a node sends and receives,
@@ -26,28 +28,19 @@ class GossipCount {
   }
   /// Updates the send rate. Call this a few times per second.
   void sample(uint64_t now_us) {
-    const uint64_t passed_us = now_us - sampled_us_;
-    if (sampled_us_ != 0 && passed_us < kSpanUs) {
-      return;
-    }
-    if (sampled_us_ != 0) {
-      sent_per_second_.messages = (sent_.messages - sampled_.messages) * 1'000'000 / passed_us;
-      sent_per_second_.bytes = (sent_.bytes - sampled_.bytes) * 1'000'000 / passed_us;
-    }
-    sampled_ = sent_;
-    sampled_us_ = now_us;
+    messages_.sample(sent_.messages, now_us / 1000);
+    bytes_.sample(sent_.bytes, now_us / 1000);
   }
 
   const Sum& all_sent() const { return sent_; }
   const Sum& all_received() const { return received_; }
-  const Sum& sent_per_second() const { return sent_per_second_; }
+  Sum sent_per_second() const { return {messages_.per_s(), bytes_.per_s()}; }
 
  private:
   Sum sent_;
   Sum received_;
-  Sum sent_per_second_;
-  Sum sampled_;
-  uint64_t sampled_us_ = 0;
+  session::RecentRate messages_{kSpanUs / 1000};
+  session::RecentRate bytes_{kSpanUs / 1000};
 };
 
 }  // namespace kindred::metrics

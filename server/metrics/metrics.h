@@ -1,17 +1,18 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <string>
-#include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "plugins/api/engine.h"
-#include "protocol/command/command_table.h"
-#include "replication/keyspace/cache_settings.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/shard/shard.h"
-#include "server/config/resources.h"
+#include "server/config/config.h"
 #include "server/metrics/gossip_count.h"
 #include "server/metrics/peer_link_metrics.h"
 #include "server/report/site_status.h"
@@ -21,24 +22,21 @@
 
 namespace kindred::metrics {
 
-/// The names used in INFO and metric labels, indexed by BackgroundWork.
-inline constexpr std::string_view kBackgroundWorkNames[entropy::kBackgroundWorks] = {
-    "transfers",     "hints",  "anti_entropy", "read_repair",
-    "tree_rebuilds", "sweeps", "reaping",      "scrubs"};
+/// The memory and CPU usage of this process, and the machine's memory size.
+struct ProcessMetrics {
+  uint64_t used_bytes = 0;    // Allocated memory, as reported by the allocator.
+  uint64_t active_bytes = 0;  // The size of the pages that contain allocations.
+  uint64_t held_bytes = 0;    // Memory that the allocator has obtained from the system.
+  uint64_t resident_bytes = 0;
+  uint64_t resident_peak_bytes = 0;
+  uint64_t machine_bytes = 0;
+  uint64_t user_cpu_us = 0;
+  uint64_t system_cpu_us = 0;
+  uint64_t thread_user_cpu_us = 0;  // The CPU time of the calling thread.
+  uint64_t thread_system_cpu_us = 0;
+};
 
-/// The names of the buckets of a LiveCount::SiblingHistogram, starting with bucket 1.
-inline constexpr std::string_view kSizeBucketNames[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
-
-/// Visits every command and subcommand.
-template <typename Visit>
-void for_each_command(Visit visit) {
-  for (const commands::CommandSpec* spec : commands::all_commands()) {
-    visit(*spec);
-    for (const commands::CommandSpec& subcommand : spec->subcommands) {
-      visit(subcommand);
-    }
-  }
-}
+ProcessMetrics process_metrics();
 
 /// Statistics about the live keys stored on this node.
 struct KeyMetrics {
@@ -53,7 +51,7 @@ struct KeyMetrics {
   }
 };
 
-/// One worker's metrics, collected on its thread. The node reports the sum over all workers.
+/// One worker's metrics, collected on its thread.
 struct WorkerMetrics {
   session::SessionStats sessions;
   core::ShardMetrics shard;
@@ -87,22 +85,17 @@ struct WorkerMetrics {
   kindred::pages::PageMetrics pages;
   uint64_t reclaimed_collections = 0;
   plugins::EngineStats engine;
-  /// Sorted hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
+  /// The hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
   /// the node count a channel once even if several workers have subscribers to it.
   std::array<std::vector<uint64_t>, static_cast<size_t>(session::SubscriptionKind::kCount)>
       subscriptions;
 
-  size_t subscription_count(session::SubscriptionKind kind) const {
-    return subscriptions[static_cast<size_t>(kind)].size();
+  /// Returns the member of type `Part`, or the object itself.
+  template <typename Part>
+  const Part& part() const {
+    return std::get<const Part&>(
+        std::tie(*this, sessions, shard, background, hint_counts, tracking, pages, engine));
   }
-  KeyMetrics all_databases() const {
-    KeyMetrics all;
-    for (const KeyMetrics& database : databases) {
-      all.add(database);
-    }
-    return all;
-  }
-  void add(const WorkerMetrics& other);
 };
 
 /// Statistics about SAVE and BGSAVE.
@@ -128,17 +121,41 @@ struct BackupMetrics {
 
 /// A snapshot of the node's metrics, as reported by INFO.
 struct NodeMetrics {
-  bool cluster_enabled = true;
-  WorkerMetrics sum;
+  /// These combine a field of WorkerMetrics, or of one of its parts, over all workers.
+  template <typename Part>
+  uint64_t sum(uint64_t Part::*field) const {
+    uint64_t total = 0;
+    for (const WorkerMetrics& worker : workers) {
+      total += worker.part<Part>().*field;
+    }
+    return total;
+  }
+  template <typename Part>
+  uint64_t highest(uint64_t Part::*field) const {
+    uint64_t found = 0;
+    for (const WorkerMetrics& worker : workers) {
+      found = std::max(found, worker.part<Part>().*field);
+    }
+    return found;
+  }
+  template <typename Part, typename Array>
+  Array sum_each(Array Part::*field) const {
+    Array totals{};
+    for (const WorkerMetrics& worker : workers) {
+      std::ranges::transform(totals, worker.part<Part>().*field, totals.begin(), std::plus());
+    }
+    return totals;
+  }
+
+  std::shared_ptr<const kindred::config::Config> config;
+  std::vector<WorkerMetrics> workers;
   PeerLinkMetrics links;
   std::vector<report::SiteStatus> sites;  // The node's own data centre comes first.
   GossipCount gossip;
   membership::SwimMetrics swim;
   std::string version;
   std::string node_name;
-  CacheSettings cache;
   std::string reap_held_up_by;  // The name of a member that is blocking tombstone cleanup, if any.
-  std::string engine;
   std::string durability;
   uint64_t node_id = 0;
   uint64_t cluster_id = 0;
@@ -154,20 +171,14 @@ struct NodeMetrics {
   uint64_t membership_rejected = 0;
   uint64_t uptime_s = 0;
   uint64_t startup_bytes = 0;  // The memory in use before the first client connected.
-  uint64_t unix_ms = 0;
-  uint64_t maxclients = 0;
-  uint64_t scripts = 0;  // The number of cached scripts.
+  uint64_t scripts = 0;        // The number of cached scripts.
   uint64_t functions = 0;
   uint64_t libraries = 0;     // The number of function libraries.
   uint64_t client_bytes = 0;  // The total size of all client buffers.
-  config::MemoryPlan memory_plan;
   uint64_t storage_queue_bytes = 0;
   uint64_t shed_writes = 0;
   uint64_t rejected_connections = 0;
   uint64_t inventory_damaged = 0;
-  uint16_t port = 0;
-  uint32_t workers = 1;
-  std::string config_file;
   bool loading = false;
   StorageFault storage_fault = StorageFault::kNone;
   std::string storage_error;  // The storage engine's error message.
@@ -178,9 +189,11 @@ struct NodeMetrics {
   uint64_t save_elapsed_s = 0;  // The elapsed time of the running save.
 };
 
-/// Returns the INFO text for `sections`, which holds section names, "all", "default" or
+/// Returns the INFO text for `names`, which holds section names, "all", "default" or
 /// "everything". An empty list selects the default sections.
 /// Source: the INFO page of Redis's command reference.
-std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>& sections);
+std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>& names);
+/// Formats all metrics in the Prometheus text format 0.0.4.
+std::string metrics_text(const NodeMetrics& metrics);
 
 }  // namespace kindred::metrics

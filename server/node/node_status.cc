@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "protocol/resp/ascii.h"
-#include "server/config/cluster_directives.h"
 #include "server/node/report/site_statuses.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/worker/reports.h"
@@ -15,10 +14,10 @@ namespace kindred::node {
 
 void NodeStatus::report_info(worker::Requester requester, std::vector<std::string> sections) {
   const auto report = [this, requester, sections] {
-    worker::sum_worker_metrics(
-        context_.workers, [this, requester, sections](const metrics::WorkerMetrics& sum) {
+    worker::collect_worker_metrics(
+        context_.workers, [this, requester, sections](std::vector<metrics::WorkerMetrics> workers) {
           context_.workers.reply(requester, &session::ServiceClient::text_done,
-                                 metrics::info_text(snapshot(sum), sections));
+                                 metrics::info_text(snapshot(std::move(workers)), sections));
         });
   };
   // Health checks use INFO, so only a request that names the key counts waits for them.
@@ -42,10 +41,10 @@ void NodeStatus::render_page(admin::AdminPage page, const admin::Respond& respon
     case admin::AdminPage::kReadiness:
       return respond(admin::readiness_page(sources_.why_not_ready()));
     case admin::AdminPage::kMetrics:
-      return worker::sum_worker_metrics(context_.workers,
-                                        [this, respond](const metrics::WorkerMetrics& sum) {
-                                          respond(admin::metrics_page(snapshot(sum)));
-                                        });
+      return worker::collect_worker_metrics(
+          context_.workers, [this, respond](std::vector<metrics::WorkerMetrics> workers) {
+            respond(admin::metrics_page(snapshot(std::move(workers))));
+          });
     case admin::AdminPage::kRing:
       return worker::sum_ring_metrics(context_.workers,
                                       [this, respond](session::RingMetrics&& sum) {
@@ -71,7 +70,7 @@ std::string NodeStatus::ring_status(const session::RingMetrics& sum) const {
   return std::string(reply.view());
 }
 
-metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) const {
+metrics::NodeMetrics NodeStatus::snapshot(std::vector<metrics::WorkerMetrics> workers) const {
   const config::Config& config = *context_.config;
   const auto cluster = channel_.cluster_config();
   const membership::Membership& membership = sources_.membership.state();
@@ -81,16 +80,21 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
     metrics.disk_free_bytes = disk.available;
     metrics.disk_total_bytes = disk.capacity;
   }
-  metrics.sum = sum;
-  metrics.sites = site_statuses(membership, channel_, sum.site_backlogs,
+  core::SiteBacklogs backlogs;
+  NodeId reap_held_up_by = 0;
+  for (const metrics::WorkerMetrics& worker : workers) {
+    core::add_backlogs(worker.site_backlogs, &backlogs);
+    reap_held_up_by = reap_held_up_by != 0 ? reap_held_up_by : worker.shard.reap_held_up_by;
+  }
+  metrics.config = context_.config;
+  metrics.workers = std::move(workers);
+  metrics.sites = site_statuses(membership, channel_, backlogs,
                                 context_.workers.main().state().refresh_now().cluster_ms);
   metrics.links = channel_.links().metrics();
   metrics.gossip = sources_.membership.gossip();
   metrics.swim = membership.gossip_metrics();
   metrics.version = sources_.version;
   metrics.node_name = membership.record().name;
-  metrics.cluster_enabled = config.cluster_enabled;
-  metrics.engine = config.storage_engine;
   metrics.durability = repair::durability_word(
       worker::effective_durability(config.durability, sources_.storage.capabilities()));
   metrics.node_id = membership.self();
@@ -102,7 +106,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
     metrics.members_up = membership.members_up();
     metrics.members_down = cluster->members.size() - metrics.members_up;
     metrics.partitions_unavailable = sources_.health.unavailable_partitions().size();
-    const membership::Member* holder = cluster->find_member(sum.shard.reap_held_up_by);
+    const membership::Member* holder = cluster->find_member(reap_held_up_by);
     metrics.reap_held_up_by = holder != nullptr ? holder->name : std::string();
   }
   metrics.clock_error_ms = membership.clock_error_ms();
@@ -111,16 +115,11 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
       membership.metrics().foreign_messages + membership.metrics().rejected_messages;
   metrics.uptime_s = (io::Loop::mono_us() - sources_.started_us) / 1'000'000;
   metrics.startup_bytes = startup_bytes_;
-  metrics.config_file = config.config_file;
-  metrics.unix_ms = io::Loop::unix_ms();
-  metrics.maxclients = config.maxclients;
   const std::shared_ptr<const catalog::LibraryTable> libraries = sources_.catalog.store()->table();
   metrics.scripts = sources_.catalog.store()->script_count();
   metrics.functions = libraries->functions.size();
   metrics.libraries = libraries->libraries.size();
   metrics.client_bytes = context_.shared.sessions.client_memory.bytes();
-  metrics.cache = config::cache_settings(config);
-  metrics.memory_plan = config::memory_plan(config);
   metrics.storage_queue_bytes = context_.shared.sessions.storage_queue_bytes;
   metrics.shed_writes = context_.shared.shed_writes;
   metrics.rejected_connections = sources_.listeners.rejected_connections();
@@ -132,8 +131,6 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   if (metrics.saves.begun_us != 0) {
     metrics.save_elapsed_s = (io::Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
   }
-  metrics.port = config.client_port();
-  metrics.workers = context_.workers.size();
   metrics.loading = !context_.state.is_ready;
   metrics.why_not_ready = sources_.why_not_ready();
   return metrics;

@@ -7,7 +7,7 @@
 
 #include "replication/health/cluster_health.h"
 #include "server/admin/pages.h"
-#include "server/metrics/process_metrics.h"
+#include "server/metrics/metrics.h"
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/membership_host.h"
 #include "server/node/cluster/peer_channel.h"
@@ -45,7 +45,7 @@ class NodeStatus {
 
  private:
   std::string ring_status(const session::RingMetrics& sum) const;
-  metrics::NodeMetrics snapshot(const metrics::WorkerMetrics& sum) const;
+  metrics::NodeMetrics snapshot(std::vector<metrics::WorkerMetrics> workers) const;
 
   const NodeContext& context_;
   PeerChannel& channel_;

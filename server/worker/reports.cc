@@ -33,11 +33,10 @@ std::string_view state_name(core::ReplicaState state) {
 }
 
 /// Returns a callback that adds up the workers' answers and passes the sum to `done`.
-template <typename Done>
-auto add_up_for(Done done) {
-  return [done]<typename Part>(const std::vector<Part>& parts) {
-    Part sum;
-    for (const Part& part : parts) {
+auto add_up_for(const MetricsAnswer& done) {
+  return [done](const std::vector<session::RingMetrics>& parts) {
+    session::RingMetrics sum;
+    for (const session::RingMetrics& part : parts) {
       sum.add(part);
     }
     done(std::move(sum));
@@ -168,10 +167,10 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
 
 }  // namespace
 
-void sum_worker_metrics(WorkerPool& workers,
-                        const std::function<void(const metrics::WorkerMetrics&)>& done) {
+void collect_worker_metrics(WorkerPool& workers,
+                            std::function<void(std::vector<metrics::WorkerMetrics>)> done) {
   workers.gather<metrics::WorkerMetrics>(
-      [](Worker& worker, const auto& answer) { answer(metrics_of(worker)); }, add_up_for(done));
+      [](Worker& worker, const auto& answer) { answer(metrics_of(worker)); }, std::move(done));
 }
 
 void sum_ring_metrics(WorkerPool& workers, const MetricsAnswer& done) {

@@ -2,20 +2,21 @@
 
 #include <functional>
 #include <optional>
+#include <vector>
 
 #include "server/metrics/metrics.h"
 #include "server/worker/worker_pool.h"
 
 namespace kindred::worker {
 
-// These functions collect a result from every worker and call `done` with the total, asynchronously
+// These functions collect a result from every worker and pass it to `done`, asynchronously
 // on the main thread.
 
 using MetricsAnswer = std::function<void(session::RingMetrics&&)>;
 
 /// Collects the metrics for INFO and /metrics.
-void sum_worker_metrics(WorkerPool& workers,
-                        const std::function<void(const metrics::WorkerMetrics&)>& done);
+void collect_worker_metrics(WorkerPool& workers,
+                            std::function<void(std::vector<metrics::WorkerMetrics>)> done);
 /// Collects the statistics for RING STATUS, RING HINTS and RING TRANSFERS.
 void sum_ring_metrics(WorkerPool& workers, const MetricsAnswer& done);
 /// Runs RING REPAIR on one partition, or on all of this node's partitions if none is given.

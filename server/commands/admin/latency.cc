@@ -16,7 +16,7 @@ namespace {
 
 struct MergedStats {
   std::mutex mutex;
-  session::SessionStats stats;
+  session::CommandStats stats;
 };
 
 void write_histogram(const CommandSpec& spec, const session::LatencyHistogram& latency,
@@ -44,7 +44,7 @@ void write_histogram(const CommandSpec& spec, const session::LatencyHistogram& l
 }
 
 void write_histograms(Call& call, const std::vector<const CommandSpec*>& specs,
-                      session::SessionStats& stats) {
+                      session::CommandStats& stats) {
   std::vector<const CommandSpec*> called;
   for (const CommandSpec* spec : specs) {
     if (stats.of(spec->id).latency.count() > 0) {

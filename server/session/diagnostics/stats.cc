@@ -1,8 +1,24 @@
 #include "server/session/diagnostics/stats.h"
 
 #include <numeric>
+#include <utility>
 
 namespace kindred::session {
+
+namespace {
+
+/// Reading the clock for every command would be too expensive, so a simple one that finishes
+/// without waiting is first counted with a latency of zero. Its reply is sent when its batch has
+/// ended, which makes the duration of the batch its real latency.
+void time_immediate_requests(report::Traffic& traffic, uint64_t batch_us) {
+  const uint64_t requests = std::exchange(traffic.latencies[0], 0);
+  traffic.requests -= requests;
+  for (uint64_t i = 0; i < requests; ++i) {
+    traffic.count_request(batch_us);
+  }
+}
+
+}  // namespace
 
 uint64_t LatencyHistogram::count() const {
   return std::accumulate(counts_.begin(), counts_.end(), uint64_t{0});
@@ -39,7 +55,7 @@ void SessionStats::count_error(std::string_view text, uint64_t count) {
   }
 }
 
-void SessionStats::add(const SessionStats& other) {
+void CommandStats::add(const CommandStats& other) {
   for (size_t i = 0; i < commands.size(); ++i) {
     commands[i].calls += other.commands[i].calls;
     commands[i].nanoseconds += other.commands[i].nanoseconds;
@@ -55,31 +71,42 @@ void SessionStats::add(const SessionStats& other) {
       errors.push_back(theirs);
     }
   }
-  commands_processed += other.commands_processed;
-  connections_received += other.connections_received;
-  exec_not_isolated += other.exec_not_isolated;
-  whole_store_not_isolated += other.whole_store_not_isolated;
-  evicted_clients += other.evicted_clients;
-  denied_logins += other.denied_logins;
-  denied_commands += other.denied_commands;
-  denied_keys += other.denied_keys;
-  denied_channels += other.denied_channels;
-  reads += other.reads;
-  writes += other.writes;
-  bytes_received += other.bytes_received;
-  bytes_sent += other.bytes_sent;
-  error_replies += other.error_replies;
-  protocol_errors += other.protocol_errors;
-  rejected_contexts += other.rejected_contexts;
-  keyspace_hits += other.keyspace_hits;
-  keyspace_misses += other.keyspace_misses;
-  commands_per_s += other.commands_per_s;
-  received_bytes_per_s += other.received_bytes_per_s;
-  sent_bytes_per_s += other.sent_bytes_per_s;
 }
 
-void SessionStats::reset() {
-  *this = SessionStats();
+void SessionStats::count_nested(commands::CommandId id, std::string_view error, uint64_t count) {
+  commands_processed += count;
+  of(id).calls += count;
+  if (!error.empty()) {
+    of(id).failed += count;
+    count_error(error, count);
+  }
+}
+
+void CommandMetrics::sample_rates(uint64_t now_ms) {
+  commands_rate_.sample(stats_.commands_processed, now_ms);
+  received_rate_.sample(stats_.bytes_received, now_ms);
+  sent_rate_.sample(stats_.bytes_sent, now_ms);
+  stats_.commands_per_s = commands_rate_.per_s();
+  stats_.received_bytes_per_s = received_rate_.per_s();
+  stats_.sent_bytes_per_s = sent_rate_.per_s();
+}
+
+void CommandMetrics::count_call(commands::CommandId id) {
+  ++stats_.of(id).calls;
+  ++stats_.commands_processed;
+  untimed_calls_.push_back(id);
+}
+
+void CommandMetrics::distribute_time(uint64_t nanoseconds) {
+  if (untimed_calls_.empty()) {
+    return;
+  }
+  const uint64_t share = nanoseconds / untimed_calls_.size();
+  for (const commands::CommandId id : untimed_calls_) {
+    stats_.of(id).nanoseconds += share;
+  }
+  untimed_calls_.clear();
+  time_immediate_requests(traffic_, nanoseconds / 1000 + 1);
 }
 
 }  // namespace kindred::session

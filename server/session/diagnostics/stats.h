@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/command/command_spec.h"
+#include "server/report/traffic.h"
 
 namespace kindred::session {
 
@@ -55,13 +56,15 @@ class LatencyHistogram {
   uint64_t sum_us_ = 0;
 };
 
-/// The per-second rate of a counter, measured over the last interval of at least one second.
+/// The per-second rate of a counter, measured over the last interval of at least `span_ms`.
 class RecentRate {
  public:
+  explicit RecentRate(uint64_t span_ms = 1000) : span_ms_(span_ms) {}
+
   /// Samples the counter. Call this frequently. A decrease is treated as a reset.
   void sample(uint64_t count, uint64_t now_ms) {
     const uint64_t passed_ms = now_ms - sampled_ms_;
-    if (sampled_ms_ != 0 && passed_ms < kSpanMs) {
+    if (sampled_ms_ != 0 && passed_ms < span_ms_) {
       return;
     }
     per_s_ = sampled_ms_ == 0 || count < count_ ? 0 : (count - count_) * 1000 / passed_ms;
@@ -71,15 +74,14 @@ class RecentRate {
   uint64_t per_s() const { return per_s_; }
 
  private:
-  static constexpr uint64_t kSpanMs = 1000;
+  uint64_t span_ms_;
   uint64_t count_ = 0;
   uint64_t sampled_ms_ = 0;
   uint64_t per_s_ = 0;
 };
 
-/// One worker's counters for the commandstats, errorstats, stats and clients sections of INFO. The
-/// node reports their sum over all workers.
-struct SessionStats {
+/// The counters for each command and for each kind of error.
+struct CommandStats {
   struct Command {
     uint64_t calls = 0;
     /// Execution time. A batch's time is divided evenly among its commands.
@@ -98,6 +100,13 @@ struct SessionStats {
 
   std::array<Command, commands::kCommandIdsMax> commands{};  // Indexed by CommandId.
   std::vector<Error> errors;
+
+  Command& of(commands::CommandId id) { return commands[static_cast<size_t>(id)]; }
+  void add(const CommandStats& other);
+};
+
+/// One worker's counters of its clients' activity. The node reports their sums over all workers.
+struct SessionStats : CommandStats {
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
   /// The number of transactions that ran non-atomically, key by key, because a majority of replicas
@@ -125,12 +134,43 @@ struct SessionStats {
   uint64_t received_bytes_per_s = 0;
   uint64_t sent_bytes_per_s = 0;
 
-  Command& of(commands::CommandId id) { return commands[static_cast<size_t>(id)]; }
   /// Counts an error reply by its prefix. `text` must not include the leading '-'.
   void count_error(std::string_view text, uint64_t count = 1);
-  void add(const SessionStats& other);
+  /// Counts calls that ran inside a script or transaction. `error` is empty if they succeeded.
+  void count_nested(commands::CommandId id, std::string_view error, uint64_t count = 1);
   /// Clears all counters, for CONFIG RESETSTAT.
-  void reset();
+  void reset() { *this = SessionStats(); }
+};
+
+/// Returns whether a command counts towards RING HISTORY. Commands that only inspect the server do
+/// not, so that monitoring does not show up in its own charts.
+inline bool is_client_traffic(const commands::CommandSpec& spec) {
+  return spec.keys.first != 0 || spec.id == commands::CommandId::kExec ||
+         spec.has(commands::CommandFlag::kReadonly) || spec.has(commands::CommandFlag::kWrite) ||
+         spec.has(commands::CommandFlag::kPubsub);
+}
+
+/// Owns the client statistics of one worker, and computes their rates and per-command times.
+class CommandMetrics {
+ public:
+  SessionStats& stats() { return stats_; }
+  const SessionStats& stats() const { return stats_; }
+  /// Returns the requests since the node last collected them, which it does every second.
+  report::Traffic& traffic() { return traffic_; }
+  void count_call(commands::CommandId id);
+  /// Divides the execution time of a batch evenly among its commands, for INFO commandstats. The
+  /// batch consists of the commands passed to count_call() since this method last ran.
+  void distribute_time(uint64_t nanoseconds);
+  /// Updates the per-second rates. `now_ms` is a monotonic time.
+  void sample_rates(uint64_t now_ms);
+
+ private:
+  SessionStats stats_;
+  report::Traffic traffic_;
+  RecentRate commands_rate_;
+  RecentRate received_rate_;
+  RecentRate sent_rate_;
+  std::vector<commands::CommandId> untimed_calls_;
 };
 
 }  // namespace kindred::session

@@ -57,7 +57,6 @@ std::vector<uint64_t> Channels::name_hashes(SubscriptionKind kind) const {
   for (const auto& entry : of(kind)) {
     hashes.push_back(std::hash<std::string>()(entry.first));
   }
-  std::sort(hashes.begin(), hashes.end());
   return hashes;
 }
 

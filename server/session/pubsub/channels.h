@@ -53,7 +53,7 @@ class Channels {
   /// Returns each channel or pattern that has subscribers, with those subscribers.
   const Listeners& of(SubscriptionKind kind) const { return by_name_[static_cast<size_t>(kind)]; }
   size_t count(SubscriptionKind kind) const { return of(kind).size(); }
-  /// Returns the sorted hashes of all names that have subscribers.
+  /// Returns the hashes of all names that have subscribers.
   std::vector<uint64_t> name_hashes(SubscriptionKind kind) const;
 
  private:

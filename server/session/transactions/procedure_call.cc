@@ -405,12 +405,7 @@ void ProcedureCall::count(const ProcedureResult& result) {
     return;  // The leader may number its commands differently.
   }
   for (const CallCount& calls : result.calls) {
-    stats.commands_processed += calls.count;
-    stats.of(calls.command).calls += calls.count;
-    if (!calls.error_prefix.empty()) {
-      stats.of(calls.command).failed += calls.count;
-      stats.count_error(calls.error_prefix, calls.count);
-    }
+    stats.count_nested(calls.command, calls.error_prefix, calls.count);
   }
 }
 

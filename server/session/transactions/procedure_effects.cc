@@ -89,12 +89,8 @@ void forward_reply(Call& call, const CommandResult& result) {
 
 void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
                        std::string_view reply) {
-  ++stats.commands_processed;
-  ++stats.of(spec.id).calls;
-  if (reply.starts_with('-')) {
-    ++stats.of(spec.id).failed;
-    stats.count_error(reply.substr(1, reply.size() - 3));
-  }
+  const std::string_view error = reply.starts_with('-') ? reply.substr(1, reply.size() - 3) : "";
+  stats.count_nested(spec.id, reply == "-\r\n" ? "ERR" : error);
 }
 
 void ReplayTask::run_queued(Call& call) {

@@ -1,11 +1,12 @@
-#include "server/metrics/prometheus.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <set>
 #include <sstream>
+#include <utility>
+
+#include "server/metrics/writer.h"
 
 namespace kindred {
 namespace {
@@ -22,15 +23,61 @@ std::vector<std::string> lines_of(const std::string& text) {
   return lines;
 }
 
+metrics::NodeMetrics idle_node() {
+  auto directives = std::make_shared<config::Config>();
+  directives->storage_engine = "memory";
+  metrics::NodeMetrics node;
+  node.config = std::move(directives);
+  node.workers.resize(2);
+  return node;
+}
+
+/// Checks the metrics of the table, and lists the INFO fields that are followed by their metric.
+class TableChecker final : public metrics::Writer {
+ public:
+  explicit TableChecker(const metrics::NodeMetrics& node) : Writer(node) {
+    for (const metrics::Section& section : metrics::sections()) {
+      last_field_.clear();
+      section.write(node, *this);
+    }
+  }
+
+  std::set<std::string> names;
+  std::set<std::string> exported_fields;
+
+ private:
+  void write_field(std::string_view name, std::string_view) override { last_field_ = name; }
+  void write_family(std::string_view name, std::string_view, std::string_view help) override {
+    EXPECT_TRUE(names.emplace(name).second) << name;
+    EXPECT_TRUE(name.starts_with("kindred_")) << name;
+    EXPECT_THAT(std::string(name), Not(testing::ContainsRegex("_(ms|us|kb|percent)(_|$)")));
+    EXPECT_TRUE(help.ends_with('.')) << name;
+  }
+  void write_sample(std::string_view, std::string_view labels, double) override {
+    if (labels.empty()) {
+      exported_fields.insert(last_field_);
+    }
+  }
+
+  std::string last_field_;
+};
+
 TEST(Metrics, TableHasUniqueNamesInBaseUnits) {
-  std::set<std::string_view> names;
-  for (const metrics::MetricSpec& metric : metrics::metric_table()) {
-    EXPECT_TRUE(names.insert(metric.name).second) << metric.name;
-    EXPECT_TRUE(metric.name.starts_with("kindred_")) << metric.name;
-    EXPECT_EQ(metric.kind == metrics::MetricSpec::Kind::kCounter, metric.name.ends_with("_total"))
-        << metric.name;
-    EXPECT_THAT(std::string(metric.name), Not(testing::ContainsRegex("_(ms|us|kb|percent)(_|$)")));
-    EXPECT_TRUE(metric.help.ends_with('.')) << metric.name;
+  EXPECT_GT(TableChecker(idle_node()).names.size(), 100U);
+}
+
+TEST(Metrics, CombineTheWorkers) {
+  metrics::NodeMetrics node = idle_node();
+  for (size_t i = 0; i < 2; ++i) {
+    node.workers[i].shard.hedged_reads = 1 + i;
+    node.workers[i].shard.last_full_cycle_ms = 1500 - i;
+    node.workers[i].subscriptions[0] = {7, i};
+  }
+  const std::string text = metrics::info_text(node, {}) + metrics::metrics_text(node);
+  for (const std::string_view line :
+       {"hedged_reads:3", "kindred_hedged_reads_total 3", "last_full_cycle_ms:1500",
+        "kindred_last_full_cycle_seconds 1.5", "pubsub_channels:3"}) {
+    EXPECT_THAT(lines_of(text), testing::Contains(std::string(line)));
   }
 }
 
@@ -110,12 +157,9 @@ TEST(Metrics, CoverEveryNumericInfoField) {
       "protocol_version_min",
       "protocol_version_max",
   };
-  std::set<std::string_view> told;
-  for (const metrics::MetricSpec& metric : metrics::metric_table()) {
-    told.insert(metric.info);
-  }
+  const std::set<std::string> told = TableChecker(idle_node()).exported_fields;
   std::set<std::string> fields;
-  for (const std::string& line : lines_of(metrics::info_text(metrics::NodeMetrics(), {}))) {
+  for (const std::string& line : lines_of(metrics::info_text(idle_node(), {}))) {
     const size_t colon = line.find(':');
     const std::string value = colon == std::string::npos ? "" : line.substr(colon + 1);
     const bool is_number = !value.empty() && value.size() < 16 &&
@@ -133,21 +177,22 @@ TEST(Metrics, CoverEveryNumericInfoField) {
 }
 
 TEST(Metrics, AreOneFamilyEach) {
-  metrics::NodeMetrics metrics;
+  metrics::NodeMetrics metrics = idle_node();
   metrics.version = "1.2.3";
   metrics.node_name = "a\"b\\c\nd";
   metrics.clock_offset_ms = -250;
-  auto& get = metrics.sum.sessions.of(commands::CommandId::kGet);
+  auto& get = metrics.workers[1].sessions.of(commands::CommandId::kGet);
   get.calls = 3;
   get.failed = 1;
   for (const uint64_t us : {1, 5, 20'000'000}) {
     get.latency.note(us);
   }
-  metrics.sum.sessions.count_error("NOQUORUM read");
-  metrics.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
+  metrics.workers[1].sessions.count_error("NOQUORUM read");
+  metrics.workers[1].by_siblings = {7, 0, 0, 2, 0, 0, 0};
   const std::string text = metrics::metrics_text(metrics);
   for (const std::string_view line :
-       {"kindred_node_info{version=\"1.2.3\",node=\"a\\\"b\\\\c\\nd\",engine=\"\",durability=\"\"} "
+       {"kindred_node_info{version=\"1.2.3\",node=\"a\\\"b\\\\c\\nd\",engine=\"memory\",durability="
+        "\"\"} "
         "1",
         "kindred_clock_offset_seconds -0.25", "kindred_tombstones 7",
         "kindred_keys_by_siblings{siblings=\"3-4\"} 2",
