@@ -8,13 +8,13 @@
 #include "replication/base/assert.h"
 #include "server/session/admission.h"
 #include "server/session/call.h"
-#include "server/session/command_routing.h"
 #include "server/session/diagnostics/key_traffic.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/script_session.h"
 #include "server/session/task.h"
-#include "server/session/transactions/procedure_effects.h"
+#include "server/session/transactions/procedure_call.h"
+#include "server/session/transactions/routing.h"
 
 namespace kindred::session {
 
@@ -461,7 +461,7 @@ bool Session::run_transaction() {
     start_segment();
     return true;
   }
-  const commands::CommandSpec& spec = transaction_.next_spec();
+  const commands::CommandSpec& spec = transaction_.spec_of(transaction_.position());
   if (lifecycle_.is_closed() && !has_effect(spec) && spec.id != commands::CommandId::kSelect) {
     transaction_.advance();
     return true;
@@ -476,8 +476,8 @@ bool Session::run_transaction() {
                                       : !hub_.gate().has_capacity(*this)) {
     return false;
   }
-  const std::span<const std::string_view> args = transaction_.next_args();
-  const bool has_run = transaction_.next_result().reply.size() != 0;
+  const std::span<const std::string_view> args = transaction_.args_of(transaction_.position());
+  const bool has_run = transaction_.result_of(transaction_.position()).reply.size() != 0;
   access::Refusal refusal = transaction_.next_refusal();
   // A client can make its transaction last long enough to outlive its rights. Writes to keys still
   // finish, so that the transaction is not half applied.
@@ -649,8 +649,6 @@ void Session::flush_ready() {
     }
     if (ReplySlot& slot = replies_.first(); slot.procedure.bytes != 0) [[unlikely]] {
       order_.remove(slot.procedure);
-      slot.task.reset();
-      slot.replaced_task.reset();
     }
     replies_.flush_first();
   }

@@ -18,7 +18,6 @@
 #include "server/session/service/token.h"
 #include "server/session/task.h"
 #include "server/session/transactions/transaction.h"
-#include "server/session/transactions/watches.h"
 
 namespace kindred::session {
 

@@ -1,5 +1,5 @@
 #include "server/commands/common/replies.h"
-#include "server/session/transactions/procedure_effects.h"
+#include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::commands {

@@ -12,7 +12,7 @@
 #include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
-#include "server/session/transactions/queue_plan.h"
+#include "server/session/transactions/routing.h"
 
 namespace kindred::commands {
 
@@ -187,20 +187,20 @@ std::vector<size_t> build_exec_request(session::Session& session, session::Queue
   size_t loaded = queue.position();
   for (auto& [position, command] : plan.commands) {
     if (session::is_script_call(*command.spec)) {
-      std::string error;
       // This command may be an EVALSHA of a script that an earlier SCRIPT LOAD in the same
       // transaction provides. SCRIPT LOAD itself runs only after the commit, so cache its script
       // now. Any error is reported when it runs.
       for (; loaded < position; ++loaded) {
         if (queue.spec_of(loaded).id == CommandId::kScriptLoad && !queue.is_refused(loaded)) {
-          static_cast<void>(session::cache_script(scripts, queue.args_of(loaded)[2], &error));
+          static_cast<void>(session::cache_script(scripts, queue.args_of(loaded)[2]));
         }
       }
-      command.script = session::parse_script_request(scripts, *command.spec, command.args, &error);
-      if (!command.script) {
-        queue.result_of(position).reply = session::encode_error(error);
+      auto script = session::parse_script_request(scripts, *command.spec, command.args);
+      if (!script) {
+        queue.result_of(position).reply = session::encode_error(script.error());
         continue;
       }
+      command.script = std::move(*script);
     } else if (session::is_on_versions(*command.spec) &&
                !inspect_versions_command(session, command, input)) {
       continue;

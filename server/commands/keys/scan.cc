@@ -19,7 +19,6 @@
 #include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
 #include "server/session/transactions/key_access.h"
-#include "server/session/transactions/store_overlay.h"
 
 namespace kindred::commands {
 

@@ -59,23 +59,22 @@ bool may_await_other_nodes(Call& call) {
 
 void run_script_load(Call& call) {
   const bool was_loaded = call.hub().scripts().catalog().is_loaded(scripts::sha1_hex(call.arg(2)));
-  std::string error = "ERR the script is larger than 64 MB; pass its data as arguments";
-  const std::shared_ptr<const catalog::Script> script =
-      session::cache_script(call.hub().scripts(), call.arg(2), &error);
-  std::optional<catalog::CatalogUpdate> update;
-  if (script != nullptr) {
-    update = call.hub().scripts().catalog().load_script(script, call.service().cluster_now_ms());
+  const auto script = session::cache_script(call.hub().scripts(), call.arg(2));
+  if (!script) {
+    return call.error(script.error());
   }
+  const std::optional<catalog::CatalogUpdate> update =
+      call.hub().scripts().catalog().load_script(*script, call.service().cluster_now_ms());
   if (!update) {
-    return call.error(error);
+    return call.error("ERR the script is larger than 64 MB; pass its data as arguments");
   }
   if (!was_loaded) {
     call.service().replicate_scripts(*update);
     if (may_await_other_nodes(call)) {
-      return call.start(std::make_unique<AwaitOtherNodes>(script));
+      return call.start(std::make_unique<AwaitOtherNodes>(*script));
     }
   }
-  call.reply().bulk(script->sha);
+  call.reply().bulk((*script)->sha);
 }
 
 void run_script_exists(Call& call) {

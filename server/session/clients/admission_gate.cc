@@ -11,7 +11,7 @@
 #include "replication/base/assert.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
-#include "server/session/scripting/script_request.h"
+#include "server/session/scripting/worker_scripts.h"
 
 namespace kindred::session {
 
@@ -104,8 +104,8 @@ bool is_denied_when_full(Session& session, const commands::CommandSpec& spec,
     if (!runs_script(command)) {
       return command.has(commands::CommandFlag::kDenyoom);
     }
-    std::string error;  // The command's handler reports it.
-    const auto script = parse_script_request(session.hub().scripts(), command, words, &error);
+    // The command's handler reports an error.
+    const auto script = parse_script_request(session.hub().scripts(), command, words);
     return script && script->needs_memory;
   };
   return holds_for_any_command(session, spec, args, is_denied);

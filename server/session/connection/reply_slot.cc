@@ -21,6 +21,7 @@ ReplySlot& ReplySlot::operator=(ReplySlot&&) noexcept = default;
 
 void ReplySlot::reset() {
   task.reset();
+  replaced_task.reset();
   after_compute = nullptr;
   computed_bytes = 0;
   if (early.capacity_bytes() != 0) {

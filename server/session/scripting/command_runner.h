@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/ports/procedure.h"
 #include "server/session/scripting/script_session.h"
 #include "server/session/transactions/key_access.h"
 #include "server/session/transactions/procedure_messages.h"
@@ -117,5 +118,14 @@ class CommandRunner {
   /// Whether the script's commands may fail with OOM. As in Redis, its first write ends that.
   bool is_out_of_memory_ = false;
 };
+
+class SessionHub;
+
+/// Creates the object that runs a script, transaction or multi-key command at the partition leader,
+/// for ShardPorts::make_procedure(). Returns null if `operation` is malformed. After the object has
+/// suspended itself, it calls `wake` when it can continue. `hub` must outlive it.
+[[nodiscard]] std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub,
+                                                               const Operation& operation,
+                                                               std::function<void()> wake);
 
 }  // namespace kindred::session

@@ -48,8 +48,6 @@ bool ScriptSession::end() {
 void ScriptSession::pop_slot() {
   if (slot().procedure.bytes != 0) {
     session_.order_.remove(slot().procedure);
-    slot().task.reset();
-    slot().replaced_task.reset();
   }
   session_.slots().pop();
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/command_runner.h"
@@ -14,6 +15,61 @@ namespace {
 
 constexpr size_t kFreeSessionsMax = 256;
 constexpr size_t kCachedUsersMax = 256;
+
+constexpr const char* kNoScript = "NOSCRIPT No matching script. Please use EVAL.";
+
+/// Parses the numkeys argument.
+Result<> parse_key_count(std::span<const std::string_view> args, std::string_view not_a_number,
+                         ScriptRequest* request) {
+  const auto count = resp::parse_int64(args[2]);
+  if (!count) {
+    return make_error(std::string(not_a_number));
+  }
+  if (*count > static_cast<int64_t>(args.size() - kFirstScriptKey)) {
+    return make_error("ERR Number of keys can't be greater than number of args");
+  }
+  if (*count < 0) {
+    return make_error("ERR Number of keys can't be negative");
+  }
+  request->key_count = static_cast<size_t>(*count);
+  return {};
+}
+
+Result<catalog::ScriptFlags> parse_eval(WorkerScripts& scripts, bool by_sha,
+                                        std::span<const std::string_view> args,
+                                        ScriptRequest* request) {
+  constexpr size_t kShaLength = 40;
+  if (by_sha && args[1].size() != kShaLength) {
+    return make_error(kNoScript);
+  }
+  KINDRED_TRY(parse_key_count(args, commands::error_text::kNotAnInteger, request));
+  if (!by_sha) {
+    auto cached = cache_script(scripts, args[1]);
+    KINDRED_TRY(cached);
+    request->script = std::move(*cached);
+  } else if (request->script = scripts.catalog().find_script(args[1]); request->script == nullptr) {
+    return make_error(kNoScript);
+  }
+  request->sha = request->script->sha;
+  request->body = request->script->body;
+  return request->script->flags;
+}
+
+Result<catalog::ScriptFlags> parse_fcall(WorkerScripts& scripts,
+                                         std::span<const std::string_view> args,
+                                         ScriptRequest* request) {
+  const auto table = scripts.catalog().table();
+  const catalog::LibraryTable::Function* const found = table->find(args[1]);
+  if (found == nullptr) {
+    return make_error("ERR Function not found");
+  }
+  KINDRED_TRY(parse_key_count(args, "ERR Bad number of keys provided", request));
+  request->library = found->library;
+  request->sha = found->library->sha;
+  request->body = found->library->body;
+  request->function = found->function->name;
+  return found->function->flags;
+}
 
 }  // namespace
 
@@ -110,6 +166,61 @@ notifications::Tally WorkerScripts::answer(const notifications::PollQuery& query
     }
   }
   return tally;
+}
+
+Result<std::shared_ptr<const catalog::Script>> cache_script(WorkerScripts& scripts,
+                                                            std::string_view body) {
+  std::shared_ptr<const catalog::Script> known =
+      scripts.catalog().find_script(scripts.sha_of(body));
+  if (known != nullptr) {
+    return known;
+  }
+  std::string reason;
+  known = scripts::make_script(body, &reason);
+  if (known == nullptr || !scripts.engine().check_syntax(*known, &reason)) {
+    return make_error("ERR " + reason);
+  }
+  scripts.catalog().cache_script(known);
+  return known;
+}
+
+Result<ScriptRequest> parse_script_request(WorkerScripts& scripts,
+                                           const commands::CommandSpec& spec,
+                                           std::span<const std::string_view> args) {
+  ScriptRequest request;
+  const bool by_sha =
+      spec.id == commands::CommandId::kEvalsha || spec.id == commands::CommandId::kEvalshaRo;
+  auto flags = spec.id == commands::CommandId::kFcall || spec.id == commands::CommandId::kFcallRo
+                   ? parse_fcall(scripts, args, &request)
+                   : parse_eval(scripts, by_sha, args, &request);
+  KINDRED_TRY(flags);
+  const bool is_ro_command = spec.has(commands::CommandFlag::kReadonly);
+  if (is_ro_command && flags->are_given && !flags->no_writes) {
+    return make_error("ERR Can not execute a script with write flag using *_ro command.");
+  }
+  request.reads_only = is_ro_command || flags->no_writes;
+  request.needs_memory = request.declares_flags() && !request.reads_only && !flags->allow_oom;
+  return request;
+}
+
+bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
+  std::string error;
+  if (!request->function.empty()) {
+    const auto table = scripts.catalog().table();
+    const catalog::LibraryTable::Function* const found = table->find(request->function);
+    const bool is_same = found != nullptr && found->library->sha == request->sha;
+    request->library = is_same ? found->library : scripts::make_library(request->body, &error);
+    return request->library != nullptr;
+  }
+  request->script = scripts.catalog().find_script(request->sha);
+  if (request->script == nullptr) {
+    request->script = scripts::make_script(request->body, &error);
+    if (request->script == nullptr || request->script->sha != request->sha) {
+      return false;
+    }
+    scripts.catalog().cache_script(request->script);
+  }
+  return true;
 }
 
 }  // namespace kindred::session

@@ -4,12 +4,16 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/notifications/poll_query.h"
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/shared_catalog.h"
+#include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::access {
 class User;
@@ -20,7 +24,6 @@ namespace kindred::session {
 class CommandRunner;
 class ScriptSession;
 class SessionHub;
-struct ScriptRequest;
 
 inline std::string busy_error(bool is_function) {
   return std::string("BUSY Redis is busy running a script. You can only call ") +
@@ -89,5 +92,16 @@ class WorkerScripts {
   std::string last_body_;
   std::string last_sha_;
 };
+
+/// Compiles a script and adds it to the node's cache. An error is a reply for the client.
+Result<std::shared_ptr<const catalog::Script>> cache_script(WorkerScripts& scripts,
+                                                            std::string_view body);
+/// Checks the arguments of an EVAL or FCALL and finds its code.
+Result<ScriptRequest> parse_script_request(WorkerScripts& scripts,
+                                           const commands::CommandSpec& spec,
+                                           std::span<const std::string_view> args);
+/// Sets `script` or `library` in a request received from another node. Returns false if this node
+/// does not have the code, in which case the request must be sent again with the source.
+[[nodiscard]] bool find_script_code(WorkerScripts& scripts, ScriptRequest* request);
 
 }  // namespace kindred::session

@@ -1,11 +1,12 @@
 #include "server/session/transactions/procedure_call.h"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <utility>
 
 #include "protocol/command/comparison.h"
-#include "replication/ports/large_ports.h"
+#include "protocol/command/errors.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/service/outcome_text.h"
@@ -26,34 +27,174 @@ constexpr uint32_t kFirstProbePart = 3;
 constexpr uint32_t kProbesInFlightMax = 256;
 static_assert(kFirstProbePart + kProbesInFlightMax <= kPartsMax);
 
-/// Makes the request's scripts use this node's command names wherever they run.
-void attach_renames(SessionHub& hub, ProcedureRequest* request) {
-  const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
-  if (!hub.settings().renames.empty() && std::ranges::any_of(request->commands, is_script)) {
-    request->renames = hub.settings().renames;
-  }
-}
-
 bool only_reads(const ProcedureCommand& command) {
   return command.script ? command.script->reads_only
                         : command.spec->has(commands::CommandFlag::kReadonly);
 }
 
-bool fits_procedure(const Footprint& footprint, size_t bytes) {
-  return footprint.keys <= KeyAccess::kKeysMax && bytes <= kRecordBytesMax - (size_t{64} << 20);
+/// Builds a read that only waits until the key can be served.
+Operation probe_of(const KeyRef& key) {
+  Operation read;
+  read.key = key;
+  read.flags = op_flag::kWithoutValues;
+  return read;
+}
+
+/// Gives the request a new id, and fills in the fields that depend on the current state of this
+/// node and the connection. Call this before each attempt.
+void stamp_request(Call& call, ProcedureRequest* request) {
+  SessionHub& hub = call.hub();
+  request->position = {.id = hub.scripts().next_request_id()};
+  request->layout_digest = hub.gateway().layout().digest();
+  request->wanted_changes = hub.gateway().wanted_changes();
+  if (hub.gateway().has_several_sites()) {
+    request->wanted_changes |= notifications::kWantChangedKeys;  // WAIT needs all written keys.
+  }
+  request->databases = static_cast<uint16_t>(call.session().database_count());
+  request->is_first = call.session().replies().is_first(call.sequence());
+  request->traces |= is_observed(call.session());
+  request->no_touch = call.session().info().no_touch;
+  if (!call.session().auth().may_do_everything()) {
+    request->user_name = call.session().user().name();
+  }
+}
+
+/// Decodes the leader's response into `result`. If the request committed, this also queues its
+/// keyspace events and cache invalidations, and records its writes for WAIT. If the response is
+/// malformed, writes an error reply and returns false.
+bool accept_result(Call& call, const ProcedureRequest& request, Outcome& outcome,
+                   ProcedureResult* result) {
+  outcome.value.own();
+  if (!decode_procedure_result(outcome, result) ||
+      (result->status == ProcedureResult::Status::kDone &&
+       result->commands.size() != request.commands.size())) {
+    call.error(commands::error_text::kUnreadableAnswer);
+    return false;
+  }
+  if (result->status != ProcedureResult::Status::kDone) {
+    return true;
+  }
+  SessionHub& hub = call.hub();
+  hub.stats().keyspace_hits += result->hits;
+  hub.stats().keyspace_misses += result->misses;
+  notifications::Changes& changes = hub.gateway().gathered_changes();
+  std::ranges::move(result->events, std::back_inserter(changes.events));
+  if (!result->is_trace_complete && call.session().tracker() != nullptr) {
+    hub.tracking().invalidate_all();
+  }
+  if (result->keys.empty()) {
+    return true;
+  }
+  WriteHistory& history = call.session().write_history();
+  for (const KeyName& name : result->keys) {
+    const KeyRef key = hub.gateway().layout().client_key(name.database, name.name);
+    &name == &result->keys.back() ? history.note_finished(key, outcome)
+                                  : history.note_partition(key);
+  }
+  if ((hub.gateway().wanted_changes() & notifications::kWantChangedKeys) != 0) {
+    changes.all_keys |= (request.wanted_changes & notifications::kWantChangedKeys) == 0;
+    for (KeyName& key : result->keys) {
+      const bool is_settled = hub.gateway().overlaps_read_quorum(
+          procedure_operation(hub.gateway().layout().client_key(key.database, key.name), {}));
+      changes.keys.push_back({std::move(key.name), call.session().info().id, is_settled});
+    }
+  }
+  return true;
 }
 
 }  // namespace
+
+Operation procedure_operation(const KeyRef& key, Value encoded) {
+  Operation operation;
+  operation.kind = OpKind::kModify;
+  operation.modification = Modification::kProcedure;
+  operation.key = key;
+  operation.value = std::move(encoded);
+  return operation;
+}
+
+void forward_reply(Call& call, const CommandResult& result) {
+  const auto error = error_of(result.reply.bytes());
+  error ? call.error(*error) : result.write_to(call.reply());
+}
+
+void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
+                       std::string_view reply) {
+  const auto error = error_of(reply);
+  stats.count_nested(spec.id, error == "" ? "ERR" : error.value_or(""));
+}
+
+void ReplayTask::run_queued(Call& call) {
+  call.start(std::make_unique<ReplayTask>());
+}
+
+void ReplayTask::start(Call& call) {
+  Transaction& transaction = call.session().transaction();
+  std::vector<CommandResult> results;
+  results.push_back(std::move(transaction.result_of(transaction.position())));
+  replay(call, std::move(results), /*as_array=*/false);
+}
+
+void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_array) {
+  results_ = std::move(results);
+  as_array_ = as_array;
+  // Start at 1, so that the count cannot reach 0 and trigger the reply while the loop is still
+  // publishing. The call after the loop removes this extra 1.
+  unpublished_ = 1;
+  for (const CommandResult& result : results_) {
+    for (const TracedCommand& traced : result.trace) {
+      const std::vector<std::string_view> args(traced.args.begin(), traced.args.end());
+      note_script_call(call.session(), *traced.spec, args, traced.database, traced.is_denied);
+      if (publishes(*traced.spec) && !traced.is_denied) {
+        notifications::PollQuery message{notifications::PollQuery::Kind::kPublish,
+                                         traced.spec->id == commands::CommandId::kSpublish,
+                                         {traced.args[1]}};
+        message.add_message(args[2]);
+        ++unpublished_;
+        publishers_.push_back(static_cast<size_t>(&result - results_.data()));
+        call.call_service([&](NodeService& service, ClientToken token) {
+          service.poll(token, std::move(message));
+        });
+      }
+    }
+  }
+  reply_if_published(call);
+}
+
+void ReplayTask::keys_done(Call& call, std::vector<std::string>& tally) {
+  // Messages complete in the order in which they were published, so this response belongs to the
+  // next entry of `publishers_`. If that command has no reply yet, it is a queued PUBLISH, and its
+  // reply is the number of receivers.
+  if (Value& reply = results_[publishers_[published_++]].reply; reply.size() == 0) {
+    resp::ReplyWriter count;
+    count.integer(static_cast<int64_t>(notifications::unpack_tally(tally)[""]));
+    reply = Value::copied(count.view());
+  }
+  reply_if_published(call);
+}
+
+void ReplayTask::reply_if_published(Call& call) {
+  if (--unpublished_ != 0) {
+    return;
+  }
+  if (!as_array_) {
+    return forward_reply(call, results_.front());
+  }
+  call.reply().array(results_.size());
+  for (const CommandResult& result : std::exchange(results_, {})) {
+    result.write_to(call.reply());
+  }
+}
 
 void run_as_procedure(Call& call) {
   Session& session = call.session();
   ProcedureCommand command{&call.spec(), {}, session.database(), session.resp_version()};
   if (is_script_call(call.spec())) {
-    std::string error;
-    command.script = parse_script_request(call.hub().scripts(), call.spec(), call.args(), &error);
-    if (!command.script) {
-      return call.error(error);
+    auto script = parse_script_request(call.hub().scripts(), call.spec(), call.args());
+    if (!script) {
+      return call.error(script.error());
     }
+    command.script = std::move(*script);
   }
   auto input = std::make_shared<ProcedureCall::Input>();
   input->queue.queue(call.spec(), call.args());
@@ -80,13 +221,18 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
 
 void ProcedureCall::start(Call& call) {
   ProcedureRequest& request = input_->request;
-  if (!fits_procedure(footprint_, input_->queue.queued_bytes())) {
-    return fail(call, footprint_.keys > KeyAccess::kKeysMax
-                          ? KeyAccess::kTooManyKeys
-                          : "ERR too large to run atomically: the arguments exceed the size limit "
-                            "for one script or transaction; nothing was applied");
+  if (footprint_.keys > KeyAccess::kKeysMax) {
+    return fail(call, KeyAccess::kTooManyKeys);
   }
-  attach_renames(hub_, &request);
+  if (input_->queue.queued_bytes() > kProcedureBytesMax) {
+    return fail(call,
+                "ERR too large to run atomically: the arguments exceed the size limit "
+                "for one script or transaction; nothing was applied");
+  }
+  const auto is_script = [](const ProcedureCommand& command) { return command.script.has_value(); };
+  if (!hub_.settings().renames.empty() && std::ranges::any_of(request.commands, is_script)) {
+    request.renames = hub_.settings().renames;
+  }
   stamp_request(call, &request);
   const bool has_computed_keys =
       std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {
@@ -112,7 +258,6 @@ void ProcedureCall::start(Call& call) {
   if (has_computed_keys) {
     request.user_rules = hub_.scripts().rules_of(session_.auth().user());
     request.seed = static_cast<uint32_t>(hub_.random());
-
     hub_.scripts().add_caller(*this);
   }
   const bool may_miss_own_write =
@@ -174,9 +319,7 @@ void ProcedureCall::resend(Call& call) {
   if (const auto written = session_.write_history().take_versioned_write()) {
     // Another worker thread may still be confirming the write with its leader. It answers this read
     // only afterwards.
-    Operation read;
-    read.key = layout.client_key(written->database, written->key);
-    read.flags = op_flag::kWithoutValues;
+    Operation read = probe_of(layout.client_key(written->database, written->key));
     const core::QuorumDefaults quorum = hub_.gateway().smallest_quorums(read.key);
     read.quorum.r = std::max(quorum.read, quorum.write);
     return call.ask(read, kConfirmationPart);
@@ -191,10 +334,7 @@ void ProcedureCall::resend(Call& call) {
     if (layout.moves(layout.id_of(key.database), key.name) &&
         !std::binary_search(request.migrated.begin(), request.migrated.end(), key)) {
       resend_deadline_ms_ = 0;
-      Operation read;
-      read.key = layout.client_key(key.database, key.name);
-      read.flags = op_flag::kWithoutValues;
-      return call.ask(read, kMigrationPart);
+      return call.ask(probe_of(layout.client_key(key.database, key.name)), kMigrationPart);
     }
   }
   // The deadline limits how long this node and the leader may have different configurations. A slow
@@ -207,7 +347,6 @@ void ProcedureCall::resend(Call& call) {
         call, "TRYAGAIN the group's leader has another cluster configuration, nothing was applied");
   }
   stamp_request(call, &request);
-
   key_ ? send(call) : run_locally(call, /*is_atomic=*/true);
 }
 
@@ -237,18 +376,14 @@ void ProcedureCall::number_done(Call& call, uint64_t) {
 }
 
 bool ProcedureCall::is_bare_per_key() const {
-  const ProcedureRequest& request = input_->request;
-  if (request.is_transaction) {
-    return false;
-  }
-  const ProcedureCommand& command = request.commands.front();
-  return is_per_key(*command.spec) && !commands::is_compare_and_set(*command.spec, command.args);
+  const ProcedureCommand* const lone = input_->request.lone_command();
+  return lone != nullptr && is_per_key(*lone->spec) &&
+         !commands::is_compare_and_set(*lone->spec, lone->args);
 }
 
 bool ProcedureCall::is_bare_read() const {
-  const ProcedureRequest& request = input_->request;
-  return !request.is_transaction &&
-         is_pure_read(*request.commands.front().spec, request.commands.front().args);
+  const ProcedureCommand* const lone = input_->request.lone_command();
+  return lone != nullptr && is_pure_read(*lone->spec, lone->args);
 }
 
 /// Returns whether the request has only reads and writes that need no leader.
@@ -265,11 +400,8 @@ bool ProcedureCall::is_sloppy() const {
   const StoreGateway& gateway = hub_.gateway();
   return std::ranges::all_of(input_->request.commands, [&](const ProcedureCommand& command) {
     bool is_sloppy = true;
-    commands::for_each_key(*command.spec, command.args, [&](size_t index) {
-      is_sloppy =
-          is_sloppy &&
-          gateway.quorums_of(gateway.layout().client_key(command.database, command.args[index]))
-              .is_sloppy(is_on_versions(*command.spec));
+    command.for_each_key(gateway.layout(), [&](const KeyRef& key) {
+      is_sloppy = is_sloppy && gateway.quorums_of(key).is_sloppy(is_on_versions(*command.spec));
     });
     return is_sloppy;
   });
@@ -358,16 +490,15 @@ void ProcedureCall::begin_key_by_key(Call& call) {
   std::set<std::pair<uint8_t, std::string_view>> seen;
   for (const ProcedureCommand& command :
        std::span(request.commands).first(needs_probes ? request.commands.size() : 0)) {
-    commands::for_each_key(*command.spec, command.args, [&](size_t index) {
-      if (!seen.emplace(command.database, command.args[index]).second) {
+    command.for_each_key(gateway.layout(), [&](const KeyRef& key) {
+      if (!seen.emplace(key.database, key.key).second) {
         return;
       }
-      Operation& read = probes_.emplace_back();
-      read.key = gateway.layout().client_key(command.database, command.args[index]);
+      Operation& read = probes_.emplace_back(probe_of(key));
       const core::QuorumDefaults quorum = gateway.smallest_quorums(read.key);
       const bool needs_data = !is_on_versions(*command.spec) &&
                               !(quorum.is_sloppy() && adds_data(*command.spec, command.args));
-      read.flags = op_flag::kWithoutValues | (needs_data ? 0 : op_flag::kVersioned);
+      read.flags |= needs_data ? 0 : op_flag::kVersioned;
       read.quorum.r = std::max(quorum.read, quorum.write);
     });
   }

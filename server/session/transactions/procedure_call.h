@@ -4,11 +4,49 @@
 #include <optional>
 #include <vector>
 
+#include "server/session/call.h"
 #include "server/session/scripting/command_runner.h"
-#include "server/session/transactions/footprint.h"
-#include "server/session/transactions/procedure_effects.h"
+#include "server/session/transactions/procedure_messages.h"
+#include "server/session/transactions/routing.h"
 
 namespace kindred::session {
+
+[[nodiscard]] Operation procedure_operation(const KeyRef& key, Value encoded);
+/// Sends the client a reply that the partition leader has already encoded. An error reply is also
+/// counted in the error statistics.
+void forward_reply(Call& call, const CommandResult& result);
+/// Adds a command that ran inside a script or transaction to INFO commandstats and errorstats.
+void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
+                       std::string_view reply);
+
+/// Carries out the side effects of commands that have committed at the partition leader. It
+/// publishes their pub/sub messages and reports their scripts' calls to MONITOR, CLIENT TRACKING
+/// and ACL LOG. It replies once all messages have been published.
+class ReplayTask : public Task {
+ public:
+  /// Replaces the handler of a command in a MULTI queue that the partition leader has already run.
+  /// It carries out the command's side effects and sends the stored reply.
+  static void run_queued(Call& call);
+
+  void start(Call& call) override;
+  void keys_done(Call& call, std::vector<std::string>& tally) final;
+
+ protected:
+  /// Carries out the side effects of `results` and then sends their replies, as an array if
+  /// `as_array` is set. Otherwise there must be exactly one result. A result with an empty reply
+  /// stands for a PUBLISH queued in MULTI, whose reply becomes the number of receivers.
+  void replay(Call& call, std::vector<CommandResult> results, bool as_array);
+
+ private:
+  void reply_if_published(Call& call);
+
+  std::vector<CommandResult> results_;
+  /// For each published message, the index in `results_` of the command that published it.
+  std::vector<size_t> publishers_;
+  size_t published_ = 0;
+  size_t unpublished_ = 0;
+  bool as_array_ = false;
+};
 
 /// Sends the command to a group's leader, which runs it atomically. This is the handler of EVAL
 /// and FCALL, and route_command() also selects it for multi-key commands.

@@ -74,9 +74,7 @@ void request_fields(auto& io, codec::Of<ProcedureRequest> auto& request) {
   io(request.wanted_changes, request.seed, request.databases);
   io.flags(request.is_first, request.position.is_ordered, request.needs_overlay,
            request.is_transaction, request.is_pipeline, request.traces, request.no_touch);
-  io(request.user_name, request.user_rules, request.migrated);
-  io.list(request.watched, codec::kNoLimit,
-          [&io](auto& key) { io(key.database, key.name, key.version_fingerprint); });
+  io(request.user_name, request.user_rules, request.migrated, request.watched);
   const auto rename_fields = [&io](auto& rename) {
     auto& [original, name] = rename;
     io(original, name);
@@ -108,33 +106,15 @@ void result_fields(auto& io, codec::Of<ProcedureResult> auto& result) {
   });
 }
 
-void write_trace(ByteWriter& writer, const std::vector<TracedCommand>& trace) {
-  writer.varint(trace.size());
-  for (const TracedCommand& traced : trace) {
-    writer.varint(traced.args.size());
-    writer.sized(commands::original_name(*traced.spec, traced.args[0]));
-    for (const std::string& arg : std::span(traced.args).subspan(1)) {
-      writer.sized(arg);
+void trace_fields(auto& io, codec::Of<CommandResult> auto& command) {
+  io.list(command.trace, codec::kNoLimit, [&io](auto& traced) {
+    io(traced.args, traced.database, traced.is_denied);
+    if constexpr (codec::kIsReader<decltype(io)>) {
+      traced.spec =
+          find_runnable(std::vector<std::string_view>(traced.args.begin(), traced.args.end()));
+      io.check(traced.spec != nullptr);
     }
-    writer.u8(traced.database);
-    writer.boolean(traced.is_denied);
-  }
-}
-
-std::vector<TracedCommand> read_trace(ByteReader& reader) {
-  std::vector<TracedCommand> trace;
-  for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
-    std::vector<std::string_view> args(reader.count(1));
-    for (std::string_view& arg : args) {
-      arg = reader.sized();
-    }
-    trace.push_back(
-        {find_runnable(args), reader.u8(), reader.boolean(), {args.begin(), args.end()}});
-    if (trace.back().spec == nullptr) {
-      reader.fail();
-    }
-  }
-  return trace;
+  });
 }
 
 void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
@@ -175,6 +155,12 @@ void CommandResult::write_to(resp::ReplyWriter& writer) const {
   writer.raw(reply.bytes().substr(written));
 }
 
+Value encode_error(std::string_view text) {
+  resp::ReplyWriter writer;
+  writer.error(text);
+  return Value::copied(writer.view());
+}
+
 std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   size_t arg_count = 0;
   size_t estimate = kInlineScriptBytesMax;
@@ -201,7 +187,7 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
   std::span<std::string_view> space = *args;
   io.list(request->commands, codec::kNoLimit,
           [&](ProcedureCommand& command) { command = read_procedure_command(io.stream, &space); });
-  return io.stream.complete();
+  return io.stream.complete() && (request->is_transaction || request->commands.size() == 1);
 }
 
 void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
@@ -215,7 +201,7 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   bytes.reserve(estimate);
   io.list(result.commands, codec::kNoLimit, [&](const CommandResult& command) {
     io(command.reply.bytes());
-    write_trace(io.stream, command.trace);
+    trace_fields(io, command);
     write_bulks(io.stream, command.bulks, &outcome->state);
   });
   outcome->has_value = true;
@@ -228,7 +214,8 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   codec::Reader io{ByteReader(bytes.bytes())};
   result_fields(io, *result);
   io.list(result->commands, codec::kNoLimit, [&](CommandResult& command) {
-    command = {bytes.slice(io.stream.sized()), read_trace(io.stream)};
+    command.reply = bytes.slice(io.stream.sized());
+    trace_fields(io, command);
     read_bulks(io.stream, &bulks, &command);
     io.check(command.reply.bytes().ends_with("\r\n"));
   });

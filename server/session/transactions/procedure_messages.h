@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -8,11 +9,13 @@
 #include <vector>
 
 #include "protocol/command/command_renames.h"
+#include "protocol/command/introspection.h"
 #include "protocol/resp/writer.h"
+#include "replication/colocation/key_layout.h"
 #include "replication/notifications/changes.h"
+#include "replication/ports/large_ports.h"
 #include "replication/ports/procedure.h"
-#include "server/session/scripting/script_request.h"
-#include "server/session/transactions/watches.h"
+#include "server/scripting/shared_catalog.h"
 
 namespace kindred::session {
 
@@ -20,6 +23,10 @@ namespace kindred::session {
 // from the client's node to a partition leader, and the leader's result. They identify keys by the
 // name and database number that the client used, not by storage key. See
 // docs/design/transactions.md.
+
+/// The arguments travel in one message, and so do the replies, whatever request-memory-limit
+/// allows.
+inline constexpr size_t kProcedureBytesMax = kRecordBytesMax - (size_t{64} << 20);
 
 struct KeyName {
   uint8_t database = 0;
@@ -29,12 +36,50 @@ struct KeyName {
   friend auto operator<=>(const KeyName&, const KeyName&) = default;
 };
 
+/// A watched key and its version fingerprint at the time of WATCH.
+struct WatchedKey {
+  uint8_t database = 0;
+  std::string name;
+  uint64_t version_fingerprint = 0;
+
+  static void fields(auto& io, auto& self) {
+    io(self.database, self.name, self.version_fingerprint);
+  }
+};
+
+/// The position of the first key among the arguments of EVAL and FCALL.
+inline constexpr size_t kFirstScriptKey = 3;
+
+/// Identifies the code that an EVAL or FCALL runs. The source may be omitted when this is sent to
+/// the partition leader, which then finds the code by its SHA-1. The string views point into
+/// `script`, `library` or the received message.
+struct ScriptRequest {
+  std::string_view sha;       // The SHA-1 digest of the script or library.
+  std::string_view body;      // The source code, or empty if it was not sent.
+  std::string_view function;  // The function name, or empty for a script.
+  size_t key_count = 0;
+  bool reads_only = false;
+  std::shared_ptr<const catalog::Script> script = {};
+  std::shared_ptr<const catalog::Library> library = {};
+  /// Whether the code's flags forbid starting it above `maxmemory`. This is not sent to the leader.
+  bool needs_memory = false;
+
+  /// Returns false for a script without a shebang line. Requires `script` or `library`.
+  bool declares_flags() const { return script == nullptr || script->flags.are_given; }
+};
+
 struct ProcedureCommand {
   const commands::CommandSpec* spec = nullptr;
   std::span<const std::string_view> args;
   uint8_t database = 0;
   resp::RespVersion version = resp::RespVersion::kResp2;
   std::optional<ScriptRequest> script = {};
+
+  /// Calls visit(const KeyRef&) for each key that the arguments name.
+  void for_each_key(const colocation::KeyLayout& layout, const auto& visit) const {
+    commands::for_each_key(*spec, args,
+                           [&](size_t index) { visit(layout.client_key(database, args[index])); });
+  }
 };
 
 struct ProcedureRequest {
@@ -63,6 +108,11 @@ struct ProcedureRequest {
   std::vector<ProcedureCommand> commands;
   /// The names under which scripts call commands, which are those of the client's node.
   kindred::commands::CommandRenames renames;
+
+  /// Returns the command if the request is neither a transaction nor a script, and otherwise null.
+  const ProcedureCommand* lone_command() const {
+    return is_transaction || commands.front().script ? nullptr : &commands.front();
+  }
 };
 
 /// A command that a script called at the leader, reported back to the client's node. That node
@@ -71,8 +121,8 @@ struct ProcedureRequest {
 struct TracedCommand {
   const commands::CommandSpec* spec = nullptr;
   uint8_t database = 0;
-  bool is_denied = false;  // Whether the user's ACL rules denied the command.
-  std::vector<std::string> args;
+  bool is_denied = false;         // Whether the user's ACL rules denied the command.
+  std::vector<std::string> args;  // The command has its original name, even if it was renamed.
 };
 
 /// A large inner part of an encoded reply, which is kept separate to avoid copying it.
@@ -89,6 +139,12 @@ struct CommandResult {
   /// Writes the complete reply.
   void write_to(resp::ReplyWriter& writer) const;
 };
+
+[[nodiscard]] Value encode_error(std::string_view text);
+/// Returns the text of an encoded reply that is an error, and otherwise nullopt.
+inline std::optional<std::string_view> error_of(std::string_view reply) {
+  return reply.starts_with('-') ? std::optional(reply.substr(1, reply.size() - 3)) : std::nullopt;
+}
 
 /// How many times scripts called one command and either succeeded or got one kind of error, for
 /// INFO commandstats and errorstats.

@@ -1,12 +1,16 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
+#include <set>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "protocol/command/command_spec.h"
+#include "replication/ports/operation.h"
 #include "server/access/user.h"
 #include "server/session/command_traits.h"
 #include "server/session/request_memory.h"
@@ -75,8 +79,8 @@ class Transaction {
   /// Returns the stored result of the queued command at this index. Its reply is empty if the
   /// command has not run yet.
   CommandResult& result_of(size_t command) { return commands_[command].result; }
-  CommandResult& next_result() { return result_of(next_); }
   const commands::CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
+  /// The arguments are valid until clear().
   std::span<const std::string_view> args_of(size_t command) const {
     return commands_[command].args;
   }
@@ -100,10 +104,7 @@ class Transaction {
   /// Returns whether any remaining command has effects that other connections see.
   bool has_effects_left() const { return next_ < effects_end_; }
   bool at_end() const { return next_ == commands_.size(); }
-  const commands::CommandSpec& next_spec() const { return *commands_[next_].spec; }
   const access::Refusal& next_refusal() const { return commands_[next_].refusal; }
-  /// Returns the next command's arguments, which are valid until advance(), queue() or clear().
-  std::span<const std::string_view> next_args() const { return commands_[next_].args; }
   void advance() { ++next_; }
 
  private:
@@ -127,6 +128,29 @@ class Transaction {
   RequestMemory memory_;
   size_t segment_start_ = 0;
   commands::CommandHandler segment_handler_ = nullptr;
+};
+
+/// The keys that a connection watches.
+class Watches {
+ public:
+  bool empty() const { return watched_.empty(); }
+  /// Watches a key. A key that is already watched keeps its first fingerprint.
+  void add(const KeyRef& key, uint64_t version_fingerprint) {
+    if (names_.emplace(key.database, key.key).second) {
+      watched_.push_back({key.database, std::string(key.key), version_fingerprint});
+    }
+  }
+  const std::vector<WatchedKey>& all() const { return watched_; }
+  void clear() { take(); }
+  /// Removes and returns all watched keys. References to the elements stay valid.
+  std::vector<WatchedKey> take() {
+    names_.clear();
+    return std::exchange(watched_, {});
+  }
+
+ private:
+  std::vector<WatchedKey> watched_;
+  std::set<std::pair<uint8_t, std::string>> names_;
 };
 
 }  // namespace kindred::session

@@ -12,7 +12,7 @@
 #include "server/config/resources.h"
 #include "server/io/random_number.h"
 #include "server/log/crash_report.h"
-#include "server/session/transactions/leader_procedure.h"
+#include "server/session/scripting/command_runner.h"
 #include "server/storage/saved_replicas.h"
 #include "server/worker/settings.h"
 

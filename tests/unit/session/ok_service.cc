@@ -8,8 +8,8 @@
 #include "replication/types/collections/elements.h"
 #include "server/commands/common/key_call.h"
 #include "server/session/hub.h"
-#include "server/session/transactions/leader_procedure.h"
-#include "server/session/transactions/store_overlay.h"
+#include "server/session/scripting/command_runner.h"
+#include "server/session/transactions/key_access.h"
 
 namespace kindred {
 
