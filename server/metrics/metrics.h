@@ -17,7 +17,7 @@
 #include "server/metrics/peer_link_metrics.h"
 #include "server/report/site_status.h"
 #include "server/session/diagnostics/stats.h"
-#include "server/session/pubsub/channels.h"
+#include "server/session/pubsub/pubsub.h"
 #include "server/session/pubsub/tracking.h"
 
 namespace kindred::metrics {

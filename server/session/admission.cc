@@ -44,8 +44,7 @@ bool exceeds_sentinel_subscriptions(Session& session, const commands::CommandSpe
   if (spec.id != commands::CommandId::kSubscribe && spec.id != commands::CommandId::kPsubscribe) {
     return false;
   }
-  return session.subscriber().subscriptions().memory_bytes() + argument_bytes(args) >
-         kSubscriptionBytesMax;
+  return session.subscriber().memory_bytes() + argument_bytes(args) > kSubscriptionBytesMax;
 }
 
 std::string_view denied_at_exec(access::Denial denial) {
@@ -115,7 +114,7 @@ bool may_keep_listening(const Session& session) {
            access::Denial::kNone;
   };
   const auto may_subscribe = [&](std::string_view command, SubscriptionKind kind) {
-    return std::ranges::all_of(subscriber.subscriptions().of(kind), [&](std::string_view name) {
+    return std::ranges::all_of(subscriber.names(kind), [&](std::string_view name) {
       return may_run({command, name});
     });
   };

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "replication/base/assert.h"
 #include "server/scripting/shared_catalog.h"
 #include "server/session/admission.h"
 #include "server/session/task.h"
@@ -15,12 +14,8 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       random_(prng_seed),
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
-      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this),
-              [this](SessionId id, std::string_view reason) {
-                Session& session = *sessions_.find(id);
-                session.kill(session.info().describe().append(": ").append(reason));
-              }),
-      sentinel_(settings.sentinel_names, pubsub_, std::bind_front(&SessionHub::push_to, this)),
+      pubsub_(counters.monitors),
+      sentinel_(settings.sentinel_names, pubsub_, counters.monitors),
       hot_keys_(prng_seed) {
   share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});
 }
@@ -191,12 +186,6 @@ void SessionHub::survey_done(ClientToken token, SurveyResult&& result) {
 }
 
 // --- cluster-wide queries and key changes ---
-
-void SessionHub::push_to(SessionId id, const PubSub::Write& write) {
-  Session* const session = sessions_.find(id);
-  KINDRED_ASSERT(session != nullptr, "A closed session must not be a subscriber or a monitor.");
-  session->push(std::cref(write));
-}
 
 notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
   const std::vector<std::string>& words = query.words;

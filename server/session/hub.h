@@ -157,7 +157,6 @@ class SessionHub final : public ServiceClient {
   void dispatch_to_task(ClientToken token, void (Task::*done)(Call&, Parameter),
                         Response& response);
   void deliver_outcome(ClientToken token, Outcome& outcome);
-  void push_to(SessionId id, const PubSub::Write& write);
 
   SessionSettings& settings_;
   uint32_t network_time_ms_ = 0;

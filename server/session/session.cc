@@ -50,7 +50,7 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
       id_(id),
       info_(std::move(info)),
       reader_(hub.settings().request_limits),
-      subscriber_(info_.is_sentinel ? hub.sentinel().pubsub() : hub.pubsub(), id),
+      subscriber_(info_.is_sentinel ? hub.sentinel().pubsub() : hub.pubsub(), *this),
       account_(*this, hub.settings().long_replies_first) {
   replies_.writer().set_large_sender(this);
   set_user(hub.users().find(access::kDefaultUser), !hub.users().login_needed());
@@ -723,7 +723,7 @@ void Session::kill(std::string_view reason) {
 
 void Session::disconnect() {
   KINDRED_ASSERT(depth_ == 0, "A session must not be closed from within its own handler.");
-  subscriber_.close();
+  subscriber_.unsubscribe_all();
   hub_.tracking().stop(*this);
   hub_.tracking().note_closing(*this);
   lifecycle_.mark_closed();
@@ -742,7 +742,7 @@ void Session::disconnect() {
 size_t Session::memory_bytes() const {
   return sizeof(*this) + reader_.memory_bytes() + replies_.memory_bytes() +
          account_.copied_bytes() + order_.bytes() + write_history_.memory_bytes() +
-         transaction_.queued_bytes() + subscriber_.subscriptions().memory_bytes() +
+         transaction_.queued_bytes() + subscriber_.memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 

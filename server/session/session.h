@@ -14,7 +14,7 @@
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
-#include "server/session/pubsub/subscriber.h"
+#include "server/session/pubsub/pubsub.h"
 #include "server/session/service/token.h"
 #include "server/session/task.h"
 #include "server/session/transactions/transaction.h"

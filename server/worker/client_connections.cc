@@ -387,8 +387,7 @@ void ClientConnections::stop_reading() {
 void ClientConnections::close_idle(uint64_t cluster_ms) {
   for (const auto& client : clients_) {
     if (client != nullptr && client->session->replies().in_flight() == 0 &&
-        client->session->subscriber().subscriptions().empty() &&
-        !client->session->subscriber().monitors() &&
+        !client->session->subscriber().is_active() &&
         client->session->info().last_active_ms < cluster_ms) {
       constexpr std::string_view kReason = "idle for longer than timeout";
       if (client->session->output().empty() && !client->connection->draining()) {

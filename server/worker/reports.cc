@@ -48,15 +48,17 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
   worker.hub().metrics().sample_rates(worker.hub().service().mono_ms());
   metrics.sessions = worker.hub().stats();
   for (size_t kind = 0; kind < metrics.subscriptions.size(); ++kind) {
-    metrics.subscriptions[kind] =
-        worker.hub().pubsub().channels().name_hashes(static_cast<session::SubscriptionKind>(kind));
+    for (const auto& [name, sessions] :
+         worker.hub().pubsub().listeners(static_cast<session::SubscriptionKind>(kind))) {
+      metrics.subscriptions[kind].push_back(std::hash<std::string>()(name));
+    }
   }
   metrics.clients = worker.clients().count();
   metrics.waiting_clients = worker.hub().blocked_clients().size();
   metrics.tracking = worker.hub().tracking().metrics_snapshot();
   metrics.lua_bytes = worker.hub().scripts().engine().memory_bytes();
   worker.hub().sessions().for_each([&metrics](const session::Session& session) {
-    metrics.pubsub_clients += session.subscriber().subscriptions().empty() ? 0 : 1;
+    metrics.pubsub_clients += session.subscriber().has_subscriptions() ? 1 : 0;
     metrics.watching_clients += session.watches().empty() ? 0 : 1;
     metrics.input_bytes_max = std::max(metrics.input_bytes_max, session.reader().buffered_bytes());
     metrics.output_bytes_max =

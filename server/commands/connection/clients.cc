@@ -41,7 +41,7 @@ struct ClientFilter {
     const session::ClientInfo& info = session.info();
     const bool id_matches = ids.empty() || std::ranges::binary_search(ids, info.id);
     return !matches_nothing && id_matches && info.created_ms <= created_by_ms &&
-           (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
+           (!is_subscriber || *is_subscriber == session.subscriber().has_subscriptions()) &&
            (peer_address.empty() || peer_address == info.peer_address) &&
            (local_address.empty() || local_address == info.local_address) &&
            (user.empty() || user == info.user);

@@ -92,7 +92,7 @@ std::optional<HelloOptions> hello_options(Call& call) {
 void run_ping(Call& call) {
   if (call.arg_count() > 2) {
     call.error(arity_error(call.spec()));
-  } else if (!call.session().subscriber().subscriptions().empty() &&
+  } else if (call.session().subscriber().has_subscriptions() &&
              call.session().resp_version() == resp::RespVersion::kResp2) {
     // A subscribed RESP2 client expects every reply to be an array.
     call.reply().array(2);

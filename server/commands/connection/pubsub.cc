@@ -34,11 +34,11 @@ session::SubscriptionKind subscription_kind_of(CommandId id) {
 /// Returns the subscription count for a reply. Channels and patterns are counted together, and
 /// shard channels separately.
 int64_t counted_channels(const session::Session& session, session::SubscriptionKind kind) {
-  const session::Subscriptions& names = session.subscriber().subscriptions();
+  const session::Subscriber& subscriber = session.subscriber();
   const size_t count = kind == session::SubscriptionKind::kShardChannel
-                           ? names.of(kind).size()
-                           : names.of(session::SubscriptionKind::kChannel).size() +
-                                 names.of(session::SubscriptionKind::kPattern).size();
+                           ? subscriber.names(kind).size()
+                           : subscriber.names(session::SubscriptionKind::kChannel).size() +
+                                 subscriber.names(session::SubscriptionKind::kPattern).size();
   return static_cast<int64_t>(count);
 }
 
@@ -130,7 +130,7 @@ void run_unsubscribe(Call& call) {
   session::Session& session = call.session();
   std::vector<std::string> names(call.args().begin() + 1, call.args().end());
   if (names.empty()) {
-    const session::Subscriptions::Names& all = session.subscriber().subscriptions().of(kind);
+    const session::Subscriber::Names& all = session.subscriber().names(kind);
     names.assign(all.begin(), all.end());
   }
   if (names.empty()) {

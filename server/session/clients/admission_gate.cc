@@ -353,7 +353,7 @@ void AdmissionGate::check_output_limit(Session& session) {
   const Account& account = session.account();
   const OutputLimit& limit = settings.output_limit;
   const bool is_clearly_within =
-      session.auth().is_authenticated() && !session.subscriber().was_active() &&
+      session.auth().is_authenticated() && !session.subscriber().is_active() &&
       limit.soft_bytes == 0 && account.over_soft_limit_ms == 0 &&
       (limit.hard_bytes == 0 || session.replies().held_bytes() < limit.hard_bytes);
   if (!is_clearly_within && !session.lifecycle().killed()) [[unlikely]] {

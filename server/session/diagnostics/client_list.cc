@@ -19,7 +19,7 @@ void field(std::string& line, std::string_view name, uint64_t value) {
 std::string flags_of(const Session& session) {
   std::string flags;
   flags += session.subscriber().monitors() ? "O" : "";
-  flags += session.subscriber().subscriptions().empty() ? "" : "P";
+  flags += session.subscriber().has_subscriptions() ? "P" : "";
   flags += session.transaction().queueing() ? "x" : "";
   flags += session.is_waiting() ? "b" : "";
   if (const Tracker* tracker = session.tracker(); tracker != nullptr) {
@@ -52,10 +52,10 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "idle", seconds_since(info.last_active_ms, now_ms));
   field(line, "flags", flags_of(session));
   field(line, "db", session.database());
-  const Subscriptions& subscriptions = session.subscriber().subscriptions();
-  field(line, "sub", subscriptions.of(SubscriptionKind::kChannel).size());
-  field(line, "psub", subscriptions.of(SubscriptionKind::kPattern).size());
-  field(line, "ssub", subscriptions.of(SubscriptionKind::kShardChannel).size());
+  const Subscriber& subscriber = session.subscriber();
+  field(line, "sub", subscriber.names(SubscriptionKind::kChannel).size());
+  field(line, "psub", subscriber.names(SubscriptionKind::kPattern).size());
+  field(line, "ssub", subscriber.names(SubscriptionKind::kShardChannel).size());
   field(line, "multi", transaction.queueing() ? std::to_string(transaction.size()) : "-1");
   field(line, "watch", session.watches().all().size());
   field(line, "qbuf", session.reader().buffered_bytes());

@@ -3,11 +3,29 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <utility>
 
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/glob.h"
+#include "server/session/session.h"
 
 namespace kindred::session {
+
+namespace {
+
+/// Estimates the memory of one subscription. The name is stored twice, in the connection's
+/// Subscriber and in the worker's PubSub, and the constant covers the containers' overhead.
+size_t memory_of(std::string_view name) {
+  constexpr size_t kOverheadBytes = 224;
+  return 2 * name.size() + kOverheadBytes;
+}
+
+}  // namespace
+
+std::span<Session* const> PubSub::listeners(SubscriptionKind kind, std::string_view name) const {
+  const auto found = listeners(kind).find(name);
+  return found != listeners(kind).end() ? std::span(found->second) : std::span<Session* const>();
+}
 
 /// A subscriber whose own patterns take too long would miss the message, so it is disconnected,
 /// like one that reads too slowly. Subscribers are charged only once all patterns together have
@@ -15,23 +33,25 @@ namespace kindred::session {
 void PubSub::visit_matching(std::string_view channel, const auto& visit) {
   const size_t steps_max = (size_t{4} << 20) + 16 * channel.size();
   size_t total = 0;
-  std::map<uint32_t, size_t> charged;  // Keyed by the session's index.
-  const auto has_steps_left = [&](SessionId id) { return charged[id.index] <= steps_max; };
-  for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
-    if (total > steps_max && std::ranges::none_of(listeners, has_steps_left)) {
+  std::map<const Session*, size_t> charged;
+  const auto has_steps_left = [&](const Session* session) { return charged[session] <= steps_max; };
+  for (const auto& [pattern, sessions] : listeners(SubscriptionKind::kPattern)) {
+    if (total > steps_max && std::ranges::none_of(sessions, has_steps_left)) {
       continue;
     }
     size_t steps = 0;
     if (resp::glob_match_within(pattern, channel, resp::GlobCase::kSensitive, steps_max, &steps) ==
         resp::GlobMatch::kYes) {
-      visit(pattern, listeners);
+      visit(pattern, sessions);
     }
     if (total += steps; total <= steps_max) {
       continue;
     }
-    for (const SessionId id : listeners) {
-      if (has_steps_left(id) && (charged[id.index] += steps) > steps_max && kill_) {
-        kill_(id, "its PSUBSCRIBE patterns take too long to match; use fewer or simpler ones");
+    for (Session* const session : sessions) {
+      if (has_steps_left(session) && (charged[session] += steps) > steps_max) {
+        session->kill(
+            session->info().describe() +
+            ": its PSUBSCRIBE patterns take too long to match; use fewer or simpler ones");
       }
     }
   }
@@ -39,7 +59,7 @@ void PubSub::visit_matching(std::string_view channel, const auto& visit) {
 
 size_t PubSub::publish(const Publication& publication) {
   size_t receivers = 0;
-  const auto deliver = [&](const std::vector<SessionId>& listeners, std::string_view kind,
+  const auto deliver = [&](std::span<Session* const> sessions, std::string_view kind,
                            const std::string* pattern) {
     const auto write = [&](resp::ReplyWriter& writer) {
       writer.push(pattern != nullptr ? 4 : 3);
@@ -50,19 +70,18 @@ size_t PubSub::publish(const Publication& publication) {
       writer.bulk(publication.channel);
       writer.bulk(publication.message);
     };
-    for (const SessionId id : listeners) {
-      push_(id, std::cref(write));
+    for (Session* const session : sessions) {
+      session->push(std::cref(write));
     }
-    receivers += listeners.size();
+    receivers += sessions.size();
   };
   const SubscriptionKind kind =
       publication.to_shard_channel ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
-  if (const auto* listeners = channels_.listeners(kind, publication.channel)) {
-    deliver(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
-  }
+  deliver(listeners(kind, publication.channel),
+          publication.to_shard_channel ? "smessage" : "message", nullptr);
   if (!publication.to_shard_channel) {
-    visit_matching(publication.channel, [&](const std::string& pattern, const auto& listeners) {
-      deliver(listeners, "pmessage", &pattern);
+    visit_matching(publication.channel, [&](const std::string& pattern, const auto& sessions) {
+      deliver(sessions, "pmessage", &pattern);
     });
   }
   return receivers;
@@ -72,44 +91,40 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
   const SubscriptionKind kind =
       query.of_shard_channels ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
   const std::vector<std::string>& words = query.words;
-  const auto listeners_of = [&](const std::string& channel) {
-    const auto* listeners = channels_.listeners(kind, channel);
-    return listeners != nullptr ? listeners->size() : 0;
-  };
   notifications::Tally tally;
   switch (query.kind) {
     case notifications::PollQuery::Kind::kPublish:
       tally[""] = publish({query.of_shard_channels, words[0], query.message()});
       break;
     case notifications::PollQuery::Kind::kReceivers:
-      tally[""] = listeners_of(words[0]);
+      tally[""] = listeners(kind, words[0]).size();
       if (!query.of_shard_channels) {
-        visit_matching(words[0], [&](const std::string&, const auto& listeners) {
-          tally[""] += listeners.size();
+        visit_matching(words[0], [&](const std::string&, const auto& sessions) {
+          tally[""] += sessions.size();
         });
       }
       break;
     case notifications::PollQuery::Kind::kChannels: {
       resp::GlobMatcher glob;
-      for (const auto& [name, listeners] : channels_.of(kind)) {
+      for (const auto& [name, sessions] : listeners(kind)) {
         const resp::GlobMatch match = glob.match(words[0], name);
         if (match == resp::GlobMatch::kTooCostly) {
           return {{name, kUndecided}};
         }
         if (match == resp::GlobMatch::kYes) {
-          tally[name] = listeners.size();
+          tally[name] = sessions.size();
         }
       }
       break;
     }
     case notifications::PollQuery::Kind::kListeners:
       for (const std::string& name : words) {
-        tally[name] = listeners_of(name);
+        tally[name] = listeners(kind, name).size();
       }
       break;
     case notifications::PollQuery::Kind::kPatterns:
-      for (const auto& [name, listeners] : channels_.of(SubscriptionKind::kPattern)) {
-        tally[name] = listeners.size();
+      for (const auto& [name, sessions] : listeners(SubscriptionKind::kPattern)) {
+        tally[name] = sessions.size();
       }
       break;
     default:
@@ -119,8 +134,8 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
 }
 
 void PubSub::publish_events(const notifications::Changes& changes, uint32_t classes) {
-  if (channels_.count(SubscriptionKind::kChannel) + channels_.count(SubscriptionKind::kPattern) ==
-      0) {
+  if (listeners(SubscriptionKind::kChannel).empty() &&
+      listeners(SubscriptionKind::kPattern).empty()) {
     return;
   }
   for (const notifications::KeyEvent& event : changes.events) {
@@ -138,20 +153,52 @@ void PubSub::publish_events(const notifications::Changes& changes, uint32_t clas
   }
 }
 
-void PubSub::add_monitor(SessionId id) {
-  monitors_.push_back(id);
-  node_monitors_.fetch_add(1, std::memory_order_relaxed);
-}
-
-void PubSub::remove_monitor(SessionId id) {
-  std::erase(monitors_, id);
-  node_monitors_.fetch_sub(1, std::memory_order_relaxed);
-}
-
 void PubSub::send_to_monitors(std::string_view line) {
   const auto write = [&](resp::ReplyWriter& writer) { writer.simple_string(line); };
-  for (const SessionId id : monitors_) {
-    push_(id, std::cref(write));
+  for (Session* const session : monitors_) {
+    session->push(std::cref(write));
+  }
+}
+
+void Subscriber::subscribe(SubscriptionKind kind, std::string_view name) {
+  const auto index = static_cast<size_t>(kind);
+  if (!session_.lifecycle().is_closed() && names_[index].emplace(name).second) {
+    memory_bytes_ += memory_of(name);
+    pubsub_.by_name_[index][std::string(name)].push_back(&session_);
+  }
+}
+
+void Subscriber::unsubscribe(SubscriptionKind kind, std::string_view name) {
+  const auto index = static_cast<size_t>(kind);
+  const auto own = names_[index].find(name);
+  if (own == names_[index].end()) {
+    return;
+  }
+  const auto all = pubsub_.by_name_[index].find(name);
+  std::erase(all->second, &session_);
+  if (all->second.empty()) {
+    pubsub_.by_name_[index].erase(all);
+  }
+  memory_bytes_ -= memory_of(name);
+  names_[index].erase(own);  // This comes last, because `name` may point into it.
+}
+
+void Subscriber::start_monitoring() {
+  if (!session_.lifecycle().is_closed() && !std::exchange(monitors_, true)) {
+    pubsub_.monitors_.push_back(&session_);
+    pubsub_.node_monitors_.fetch_add(1, std::memory_order_relaxed);
+  }
+}
+
+void Subscriber::unsubscribe_all() {
+  for (size_t index = 0; index < names_.size(); ++index) {
+    while (!names_[index].empty()) {
+      unsubscribe(static_cast<SubscriptionKind>(index), *names_[index].begin());
+    }
+  }
+  if (std::exchange(monitors_, false)) {
+    std::erase(pubsub_.monitors_, &session_);
+    pubsub_.node_monitors_.fetch_sub(1, std::memory_order_relaxed);
   }
 }
 

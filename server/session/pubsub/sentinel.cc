@@ -58,7 +58,7 @@ void Sentinel::publish_switch(const membership::Address& from, const membership:
   // An application that uses PSUBSCRIBE * without Sentinel does not expect these messages.
   const bool has_sentinel_clients =
       !learned_.empty() ||
-      data_pubsub_.channels().listeners(SubscriptionKind::kChannel, kSwitchChannel) != nullptr;
+      !data_pubsub_.listeners(SubscriptionKind::kChannel, kSwitchChannel).empty();
   for (const std::string& name : names()) {
     const std::string message = name + ' ' + from.host + ' ' + std::to_string(from.port) + ' ' +
                                 to.host + ' ' + std::to_string(to.port);

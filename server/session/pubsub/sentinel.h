@@ -34,11 +34,10 @@ class Sentinel {
  public:
   static constexpr size_t kLearnedNamesMax = 64;
 
-  /// `data_pubsub` serves the ordinary client ports. Both references must outlive this object.
-  Sentinel(const std::vector<std::string>& configured_names, PubSub& data_pubsub, PubSub::Push push)
-      : configured_(configured_names),
-        data_pubsub_(data_pubsub),
-        pubsub_(monitors_, std::move(push)) {}
+  /// `data_pubsub` serves the ordinary client ports. All arguments must outlive this object.
+  Sentinel(const std::vector<std::string>& configured_names, PubSub& data_pubsub,
+           std::atomic<uint32_t>& node_monitors)
+      : configured_(configured_names), data_pubsub_(data_pubsub), pubsub_(node_monitors) {}
 
   const SentinelView& view() const { return view_; }
   /// Replaces the view, and publishes "+switch-master" if it names another entry node.
@@ -58,7 +57,6 @@ class Sentinel {
 
   const std::vector<std::string>& configured_;
   PubSub& data_pubsub_;
-  std::atomic<uint32_t> monitors_{0};  // Always 0, because the Sentinel port refuses MONITOR.
   PubSub pubsub_;
   SentinelView view_;
   std::optional<membership::Address> last_entry_;

@@ -38,7 +38,7 @@ size_t tracked_bytes_of(const std::vector<std::string>& keys) {
 /// target in subscriber mode.
 void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
   const bool has_pushes = session.resp_version() == resp::RespVersion::kResp3;
-  if (!has_pushes && (!is_target || session.subscriber().subscriptions().empty())) {
+  if (!has_pushes && (!is_target || !session.subscriber().has_subscriptions())) {
     return;
   }
   session.push([&](resp::ReplyWriter& writer) {

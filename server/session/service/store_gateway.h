@@ -10,7 +10,7 @@
 #include "protocol/context/context_codec.h"
 #include "protocol/record/key_codec.h"
 #include "replication/colocation/key_router.h"
-#include "server/session/pubsub/notifications.h"
+#include "server/session/pubsub/key_events.h"
 #include "server/session/service/node_service.h"
 #include "server/session/settings.h"
 

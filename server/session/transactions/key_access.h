@@ -13,7 +13,7 @@
 #include "replication/keyspace/full_key.h"
 #include "replication/ports/procedure.h"
 #include "replication/ports/scan.h"
-#include "server/session/pubsub/notifications.h"
+#include "server/session/pubsub/key_events.h"
 #include "server/session/request_memory.h"
 #include "server/session/transactions/procedure_messages.h"
 #include "server/session/transactions/together_advisor.h"

@@ -9,7 +9,6 @@
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
 #include "server/session/diagnostics/stats.h"
-#include "server/session/pubsub/pubsub.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::components_test {
@@ -54,18 +53,6 @@ TEST(ReplyQueueTest, AbortsOnASecondReplyOrASkippedOne) {
   EXPECT_DEATH(replies.flush_first(), "request order");
 }
 
-TEST(SubscriberTest, LeavesNoSubscriptionAfterClosing) {
-  std::atomic<uint32_t> monitors{0};
-  PubSub pubsub(monitors, {});
-  Subscriber subscriber(pubsub, {});
-  subscriber.subscribe(SubscriptionKind::kChannel, "before");
-  subscriber.start_monitoring();
-  subscriber.close();
-  subscriber.subscribe(SubscriptionKind::kChannel, "after");
-  EXPECT_EQ(pubsub.channels().count(SubscriptionKind::kChannel), 0U);
-  EXPECT_FALSE(pubsub.is_monitored());
-}
-
 TEST(LifecycleTest, KeepsTheFirstCloseReason) {
   Lifecycle lifecycle;
   EXPECT_TRUE(lifecycle.start_close("first"));
@@ -106,16 +93,6 @@ TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
   sloppy.strict = false;
   history.note_outcome(token(0), sloppy);
   EXPECT_TRUE(history.has_sloppy_writes());
-}
-
-TEST(PubSubDeliveryTest, ReachesChannelSubscribersBeforePatternSubscribers) {
-  std::atomic<uint32_t> monitors{0};
-  std::vector<uint32_t> reached;
-  PubSub pubsub(monitors, [&](SessionId id, const PubSub::Write&) { reached.push_back(id.index); });
-  pubsub.channels().add(SubscriptionKind::kPattern, "n*", {1, 0});
-  pubsub.channels().add(SubscriptionKind::kChannel, "news", {2, 0});
-  EXPECT_EQ(pubsub.publish({false, "news", "hello"}), 2U);
-  EXPECT_EQ(reached, (std::vector<uint32_t>{2, 1}));
 }
 
 TEST(CommandMetricsTest, DividesTheTimeOfABatchEvenly) {

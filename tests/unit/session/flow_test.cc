@@ -458,6 +458,22 @@ TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
   EXPECT_EQ(worker_.hub().sessions().find(old_id), nullptr);
 }
 
+TEST_F(FlowTest, AClosedSessionKeepsNoSubscription) {
+  receive(session_, line("GET a"));  // The request keeps the session in the table.
+  session_.subscriber().subscribe(SubscriptionKind::kChannel, "before");
+  session_.subscriber().start_monitoring();
+  worker_.hub().close(session_.id());
+  session_.subscriber().subscribe(SubscriptionKind::kChannel, "after");
+  EXPECT_THAT(worker_.hub().pubsub().listeners(SubscriptionKind::kChannel), IsEmpty());
+  EXPECT_FALSE(worker_.hub().pubsub().is_monitored());
+}
+
+TEST_F(FlowTest, AMessageReachesAChannelBeforeAPattern) {
+  talk(session_, line("PSUBSCRIBE n*") + line("SUBSCRIBE news"));
+  EXPECT_EQ(worker_.hub().pubsub().publish({false, "news", "hello"}), 2U);
+  EXPECT_THAT(sent(session_), testing::StartsWith("*3\r\n$7\r\nmessage"));
+}
+
 TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
   std::vector<SessionId> changed;
   worker_.hub().sessions().take_changed(&changed);

@@ -3,7 +3,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/keyspace_events.h"
-#include "server/session/pubsub/notifications.h"
+#include "server/session/pubsub/key_events.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 
