@@ -22,7 +22,7 @@
 #include "server/io/allocator.h"
 #include "server/io/loop.h"
 #include "server/metrics/writer.h"
-#include "server/session/version.h"
+#include "server/session/settings.h"
 
 namespace kindred::metrics {
 

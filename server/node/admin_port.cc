@@ -3,8 +3,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "server/session/admission.h"
-#include "server/session/diagnostics/monitor.h"
+#include "server/session/diagnostics/observers.h"
+#include "server/session/permissions.h"
 
 namespace kindred::node {
 

@@ -6,14 +6,37 @@
 #include <string_view>
 #include <utility>
 
+#include "protocol/command/command_spec.h"
 #include "replication/types/string/string_change.h"
-#include "server/session/arguments.h"
 #include "server/session/hub.h"
 #include "server/session/request_memory.h"
 #include "server/session/session.h"
 #include "server/session/task.h"
 
 namespace kindred::session {
+
+/// The arguments of a running command, and the way to reject them. Parsers take this, so that they
+/// serve both a Call at the client's node and a KeyCall at the key's node.
+class Arguments {
+ public:
+  Arguments(const Arguments&) = delete;
+  Arguments& operator=(const Arguments&) = delete;
+
+  /// Returns the command name followed by its arguments.
+  std::span<const std::string_view> args() const { return args_; }
+  std::string_view arg(size_t index) const { return args_[index]; }
+  size_t arg_count() const { return args_.size(); }
+  virtual const commands::CommandSpec& spec() = 0;
+  /// Writes an error reply. `text` starts with the error prefix, without the leading '-'.
+  virtual void error(std::string_view text) = 0;
+
+ protected:
+  explicit Arguments(std::span<const std::string_view> args) : args_(args) {}
+  ~Arguments() = default;
+
+ private:
+  std::span<const std::string_view> args_;
+};
 
 /// The context in which a command's code runs. It gives access to the arguments, the session and
 /// the reply. A Call lives on the stack for the duration of one callback, and has no arguments

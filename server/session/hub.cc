@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "server/scripting/shared_catalog.h"
-#include "server/session/admission.h"
+#include "server/session/permissions.h"
 #include "server/session/task.h"
 
 namespace kindred::session {

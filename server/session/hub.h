@@ -13,7 +13,7 @@
 #include "server/load/hot_keys.h"
 #include "server/session/clients/admission_gate.h"
 #include "server/session/clients/session_table.h"
-#include "server/session/diagnostics/slow_log.h"
+#include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/stats.h"
 #include "server/session/pubsub/pubsub.h"
 #include "server/session/pubsub/sentinel.h"

@@ -6,11 +6,10 @@
 #include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "replication/base/assert.h"
-#include "server/session/admission.h"
 #include "server/session/call.h"
-#include "server/session/diagnostics/key_traffic.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
+#include "server/session/permissions.h"
 #include "server/session/scripting/script_session.h"
 #include "server/session/task.h"
 #include "server/session/transactions/procedure_call.h"
@@ -120,8 +119,7 @@ void Session::parse_ahead(std::vector<KeyRef>* keys) {
   if (is_idle && !lifecycle_.is_closing() && !auth_.is_login_delayed() && reader_.has_budget() &&
       config_changes_ == hub_.gateway().config_changes()) {
     // Ignore parse errors here. process() will get the same error from the parser and report it.
-    static_cast<void>(
-        reader_.parse(hub_.gateway().layout(), database_, login_needed(), hub_.settings().renames));
+    static_cast<void>(parse());
     reader_.list_keys(keys);
   }
 }
@@ -132,10 +130,13 @@ void Session::end_input() {
   process();
 }
 
+resp::ParseStatus Session::parse() {
+  return reader_.parse(hub_.gateway().layout(), database_, login_needed(), hub_.settings().renames);
+}
+
 /// Parses the next batch of requests. Returns false if no complete request is available.
 bool Session::parse_batch() {
-  if (const resp::ParseStatus status = reader_.parse(hub_.gateway().layout(), database_,
-                                                     login_needed(), hub_.settings().renames);
+  if (const resp::ParseStatus status = parse();
       reader_.batch().empty() && status != resp::ParseStatus::kNeedMore) {
     refuse_protocol(status);
   }
@@ -205,8 +206,7 @@ bool Session::run() {
       }
     } else if (transaction_.is_gathering() && reader_.is_batch_done()) {
       // A protocol error is reported by the next parse, after the gathered commands have run.
-      static_cast<void>(reader_.parse(hub_.gateway().layout(), database_, login_needed(),
-                                      hub_.settings().renames));
+      static_cast<void>(parse());
       if (reader_.is_batch_done() && (!reader_.has_budget() || !reader_.take_waiting_input()) &&
           !run_gathered()) {
         return false;
@@ -267,15 +267,15 @@ bool Session::execute_next() {
   if (verdict.waits) {
     return false;
   }
-  std::string error = admit_request(*this, spec, args);
-  if (error.empty() && (verdict.is_full || verdict.is_disk_stalled)) [[unlikely]] {
-    error = AdmissionGate::refusal(verdict, *this, *spec, args);
+  Result<> allowed = check_request(*this, spec, args);
+  if (allowed && (verdict.is_full || verdict.is_disk_stalled)) [[unlikely]] {
+    allowed = AdmissionGate::enforce(verdict, *this, *spec, args);
   }
-  if (!error.empty() && transaction_.is_gathering()) {
+  if (!allowed && transaction_.is_gathering()) {
     return run_gathered();  // Those commands must be answered first.
   }
-  if (!error.empty()) {
-    reject(spec, error);
+  if (!allowed) {
+    reject(spec, allowed.error());
   } else if (gathers) {
     transaction_.gather(*spec, args);
   } else if (transaction_.queueing() && !bypasses_queue(spec->id)) {

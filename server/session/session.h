@@ -8,9 +8,7 @@
 #include <vector>
 
 #include "server/session/clients/admission_gate.h"
-#include "server/session/connection/authentication.h"
-#include "server/session/connection/client_info.h"
-#include "server/session/connection/lifecycle.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
@@ -216,6 +214,7 @@ class Session final : private resp::LargeBulkSender {
     return is_internal() ? internal_.tag : auth_.tag() | (static_cast<RequestTag>(spec.id) + 1);
   }
 
+  resp::ParseStatus parse();
   bool parse_batch();
   void refuse_protocol(resp::ParseStatus status);
   bool run();

@@ -3,15 +3,18 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "protocol/resp/parser.h"
-
 #include "protocol/command/command_renames.h"
+#include "protocol/resp/parser.h"
 #include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred::session {
+
+/// The Redis version that Kindred is compatible with. Clients use it to detect features.
+inline constexpr std::string_view kRedisVersion = "7.4.7";
 
 /// One class of client-output-buffer-limit. A client is disconnected if its unsent output exceeds
 /// `hard_bytes`, or exceeds `soft_bytes` for `soft_s` seconds. A size of 0 means no limit.

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 
@@ -30,14 +31,19 @@ class Task {
   /// command during that time.
   virtual bool holds_arguments() const { return false; }
 
-  virtual void operation_done(Call& call, uint32_t part, Outcome& outcome);
-  virtual void scan_done(Call& call, ScanPage& page);
-  virtual void number_done(Call& call, uint64_t number);
-  virtual void keys_done(Call& call, std::vector<std::string>& keys);
-  virtual void text_done(Call& call, std::string& text);
-  virtual void status_done(Call& call, std::string& error);
-  virtual void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot);
-  virtual void survey_done(Call& call, SurveyResult& result);
+  virtual void operation_done(Call&, uint32_t /*part*/, Outcome&) { fail_unexpected_response(); }
+  virtual void scan_done(Call&, ScanPage&) { fail_unexpected_response(); }
+  virtual void number_done(Call&, uint64_t /*number*/) { fail_unexpected_response(); }
+  virtual void keys_done(Call&, std::vector<std::string>& /*keys*/) { fail_unexpected_response(); }
+  virtual void text_done(Call&, std::string& /*text*/) { fail_unexpected_response(); }
+  virtual void status_done(Call&, std::string& /*error*/) { fail_unexpected_response(); }
+  virtual void ring_metrics_done(Call&, RingMetrics&) { fail_unexpected_response(); }
+  virtual void survey_done(Call&, SurveyResult&) { fail_unexpected_response(); }
+
+ private:
+  static void fail_unexpected_response() {
+    KINDRED_ASSERT(false, "A task must handle every kind of response that it requests.");
+  }
 };
 
 /// Prevents a request loop from re-entering itself when responses arrive synchronously.

@@ -9,7 +9,7 @@
 #include "server/commands/handlers.h"
 #include "server/report/map_writer.h"
 #include "server/report/traffic_history.h"
-#include "server/session/admission.h"
+#include "server/session/permissions.h"
 
 namespace kindred::commands {
 

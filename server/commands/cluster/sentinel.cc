@@ -5,9 +5,8 @@
 
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/version.h"
+#include "server/session/settings.h"
 
 namespace kindred::commands {
 

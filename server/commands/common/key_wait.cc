@@ -9,7 +9,7 @@
 #include "protocol/record/key.h"
 #include "replication/types/floats.h"
 #include "server/commands/common/replies.h"
-#include "server/session/admission.h"
+#include "server/session/permissions.h"
 
 namespace kindred::commands {
 
@@ -123,9 +123,9 @@ void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
   // Time spent blocked does not count as command latency.
   call.slot().started_us = call.service().mono_us();
   // The user's rules may have changed while the client was blocked.
-  if (const std::string error = session::check_permissions(call.session(), call.spec(), args_);
-      !error.empty()) {
-    return call.error(error);
+  if (const auto allowed = session::check_permissions(call.session(), call.spec(), args_);
+      !allowed) {
+    return call.error(allowed.error());
   }
   is_trying_ = true;
   tried_.insert(tried_.end(), keys.begin(), keys.end());

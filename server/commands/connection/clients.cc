@@ -9,7 +9,7 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/session/diagnostics/client_list.h"
+#include "server/session/diagnostics/observers.h"
 
 namespace kindred::commands {
 

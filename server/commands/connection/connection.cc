@@ -6,9 +6,9 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/session/admission.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/version.h"
+#include "server/session/permissions.h"
+#include "server/session/settings.h"
 
 namespace kindred::commands {
 

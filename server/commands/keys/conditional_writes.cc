@@ -10,7 +10,7 @@
 #include "server/commands/common/async.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
 
 // Implements the string commands that read keys to decide whether to write them, and DIGEST. The

@@ -20,7 +20,6 @@
 #include "server/commands/common/steps.h"
 #include "server/commands/keys/key_description.h"
 #include "server/report/map_writer.h"
-#include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
 
 namespace kindred::commands {

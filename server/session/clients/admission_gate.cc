@@ -184,16 +184,18 @@ AdmissionGate::Verdict AdmissionGate::check_storage() {
   return {.waits = is_moving, .is_disk_stalled = !is_moving};
 }
 
-std::string_view AdmissionGate::refusal(Verdict verdict, Session& session,
-                                        const commands::CommandSpec& spec,
-                                        std::span<const std::string_view> args) {
+Result<> AdmissionGate::enforce(Verdict verdict, Session& session,
+                                const commands::CommandSpec& spec,
+                                std::span<const std::string_view> args) {
   if (verdict.is_full && is_denied_when_full(session, spec, args)) {
-    return kOutOfMemory;
+    return make_error(std::string(kOutOfMemory));
   }
-  return verdict.is_disk_stalled
-             ? "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, "
-               "or use another node"
-             : std::string_view();
+  if (verdict.is_disk_stalled) {
+    return make_error(
+        "TRYAGAIN this node's disk has stopped completing writes; nothing was done. Retry, or use "
+        "another node");
+  }
+  return {};
 }
 
 bool AdmissionGate::admit(Session& session, std::span<const std::string_view> args,

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "protocol/command/command_spec.h"
+#include "replication/base/result.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/shared_counters.h"
 
@@ -107,10 +108,9 @@ class AdmissionGate {
   /// been validated yet. `spec` is null for an unknown command.
   [[nodiscard]] Verdict screen(Session& session, const commands::CommandSpec* spec,
                                std::span<const std::string_view> args);
-  /// Returns the error reply that the verdict implies for a valid request, or an empty string.
-  [[nodiscard]] static std::string_view refusal(Verdict verdict, Session& session,
-                                                const commands::CommandSpec& spec,
-                                                std::span<const std::string_view> args);
+  /// Fails with the error reply if the verdict refuses a valid request.
+  static Result<> enforce(Verdict verdict, Session& session, const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args);
 
   /// Returns whether the session may start a command that uses the cluster, and gives it the
   /// necessary credit. `returns_data` is as in ReplySlot.

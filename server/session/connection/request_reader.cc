@@ -7,6 +7,9 @@ namespace kindred::session {
 
 namespace {
 
+/// A block with less free space than this is treated as full, because small reads are inefficient.
+constexpr size_t kFreeBytesMin = 4096;
+
 /// Up to this many requests are parsed at once, so that their keys can be prefetched together.
 constexpr size_t kBatchMax = 32;
 
@@ -23,6 +26,38 @@ const commands::CommandSpec* find_spec(std::span<const std::string_view> args,
 }
 
 }  // namespace
+
+std::span<char> InputQueue::writable() {
+  if (blocks_.empty() || kBlockBytes - blocks_.back().end < kFreeBytesMin) {
+    blocks_.push_back({std::make_unique_for_overwrite<char[]>(kBlockBytes)});
+  }
+  Block& last = blocks_.back();
+  return {last.bytes.get() + last.end, kBlockBytes - last.end};
+}
+
+void InputQueue::commit(size_t size) {
+  blocks_.back().end += size;
+  size_ += size;
+}
+
+std::string_view InputQueue::front() const {
+  if (empty()) {
+    return {};
+  }
+  const Block& block = blocks_.front();
+  return {block.bytes.get() + block.begin, block.end - block.begin};
+}
+
+void InputQueue::consume(size_t size) {
+  Block& block = blocks_.front();
+  block.begin += size;
+  size_ -= size;
+  if (empty()) {
+    blocks_.clear();
+  } else if (block.begin == block.end) {
+    blocks_.pop_front();
+  }
+}
 
 resp::ParseStatus RequestReader::parse(const colocation::KeyLayout& layout, uint8_t database,
                                        bool login_needed, const commands::CommandRenames& renames) {

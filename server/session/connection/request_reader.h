@@ -1,7 +1,10 @@
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <list>
+#include <memory>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -10,13 +13,42 @@
 #include "protocol/command/command_spec.h"
 #include "protocol/resp/parser.h"
 #include "replication/ports/operation.h"
-#include "server/session/connection/input_queue.h"
 
 namespace kindred::colocation {
 class KeyLayout;
 }  // namespace kindred::colocation
 
 namespace kindred::session {
+
+/// Buffers the input that a client sends while its session is stalled. The data is kept in small
+/// blocks, so the queue grows and shrinks without copying. Not thread-safe.
+class InputQueue {
+ public:
+  static constexpr size_t kBlockBytes = 16 * 1024;
+
+  bool empty() const { return size_ == 0; }
+  size_t size() const { return size_; }
+  size_t capacity_bytes() const { return blocks_.size() * kBlockBytes; }
+
+  /// Returns non-empty free space at the end of the queue. It is valid until the next call.
+  [[nodiscard]] std::span<char> writable();
+  /// Appends the first `size` bytes of the span that writable() last returned.
+  void commit(size_t size);
+  /// Returns the oldest contiguous run of bytes, or an empty view. It is valid until consume().
+  std::string_view front() const;
+  /// Removes the first `size` bytes of front().
+  void consume(size_t size);
+
+ private:
+  struct Block {
+    std::unique_ptr<char[]> bytes;
+    size_t begin = 0;
+    size_t end = 0;
+  };
+
+  std::list<Block> blocks_;
+  size_t size_ = 0;
+};
 
 struct ParsedRequest {
   const commands::CommandSpec* spec = nullptr;  // Null for an unknown command.

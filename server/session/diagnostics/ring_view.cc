@@ -1,10 +1,11 @@
 #include "server/session/diagnostics/ring_view.h"
 
-#include <algorithm>
+#include <fmt/core.h>
 
-#include <cstdio>
+#include <algorithm>
 #include <map>
 #include <numeric>
+
 #include "replication/causal/actor.h"
 #include "replication/membership/changes/site_plan.h"
 #include "replication/ring/share.h"
@@ -31,7 +32,113 @@ void write_preference(resp::ReplyWriter& reply, const RingView& view, NodeId id,
                    member == nullptr ? std::string_view() : member->datacenter);
 }
 
+/// One member's partition counts: how many it serves, how many of those list it as their first
+/// replica, and how many are being transferred to it.
+struct MemberLoad {
+  uint64_t partitions = 0;
+  uint64_t first_places = 0;
+  uint64_t arriving = 0;
+};
+
+struct ClusterLoad {
+  std::map<NodeId, MemberLoad> by_node;
+  uint64_t replicas = 0;  // The number of replicas that serve requests, summed over all partitions.
+};
+
+ClusterLoad cluster_load(const membership::ClusterConfig& cluster) {
+  ClusterLoad all;
+  auto& result = all.by_node;
+  for (PartitionIndex p = 0; p < cluster.ring.partition_count(); ++p) {
+    const std::span<const NodeId> owners = cluster.serving_replicas(p);
+    all.replicas += owners.size();
+    for (const NodeId owner : owners) {
+      ++result[owner].partitions;
+    }
+    if (!owners.empty()) {
+      ++result[owners.front()].first_places;
+    }
+    const membership::Move* move = cluster.find_move(p);
+    if (move != nullptr && move->phase == membership::MovePhase::kReadOld) {
+      for (const NodeId node : move->new_replicas) {
+        const bool is_new = std::find(owners.begin(), owners.end(), node) == owners.end();
+        result[node].arriving += is_new ? 1 : 0;
+      }
+    }
+  }
+  return all;
+}
+
+/// Formats a share as a percentage, such as "33.3".
+std::string share_text(uint64_t part, uint64_t total) {
+  return fmt::format(
+      "{:.1f}", total == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(total));
+}
+
+/// Returns "up", "down" or "leaving", as seen from this node.
+std::string_view state_of(const RingView& view, const membership::Member& member) {
+  if (!view.is_up(member.id)) {
+    return "down";
+  }
+  return member.is_leaving ? "leaving" : "up";
+}
+
+std::string_view gossip_state_text(membership::SwimState state) {
+  switch (state) {
+    case membership::SwimState::kAlive:
+      return "alive";
+    case membership::SwimState::kSuspect:
+      return "suspect";
+    case membership::SwimState::kDead:
+      return "dead";
+    case membership::SwimState::kUnknown:
+      break;
+  }
+  return "unknown";
+}
+
+/// Writes a member's gossip state and the time since its last response, which is -1 if it has never
+/// responded.
+void write_gossip(resp::ReplyWriter& reply, const RingView& view, NodeId member) {
+  const MemberStatus status = status_of(view.statuses, member);
+  const uint64_t answered_ms = member == view.self ? view.mono_ms : status.answered_ms;
+  write_text_field(reply, "gossip", gossip_state_text(status.word));
+  write_number_field(reply, "incarnation", status.incarnation);
+  write_text_field(reply, "phi", fmt::format("{:.1f}", status.phi));
+  reply.bulk("answered_ms_ago");
+  reply.integer(answered_ms == 0
+                    ? -1
+                    : static_cast<int64_t>(std::max(view.mono_ms, answered_ms) - answered_ms));
+}
+
 }  // namespace
+
+std::string hex(uint64_t number) {
+  return fmt::format("{:016x}", number);
+}
+
+std::string node_name_hex(NodeId id) {
+  return std::string(24, '0') + hex(id);
+}
+
+std::vector<HeldRange> held_ranges(const Ring& ring, const std::vector<NodeId>& advertised_nodes) {
+  std::vector<HeldRange> ranges;
+  for (PartitionIndex partition = 0;
+       partition < std::min<std::size_t>(advertised_nodes.size(), ring.slot_partitions());
+       ++partition) {
+    const NodeId holder = advertised_nodes[partition];
+    if (holder == 0) {
+      continue;
+    }
+    const SlotRange slots = ring.slots_of(partition);
+    if (!ranges.empty() && ranges.back().holder == holder &&
+        ranges.back().last + 1 == slots.first) {
+      ranges.back().last = slots.last;
+    } else {
+      ranges.push_back({holder, slots.first, slots.last});
+    }
+  }
+  return ranges;
+}
 
 bool RingView::is_up(NodeId id) const {
   return id == self || status_of(statuses, id).up;
@@ -117,92 +224,6 @@ void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
     write_preference(reply, view, one.node, one.role);
   }
 }
-
-namespace {
-
-/// One member's partition counts: how many it serves, how many of those list it as their first
-/// replica, and how many are being transferred to it.
-struct MemberLoad {
-  uint64_t partitions = 0;
-  uint64_t first_places = 0;
-  uint64_t arriving = 0;
-};
-
-struct ClusterLoad {
-  std::map<NodeId, MemberLoad> by_node;
-  uint64_t replicas = 0;  // The number of replicas that serve requests, summed over all partitions.
-};
-
-ClusterLoad cluster_load(const membership::ClusterConfig& cluster) {
-  ClusterLoad all;
-  auto& result = all.by_node;
-  for (PartitionIndex p = 0; p < cluster.ring.partition_count(); ++p) {
-    const std::span<const NodeId> owners = cluster.serving_replicas(p);
-    all.replicas += owners.size();
-    for (const NodeId owner : owners) {
-      ++result[owner].partitions;
-    }
-    if (!owners.empty()) {
-      ++result[owners.front()].first_places;
-    }
-    const membership::Move* move = cluster.find_move(p);
-    if (move != nullptr && move->phase == membership::MovePhase::kReadOld) {
-      for (const NodeId node : move->new_replicas) {
-        const bool is_new = std::find(owners.begin(), owners.end(), node) == owners.end();
-        result[node].arriving += is_new ? 1 : 0;
-      }
-    }
-  }
-  return all;
-}
-
-/// Formats a share as a percentage, such as "33.3".
-std::string share_text(uint64_t part, uint64_t total) {
-  char text[16];
-  std::snprintf(text, sizeof(text), "%.1f",
-                total == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(total));
-  return text;
-}
-
-/// Returns "up", "down" or "leaving", as seen from this node.
-std::string_view state_of(const RingView& view, const membership::Member& member) {
-  if (!view.is_up(member.id)) {
-    return "down";
-  }
-  return member.is_leaving ? "leaving" : "up";
-}
-
-std::string_view gossip_state_text(membership::SwimState state) {
-  switch (state) {
-    case membership::SwimState::kAlive:
-      return "alive";
-    case membership::SwimState::kSuspect:
-      return "suspect";
-    case membership::SwimState::kDead:
-      return "dead";
-    case membership::SwimState::kUnknown:
-      break;
-  }
-  return "unknown";
-}
-
-/// Writes a member's gossip state and the time since its last response, which is -1 if it has never
-/// responded.
-void write_gossip(resp::ReplyWriter& reply, const RingView& view, NodeId member) {
-  const MemberStatus status = status_of(view.statuses, member);
-  const uint64_t answered_ms = member == view.self ? view.mono_ms : status.answered_ms;
-  char phi[16];
-  std::snprintf(phi, sizeof(phi), "%.1f", status.phi);
-  write_text_field(reply, "gossip", gossip_state_text(status.word));
-  write_number_field(reply, "incarnation", status.incarnation);
-  write_text_field(reply, "phi", phi);
-  reply.bulk("answered_ms_ago");
-  reply.integer(answered_ms == 0
-                    ? -1
-                    : static_cast<int64_t>(std::max(view.mono_ms, answered_ms) - answered_ms));
-}
-
-}  // namespace
 
 void write_members(resp::ReplyWriter& reply, const RingView& view) {
   const membership::ClusterConfig& cluster = *view.cluster;

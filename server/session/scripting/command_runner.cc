@@ -9,12 +9,11 @@
 #include "protocol/command/errors.h"
 #include "server/scripting/runtime/call_site.h"
 #include "server/scripting/runtime/runner.h"
-#include "server/session/admission.h"
 #include "server/session/call.h"
 #include "server/session/command_traits.h"
-#include "server/session/diagnostics/key_traffic.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
+#include "server/session/permissions.h"
 #include "server/session/transactions/procedure_call.h"
 
 namespace kindred::session {

@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/diagnostics/ring_view.h"
 #include "tests/unit/session/harness.h"
 
 // Tests that CLUSTER replies have the same format as in Redis.

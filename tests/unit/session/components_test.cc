@@ -3,8 +3,7 @@
 
 #include "protocol/record/key_codec.h"
 #include "replication/colocation/key_layout.h"
-#include "server/session/connection/authentication.h"
-#include "server/session/connection/lifecycle.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"

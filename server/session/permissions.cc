@@ -1,4 +1,4 @@
-#include "server/session/admission.h"
+#include "server/session/permissions.h"
 
 #include <algorithm>
 #include <utility>
@@ -7,7 +7,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
 #include "server/session/command_traits.h"
-#include "server/session/diagnostics/client_list.h"
+#include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
 
 namespace kindred::session {
@@ -73,10 +73,10 @@ bool may_reveal_key_names(const Session& session, const commands::CommandSpec& s
          (session.transaction().queueing() && reads_whole_store(spec));
 }
 
-/// Charges the request to the user's rate limits. Returns an error reply if one is exceeded, and
-/// otherwise an empty string. Commands that end a session or transaction are always accepted.
-std::string charge_rate_limits(Session& session, const commands::CommandSpec& spec,
-                               std::span<const std::string_view> args) {
+/// Charges the request to the user's rate limits. Fails with an error reply if one is exceeded.
+/// Commands that end a session or transaction are always accepted.
+Result<> charge_rate_limits(Session& session, const commands::CommandSpec& spec,
+                            std::span<const std::string_view> args) {
   if (spec.has(commands::CommandFlag::kNoAuth) || spec.id == commands::CommandId::kExec ||
       spec.id == commands::CommandId::kDiscard) {
     return {};
@@ -88,9 +88,10 @@ std::string charge_rate_limits(Session& session, const commands::CommandSpec& sp
     return {};
   }
   const bool of_requests = over == access::RateMeter::Over::kRequests;
-  return "TRYAGAIN user '" + session.user().name() + "' is over its limit of " +
-         std::to_string(of_requests ? limits.requests : limits.bytes) +
-         (of_requests ? " requests" : " bytes") + " a second at this node; nothing was done";
+  return make_error("TRYAGAIN user '" + session.user().name() + "' is over its limit of " +
+                    std::to_string(of_requests ? limits.requests : limits.bytes) +
+                    (of_requests ? " requests" : " bytes") +
+                    " a second at this node; nothing was done");
 }
 
 /// Disconnects the client because its ACL user was changed or deleted. If the client made that
@@ -155,69 +156,66 @@ std::string denial_text(access::Denial denial, const commands::CommandSpec& spec
                                         : "No permissions to access a channel";
 }
 
-std::string check_permissions(Session& session, const commands::CommandSpec& spec,
-                              std::span<const std::string_view> args) {
+Result<> check_permissions(Session& session, const commands::CommandSpec& spec,
+                           std::span<const std::string_view> args) {
   if (const access::Refusal refusal = session.user().check(spec, args);
       refusal.denial != access::Denial::kNone) {
     log_denial(session, refusal, spec, args);
-    return "NOPERM " + denial_text(refusal.denial, spec, session.user().name());
+    return make_error("NOPERM " + denial_text(refusal.denial, spec, session.user().name()));
   }
   if (session.info().is_console && !session.user().may_use_all_keys() &&
       may_reveal_key_names(session, spec)) {
-    return "NOPERM the console runs '" + std::string(spec.name) +
-           "' only for users who may access all keys; use a Redis client";
+    return make_error("NOPERM the console runs '" + std::string(spec.name) +
+                      "' only for users who may access all keys; use a Redis client");
   }
   return {};
 }
 
-std::string admit_request(Session& session, const commands::CommandSpec* spec,
-                          std::span<const std::string_view> args) {
+Result<> check_request(Session& session, const commands::CommandSpec* spec,
+                       std::span<const std::string_view> args) {
   const bool is_sentinel = session.info().is_sentinel;
   if (spec == nullptr || (is_sentinel && !is_allowed_on_sentinel_port(*spec))) {
-    return commands::unknown_command_error(args);
+    return make_error(commands::unknown_command_error(args));
   }
   if (spec->is_container() && args.size() > 1) {
     if (spec->name == "cluster" && !session.hub().settings().cluster_enabled &&
         commands::is_missing_cluster_subcommand(args[1])) {
-      return std::string(commands::error_text::kClusterDisabled);
+      return make_error(std::string(commands::error_text::kClusterDisabled));
     }
-    return commands::unknown_subcommand_error(*spec, args[1]);
+    return make_error(commands::unknown_subcommand_error(*spec, args[1]));
   }
   if (!spec->accepts_arg_count(args.size())) {
-    return commands::arity_error(*spec);
+    return make_error(commands::arity_error(*spec));
   }
   if (is_sentinel && exceeds_sentinel_subscriptions(session, *spec, args)) {
-    return "ERR too many subscriptions on the Sentinel port; only +switch-master is published";
+    return make_error(
+        "ERR too many subscriptions on the Sentinel port; only +switch-master is published");
   }
   if (session.login_needed() && !is_sentinel && !spec->has(commands::CommandFlag::kNoAuth)) {
-    return std::string(commands::error_text::kNoAuth);
+    return make_error(std::string(commands::error_text::kNoAuth));
   }
   if (session.transaction().queueing() && spec->has(commands::CommandFlag::kNoMulti)) {
-    return std::string(commands::error_text::kNotInMulti);
+    return make_error(std::string(commands::error_text::kNotInMulti));
   }
   if (!session.auth().may_do_everything() && !is_sentinel) {
-    if (std::string error = check_permissions(session, *spec, args); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(check_permissions(session, *spec, args));
   }
   if (session.auth().is_limited()) {
-    if (std::string error = charge_rate_limits(session, *spec, args); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(charge_rate_limits(session, *spec, args));
   }
   if (session.subscriber().has_subscriptions() &&
       session.resp_version() == resp::RespVersion::kResp2 &&
       !is_allowed_while_subscribed(spec->id)) {
-    return "ERR Can't execute '" + std::string(spec->name) +
-           "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
-           "in this context";
+    return make_error("ERR Can't execute '" + std::string(spec->name) +
+                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+                      "in this context");
   }
   if (!session.hub().gateway().ready() && !is_allowed_before_join(*spec)) {
-    return "LOADING Kindred is forming or joining a cluster";
+    return make_error("LOADING Kindred is forming or joining a cluster");
   }
   if (session.hub().is_stopping() &&
       (spec->needs_cluster || spec->id == commands::CommandId::kExec)) {
-    return std::string(commands::error_text::kStopping);
+    return make_error(std::string(commands::error_text::kStopping));
   }
   return {};
 }

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "server/access/users.h"
 #include "server/session/session.h"
 
@@ -11,13 +12,13 @@ namespace kindred::session {
 
 // Decides whether a client may run a command, and handles logins and changes of ACL users.
 
-/// Returns the error reply if the request may not run, and otherwise an empty string. Logs ACL
-/// denials and charges rate limits. `spec` is null for an unknown command.
-[[nodiscard]] std::string admit_request(Session& session, const commands::CommandSpec* spec,
-                                        std::span<const std::string_view> args);
-/// Returns an error reply if the user may not run the request, and otherwise an empty string.
-[[nodiscard]] std::string check_permissions(Session& session, const commands::CommandSpec& spec,
-                                            std::span<const std::string_view> args);
+/// Fails with the error reply if the request may not run. Logs ACL denials and charges rate limits.
+/// `spec` is null for an unknown command.
+Result<> check_request(Session& session, const commands::CommandSpec* spec,
+                       std::span<const std::string_view> args);
+/// Fails with the error reply if the user may not run the request.
+Result<> check_permissions(Session& session, const commands::CommandSpec& spec,
+                           std::span<const std::string_view> args);
 /// Explains a denial without naming the key or channel. The text has no error prefix.
 [[nodiscard]] std::string denial_text(access::Denial denial, const commands::CommandSpec& spec,
                                       std::string_view user);
