@@ -342,22 +342,19 @@ void Node::stop() {
   listeners_.close();
   // Shut down in two phases. A command in progress on one worker may need keys that belong to
   // another, so no worker may refuse requests until all workers have finished their commands.
-  stop_workers(&worker::WorkerShutdown::finish_in_flight, [this] {
-    health_.announce_stop([this] {
-      stop_workers(&worker::WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
-    });
+  stop_workers(&worker::Worker::finish_in_flight, [this] {
+    health_.announce_stop(
+        [this] { stop_workers(&worker::Worker::drain, [this] { workers_.main_loop().stop(); }); });
   });
 }
 
 /// Runs one shutdown phase on every worker, then calls `next` on worker 0.
-void Node::stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+void Node::stop_workers(void (worker::Worker::*phase)(uint64_t, std::function<void()>),
                         const std::function<void()>& next) {
   const uint64_t timeout_ms = config_->request_timeout_ms + kStopSlackMs;
-  workers_.await_all(
-      [phase, timeout_ms](worker::Worker& worker, const auto& done) {
-        (worker.shutdown().*phase)(timeout_ms, done);
-      },
-      next);
+  workers_.await_all([phase, timeout_ms](worker::Worker& worker,
+                                         const auto& done) { (worker.*phase)(timeout_ms, done); },
+                     next);
 }
 
 void Node::restart_node(const NextRun& next, const std::string& why) {

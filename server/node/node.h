@@ -81,7 +81,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
 
   // Shutdown.
   void stop();
-  void stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+  void stop_workers(void (worker::Worker::*phase)(uint64_t, std::function<void()>),
                     const std::function<void()>& next);
   void restart_node(const NextRun& next, const std::string& why);
   void save_trees();

@@ -16,7 +16,7 @@ void NodeStatus::report_info(worker::Requester requester, std::vector<std::strin
   const auto report = [this, requester, sections] {
     worker::collect_worker_metrics(
         context_.workers, [this, requester, sections](std::vector<metrics::WorkerMetrics> workers) {
-          context_.workers.reply(requester, &session::ServiceClient::text_done,
+          context_.workers.reply(requester, &session::SessionHub::text_done,
                                  metrics::info_text(snapshot(std::move(workers)), sections));
         });
   };

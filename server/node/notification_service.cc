@@ -39,7 +39,7 @@ void NotificationService::poll(worker::Requester requester, notifications::PollQ
   notifier_.poll_for_client(
       std::move(query), now(),
       [this, requester](const notifications::Tally& tally, bool /*all_answered*/) {
-        workers_.reply(requester, &session::ServiceClient::keys_done,
+        workers_.reply(requester, &session::SessionHub::keys_done,
                        notifications::pack_tally(tally));
       });
   keep_ticking();

@@ -10,7 +10,7 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
   }
   const auto partition = static_cast<uint16_t>(cluster()->ring.partition_of(slot));
   const auto answer = [this, token](std::vector<std::string>&& keys) {
-    workers_.reply(requester(token), &session::ServiceClient::keys_done, std::move(keys));
+    workers_.reply(requester(token), &session::SessionHub::keys_done, std::move(keys));
   };
   worker::Worker& owner = workers_[worker_.state().worker_of(partition)];
   owner.post_job([&owner, partition, slot, limit, answer] {
@@ -24,7 +24,7 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
 void WorkerService::survey(ClientToken token, peer::SurveyTopic topic, std::string request) {
   on_main([=, this] {
     node_.queries.survey(topic, request, [this, token](session::SurveyResult result) {
-      workers_.reply(requester(token), &session::ServiceClient::survey_done, std::move(result));
+      workers_.reply(requester(token), &session::SessionHub::survey_done, std::move(result));
     });
   });
 }
@@ -86,7 +86,7 @@ std::function<void(std::string_view, uint64_t)> WorkerService::number_reply(Clie
 
 worker::MetricsAnswer WorkerService::metrics_reply(ClientToken token) {
   return [this, token](session::RingMetrics&& sum) {
-    workers_.reply(requester(token), &session::ServiceClient::ring_metrics_done, std::move(sum));
+    workers_.reply(requester(token), &session::SessionHub::ring_metrics_done, std::move(sum));
   };
 }
 

@@ -34,11 +34,11 @@ namespace kindred::session {
 /// In each event loop iteration, the worker handles socket reads and responses and then calls
 /// resume(). For each session in SessionTable::take_changed(), it sends output(), closes the
 /// connection if wants_close(), and starts or stops reading according to wants_read().
-class SessionHub final : public ServiceClient {
+class SessionHub final {
  public:
   /// `settings` and `counters` outlive the hub; the hubs of a node share `counters`.
   SessionHub(SessionSettings& settings, SharedCounters& counters, uint64_t prng_seed);
-  ~SessionHub() override;
+  ~SessionHub();
 
   /// Must be called before the first session opens. The service is not a constructor argument
   /// because it refers back to the hub. `service` must stay valid while the hub is in use.
@@ -104,17 +104,20 @@ class SessionHub final : public ServiceClient {
   /// invalidates the keys in client-side caches.
   void deliver_changes(const notifications::Changes& changes, bool with_keys);
 
-  void operation_done(ClientToken token, Outcome&& outcome) override {
+  // --- The completions of NodeService calls ---
+
+  void operation_done(ClientToken token, Outcome&& outcome) {
     gateway_.operation_done(token, std::move(outcome));
   }
-  void scan_done(ClientToken token, ScanPage&& page) override;
-  void number_done(ClientToken token, uint64_t number) override;
-  void keys_done(ClientToken token, std::vector<std::string>&& keys) override;
-  void text_done(ClientToken token, std::string&& text) override;
-  void status_done(ClientToken token, std::string&& error) override;
-  void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) override;
-  void survey_done(ClientToken token, SurveyResult&& result) override;
-  void wake(ClientToken token) override;
+  void scan_done(ClientToken token, ScanPage&& page);
+  void number_done(ClientToken token, uint64_t number);
+  void keys_done(ClientToken token, std::vector<std::string>&& keys);
+  void text_done(ClientToken token, std::string&& text);
+  void status_done(ClientToken token, std::string&& error);
+  void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot);
+  void survey_done(ClientToken token, SurveyResult&& result);
+  /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
+  void wake(ClientToken token);
 
   // --- Interface for sessions ---
 

@@ -6,7 +6,12 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/fields.h"
+#include "server/load/ranking.h"
+#include "server/session/scripting/worker_scripts.h"
+
 namespace kindred::worker {
+
 namespace {
 
 void add_keys(core::LiveCount& count, uint8_t number, uint64_t now_ms,
@@ -32,12 +37,29 @@ std::string_view state_name(core::ReplicaState state) {
   }
 }
 
+void add_ring_metrics(const session::RingMetrics& other, session::RingMetrics* sum) {
+  sum->transfers.insert(sum->transfers.end(), other.transfers.begin(), other.transfers.end());
+  sum->repairs.insert(sum->repairs.end(), other.repairs.begin(), other.repairs.end());
+  sum->copies += other.copies;
+  sum->data_bytes += other.data_bytes;
+  for (const session::HintSummary& theirs : other.hints) {
+    const auto ours = std::ranges::find(sum->hints, theirs.target, &session::HintSummary::target);
+    if (ours == sum->hints.end()) {
+      sum->hints.push_back(theirs);
+      continue;
+    }
+    ours->hints += theirs.hints;
+    ours->bytes += theirs.bytes;
+    ours->oldest_ms = std::max(ours->oldest_ms, theirs.oldest_ms);
+  }
+}
+
 /// Returns a callback that adds up the workers' answers and passes the sum to `done`.
 auto add_up_for(const MetricsAnswer& done) {
   return [done](const std::vector<session::RingMetrics>& parts) {
     session::RingMetrics sum;
     for (const session::RingMetrics& part : parts) {
-      sum.add(part);
+      add_ring_metrics(part, &sum);
     }
     done(std::move(sum));
   };
@@ -167,6 +189,53 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
   }
 }
 
+load::Ranking big_keys_of(Worker& worker, size_t count) {
+  load::Ranking ranking;
+  if (worker.driver() == nullptr) {
+    return ranking;
+  }
+  shard::Shard& shard = worker.driver()->shard();
+  const KeyPartitions& partitions = worker.hub().gateway().layout().partitions();
+  for (const auto& [hash, entry] : shard.largest_keys(count, worker.state().now).entries()) {
+    const auto partition = static_cast<uint16_t>(partitions.of(entry.key, entry.slot));
+    if (shard.replicas().serves(partition)) {
+      ranking.rows.push_back({.id = hash,
+                              .load = {.bytes = entry.size.bytes},
+                              .partition = partition,
+                              .database = shard.cluster().database(database_of(entry.key)).number,
+                              .name = std::string(key_name(entry.key)),
+                              .name_length = entry.name_length,
+                              .type = entry.size.type,
+                              .elements = entry.size.elements});
+    }
+  }
+  return ranking;
+}
+
+/// Removes the keys that the user may not read. A name that was cut cannot be matched against key
+/// patterns, so it is shown only to users who may read every key.
+void hide_unreadable_keys(const access::User* user, load::Ranking* ranking) {
+  std::erase_if(ranking->rows, [&](const load::Row& row) {
+    const bool is_cut = row.name.size() != row.name_length;
+    return user == nullptr || !(is_cut ? user->may_use_all_keys() : user->may_read_key(row.name));
+  });
+}
+
+load::Ranking ranking_of(Worker& worker, const load::Query& query) {
+  session::SessionHub& hub = worker.hub();
+  hub.refresh();
+  load::Ranking ranking;
+  if (query.subject == load::Subject::kHotPartitions) {
+    ranking = hub.hot_keys().partitions();
+  } else {
+    ranking = query.subject == load::Subject::kHotKeys ? hub.hot_keys().keys()
+                                                       : big_keys_of(worker, query.count);
+    hide_unreadable_keys(hub.scripts().user_with(query.user_rules).get(), &ranking);
+  }
+  ranking.keep_top(query.partial_count(), query.by_bytes);
+  return ranking;
+}
+
 }  // namespace
 
 void collect_worker_metrics(WorkerPool& workers,
@@ -186,6 +255,17 @@ void repair_partitions(WorkerPool& workers, std::optional<PartitionIndex> partit
   workers.gather<session::RingMetrics>(
       [partition](Worker& worker, const auto& answer) { repair_on(worker, partition, answer); },
       add_up_for(done));
+}
+
+void answer_load_query(WorkerPool& workers, std::string_view request,
+                       const std::function<void(std::string)>& respond) {
+  if (const std::optional<load::Query> query = codec::decode<load::Query>(request)) {
+    workers.gather<load::Ranking>(
+        [query](Worker& worker, const auto& answer) { answer(ranking_of(worker, *query)); },
+        [query, respond](const std::vector<load::Ranking>& parts) {
+          respond(codec::encode(load::merge_rankings(parts, *query, query->partial_count())));
+        });
+  }
 }
 
 }  // namespace kindred::worker

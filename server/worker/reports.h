@@ -2,6 +2,8 @@
 
 #include <functional>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "server/metrics/metrics.h"
@@ -22,5 +24,10 @@ void sum_ring_metrics(WorkerPool& workers, const MetricsAnswer& done);
 /// Runs RING REPAIR on one partition, or on all of this node's partitions if none is given.
 void repair_partitions(WorkerPool& workers, std::optional<PartitionIndex> partition,
                        const MetricsAnswer& done);
+
+/// Answers an encoded load::Query with this node's encoded load::Ranking, asynchronously on the
+/// main thread. A malformed query gets no answer.
+void answer_load_query(WorkerPool& workers, std::string_view request,
+                       const std::function<void(std::string)>& respond);
 
 }  // namespace kindred::worker

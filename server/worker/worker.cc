@@ -1,14 +1,18 @@
 #include "server/worker/worker.h"
 
 #include <string>
+#include <utility>
 #include <variant>
 
+#include "replication/membership/clock/cluster_clock.h"
 #include "server/io/random_number.h"
 #include "server/storage/direct_store.h"
 #include "server/storage/threaded/threaded_store.h"
 #include "server/worker/settings.h"
+#include "server/worker/shard/shard_driver.h"
 
 namespace kindred::worker {
+
 namespace {
 
 constexpr unsigned kReadersPerWorker = 2;
@@ -30,6 +34,17 @@ std::unique_ptr<storage::StateStore> make_store(
 }
 
 }  // namespace
+
+Now WorkerState::refresh_now() {
+  now.mono_us = io::Loop::mono_us();
+  const membership::ClockSetting clock{shared.clock_offset_ms.load(std::memory_order_relaxed),
+                                       shared.clock_base_ms.load(std::memory_order_relaxed)};
+  now.cluster_ms = clock.cluster_ms({now.mono_us, io::Loop::unix_ms()});
+  if (driver) {
+    driver->shard().set_measured_clock_error(shared.clock_error_ms.load(std::memory_order_relaxed));
+  }
+  return now;
+}
 
 Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop& loop,
                std::vector<WorkerMail*>& all_mail)
@@ -127,6 +142,45 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
     }
   }
   return tally;
+}
+
+void Worker::finish_in_flight(uint64_t max_wait_ms, std::function<void()> done) {
+  clients_.stop_reading();
+  hub_.start_stop();
+  auto is_over = [this, max_wait_ms, responses = uint64_t{0},
+                  progress_us = io::Loop::mono_us()]() mutable {
+    const uint64_t now_us = io::Loop::mono_us();
+    if (std::exchange(responses, hub_.gate().responses()) != hub_.gate().responses()) {
+      progress_us = now_us;
+    }
+    return !hub_.sessions().any_unfinished() || now_us >= progress_us + max_wait_ms * 1000;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+void Worker::drain(uint64_t timeout_ms, std::function<void()> done) {
+  if (state_.driver) {
+    state_.driver->shard().drain();
+  }
+  const auto is_over = [this, deadline_us = io::Loop::mono_us() + timeout_ms * 1000] {
+    return (clients_.is_quiet() &&
+            (!state_.driver || state_.driver->shard().operations_in_flight() == 0)) ||
+           io::Loop::mono_us() >= deadline_us;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+/// `done` must not start another poll before it returns.
+void Worker::poll_until(std::function<bool()> is_over, std::function<void()> done) {
+  constexpr uint64_t kCheckMs = 5;
+  shutdown_check_.emplace(state_.loop,
+                          [this, has_ended = std::move(is_over), finished = std::move(done)] {
+                            if (has_ended()) {
+                              shutdown_check_->stop();
+                              finished();
+                            }
+                          });
+  shutdown_check_->start(0, kCheckMs);
 }
 
 void Worker::take_mail() {

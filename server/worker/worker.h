@@ -11,14 +11,11 @@
 #include "server/storage/held_writes.h"
 #include "server/worker/client_connections.h"
 #include "server/worker/key_change_relay.h"
-#include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
 #include "server/worker/shard/shard_host.h"
 #include "server/worker/worker_mail.h"
-#include "server/worker/worker_message.h"
-#include "server/worker/worker_shutdown.h"
 #include "server/worker/worker_state.h"
 
 namespace kindred::worker {
@@ -67,6 +64,15 @@ class Worker {
   /// subscribers.
   notifications::Tally answer(const notifications::PollQuery& query);
 
+  /// Runs the first shutdown phase, which stops reading from clients and starting new commands on
+  /// keys. Calls `done` once all transactions and multi-stage writes have finished, or after
+  /// `max_wait_ms` without progress. Those commands may need keys of other workers, so all workers
+  /// must keep serving requests until then.
+  void finish_in_flight(uint64_t max_wait_ms, std::function<void()> done);
+  /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
+  /// expires. Call WorkerPool::close() afterwards.
+  void drain(uint64_t timeout_ms, std::function<void()> done);
+
   WorkerState& state() { return state_; }
   /// Returns the shard driver, or null if the node has not joined a cluster yet.
   ShardDriver* driver() { return state_.driver; }
@@ -79,7 +85,6 @@ class Worker {
   const ReplicaReporter& reporter() const { return reporter_; }
   ShardHost& shard_host() { return shard_host_; }
   KeyChangeRelay& key_changes() { return key_changes_; }
-  WorkerShutdown& shutdown() { return shutdown_; }
 
  private:
   void take_mail();
@@ -98,6 +103,7 @@ class Worker {
     }
   }
   void end_iteration();
+  void poll_until(std::function<bool()> is_over, std::function<void()> done);
   void update_throttle();
   void watch_idle_clients();
   void close_idle_clients();
@@ -115,7 +121,7 @@ class Worker {
   ReplicaReporter reporter_{state_, mail_};
   ShardHost shard_host_;
   KeyChangeRelay key_changes_{state_, mail_, hub_};
-  WorkerShutdown shutdown_{state_, hub_, clients_};
+  std::optional<io::Timer> shutdown_check_;
   io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
   io::IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
 };

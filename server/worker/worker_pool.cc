@@ -76,14 +76,14 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
 }
 
 void WorkerPool::reply_status(Requester requester, std::string_view error) {
-  reply(requester, &session::ServiceClient::status_done, std::string(error));
+  reply(requester, &session::SessionHub::status_done, std::string(error));
 }
 
 void WorkerPool::reply_number(Requester requester, std::string_view error, uint64_t number) {
   if (!error.empty()) {
     return reply_status(requester, error);
   }
-  reply(requester, &session::ServiceClient::number_done, number);
+  reply(requester, &session::SessionHub::number_done, number);
 }
 
 }  // namespace kindred::worker

@@ -71,12 +71,11 @@ class WorkerPool {
 
   /// Completes a client's request, by calling `complete` on the thread of the client's worker.
   template <typename Parameter>
-  void reply(Requester requester, void (session::ServiceClient::*complete)(ClientToken, Parameter),
+  void reply(Requester requester, void (session::SessionHub::*complete)(ClientToken, Parameter),
              std::decay_t<Parameter> result) {
     Worker& worker = *workers_[requester.worker];
     worker.post_job([&worker, requester, complete, result = std::move(result)]() mutable {
-      session::ServiceClient& client = worker.hub();
-      (client.*complete)(requester.token, std::move(result));
+      (worker.hub().*complete)(requester.token, std::move(result));
     });
   }
 

@@ -4,7 +4,6 @@
 #include <memory>
 
 #include "server/io/loop.h"
-#include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
 
 namespace kindred::worker {

@@ -10,7 +10,7 @@
 #include "server/commands/handlers.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/service/keyspace_request.h"
+#include "server/session/service/admin_requests.h"
 #include "server/session/task.h"
 #include "server/session/transactions/together_advisor.h"
 

@@ -11,7 +11,7 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/service/ring_request.h"
+#include "server/session/service/admin_requests.h"
 #include "server/session/task.h"
 
 namespace kindred::commands {

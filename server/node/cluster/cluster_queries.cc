@@ -5,7 +5,7 @@
 #include <variant>
 #include "replication/base/fields.h"
 #include "server/io/random_number.h"
-#include "server/worker/rankings.h"
+#include "server/worker/reports.h"
 
 namespace kindred::node {
 namespace {

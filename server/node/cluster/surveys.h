@@ -7,7 +7,7 @@
 
 #include "protocol/peer/control/peer_messages.h"
 #include "server/node/cluster/control_channel.h"
-#include "server/session/service/survey_result.h"
+#include "server/session/service/admin_requests.h"
 
 namespace kindred::node {
 

@@ -9,7 +9,7 @@
 #include "replication/snapshot/backup_schedule.h"
 #include "server/metrics/metrics.h"
 #include "server/node/disk/backup_steps.h"
-#include "server/session/service/ring_metrics.h"
+#include "server/session/service/admin_requests.h"
 
 namespace kindred::node {
 

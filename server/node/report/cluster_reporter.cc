@@ -82,7 +82,7 @@ void ClusterReporter::reply(const Request& request) {
     report::write_report(writer, *report_, request.with_partitions);
     encoded = writer.view();
   }
-  context_.workers.reply(request.requester, &session::ServiceClient::text_done, encoded);
+  context_.workers.reply(request.requester, &session::SessionHub::text_done, encoded);
 }
 
 }  // namespace kindred::node

@@ -11,7 +11,7 @@
 #include "replication/ring/share.h"
 #include "replication/ring/walk.h"
 #include "server/session/call.h"
-#include "server/session/service/ring_metrics.h"
+#include "server/session/service/admin_requests.h"
 
 namespace kindred::session {
 

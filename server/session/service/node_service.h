@@ -18,10 +18,7 @@
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
 #include "server/access/users.h"
-#include "server/session/service/keyspace_request.h"
-#include "server/session/service/ring_metrics.h"
-#include "server/session/service/ring_request.h"
-#include "server/session/service/survey_result.h"
+#include "server/session/service/admin_requests.h"
 
 namespace kindred::catalog {
 struct CatalogUpdate;
@@ -52,8 +49,9 @@ struct BackupRequest {
 /// The interface through which sessions use the node. Each worker implements it.
 ///
 /// All calls are made on the worker's event loop thread. Every asynchronous call completes exactly
-/// once through ServiceClient with the given token, possibly before the call returns. status_done()
-/// receives an empty string on success, and otherwise an error reply without the leading '-'.
+/// once at the worker's SessionHub with the given token, possibly before the call returns.
+/// status_done() receives an empty string on success, and otherwise an error reply without the
+/// leading '-'.
 class NodeService {
  public:
   virtual ~NodeService() = default;
@@ -62,7 +60,7 @@ class NodeService {
   virtual void submit(ClientToken token, const Operation& operation) = 0;
   virtual void submit_scan(ClientToken token, const ScanRequest& request) = 0;
   /// Registers, renews or cancels a client's wait for a key (see Shard::await()). There is no
-  /// completion, but ServiceClient::wake() may be called with the token any number of times.
+  /// completion, but SessionHub::wake() may be called with the token any number of times.
   virtual void await(ClientToken token, const Await& wait) = 0;
   /// Records the use of a key for the eviction policy. There is no completion.
   virtual void note_use(uint16_t partition, const KeyUse& use) = 0;
@@ -176,22 +174,6 @@ class NodeService {
   /// Runs `job` on a background thread. The job must own all its data. Completes with
   /// number_done().
   virtual void run_in_background(ClientToken token, std::function<void()> job) = 0;
-};
-
-/// Receives the completions of NodeService calls. Each worker's SessionHub implements it.
-class ServiceClient {
- public:
-  virtual ~ServiceClient() = default;
-  virtual void operation_done(ClientToken token, Outcome&& outcome) = 0;
-  virtual void scan_done(ClientToken token, ScanPage&& page) = 0;
-  virtual void number_done(ClientToken token, uint64_t number) = 0;
-  virtual void keys_done(ClientToken token, std::vector<std::string>&& keys) = 0;
-  virtual void text_done(ClientToken token, std::string&& text) = 0;
-  virtual void status_done(ClientToken token, std::string&& error) = 0;
-  virtual void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) = 0;
-  virtual void survey_done(ClientToken token, SurveyResult&& result) = 0;
-  /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
-  virtual void wake(ClientToken token) = 0;
 };
 
 }  // namespace kindred::session

@@ -1,5 +1,7 @@
 #include "server/session/service/outcome_text.h"
 
+#include <fmt/core.h>
+
 #include "replication/ports/large_ports.h"
 #include "replication/types/collections/collection_type.h"
 #include "server/session/request_memory.h"
@@ -8,11 +10,6 @@
 namespace kindred::session {
 
 namespace {
-
-std::string with_count(std::string_view before, unsigned needed, std::string_view between,
-                       unsigned seen) {
-  return std::string(before) + std::to_string(needed) + std::string(between) + std::to_string(seen);
-}
 
 /// Returns the quorum's name: "W", "PW", "DW", "R" or "PR".
 std::string_view part_name(QuorumPart part, bool is_write) {
@@ -28,16 +25,14 @@ std::string_view part_name(QuorumPart part, bool is_write) {
 }
 
 std::string no_quorum(const Outcome& outcome, bool is_write, uint32_t timeout_ms) {
-  const std::string before = (is_write ? "NOQUORUM write " : "NOQUORUM read ") +
-                             std::string(part_name(outcome.unmet, is_write)) + "=";
-  return with_count(before, outcome.needed, is_write ? " acked=" : " answered=", outcome.seen) +
-         " within " + std::to_string(timeout_ms) + " ms";
+  return fmt::format("NOQUORUM {} {}={} {}={} within {} ms", is_write ? "write" : "read",
+                     part_name(outcome.unmet, is_write), outcome.needed,
+                     is_write ? "acked" : "answered", outcome.seen, timeout_ms);
 }
 
 std::string no_replicas(const Outcome& outcome, bool is_write) {
-  const std::string before = (is_write ? "NOREPLICAS write needs " : "NOREPLICAS read needs ") +
-                             std::string(part_name(outcome.unmet, is_write)) + "=";
-  return with_count(before, outcome.needed, " replicas, up=", outcome.seen) +
+  return fmt::format("NOREPLICAS {} needs {}={} replicas, up={}", is_write ? "write" : "read",
+                     part_name(outcome.unmet, is_write), outcome.needed, outcome.seen) +
          (outcome.has_sloppy_quorum
               ? "; KEYSPACE SET pattern SLOPPY on would allow this command, with weaker guarantees"
               : "");
@@ -60,11 +55,13 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kNotAReplica:
       return "ERR this node holds no replica of the key";
     case OutcomeCode::kQuorumTooLarge:
-      return with_count("ERR a quorum of ", outcome.needed,
-                        " is more than the number of replicas N=", outcome.seen);
+      return fmt::format("ERR a quorum of {} is more than the number of replicas N={}",
+                         outcome.needed, outcome.seen);
     case OutcomeCode::kTooManySiblings:
-      return with_count("ERR the key would have more than max-siblings=", outcome.needed,
-                        " siblings, nothing was applied; siblings=", outcome.seen);
+      return fmt::format(
+          "ERR the key would have more than max-siblings={} siblings, nothing was applied; "
+          "siblings={}",
+          outcome.needed, outcome.seen);
     case OutcomeCode::kCannotSync:
       return "ERR the storage engine cannot sync, so DW cannot be met; nothing was applied";
     case OutcomeCode::kStorageFailed:
@@ -133,9 +130,9 @@ std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
   }
   // Other keys may have been written, so the error must not claim that nothing was applied. Clients
   // would take that as permission to retry.
-  const std::string before = "NOQUORUM write " + std::string(part_name(outcome.unmet, true)) + "=";
-  return with_count(before, outcome.needed, " up=", outcome.seen) +
-         " for some of the keys, others may have been written";
+  return fmt::format(
+      "NOQUORUM write {}={} up={} for some of the keys, others may have been written",
+      part_name(outcome.unmet, true), outcome.needed, outcome.seen);
 }
 
 std::string scan_error(const ScanPage& page, uint32_t timeout_ms) {

@@ -14,7 +14,6 @@
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
 #include "server/worker/worker_mail.h"
-#include "server/worker/worker_message.h"
 #include "server/worker/worker_state.h"
 
 namespace kindred::worker {

@@ -4,7 +4,6 @@
 
 #include "server/session/hub.h"
 #include "server/worker/worker_mail.h"
-#include "server/worker/worker_message.h"
 #include "server/worker/worker_state.h"
 
 namespace kindred::worker {

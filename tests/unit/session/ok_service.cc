@@ -102,8 +102,7 @@ struct OkService::Queued {
   std::unique_ptr<Procedure> procedure;
 };
 
-OkService::OkService(session::SessionHub& hub)
-    : hub_(hub), client_(hub), cluster_(make_cluster()) {}
+OkService::OkService(session::SessionHub& hub) : hub_(hub), cluster_(make_cluster()) {}
 OkService::~OkService() = default;
 
 void OkService::set_address(std::string host, uint16_t port) {
@@ -114,7 +113,7 @@ void OkService::set_address(std::string host, uint16_t port) {
 
 void OkService::submit(ClientToken token, const Operation& operation) {
   if (queue_.empty() && operation.modification != Modification::kProcedure) {
-    return client_.operation_done(token, execute(operation));
+    return hub_.operation_done(token, execute(operation));
   }
   Queued& queued = *queue_.emplace_back(std::make_unique<Queued>());
   queued.token = token;
@@ -166,7 +165,7 @@ void OkService::run_queue() {
     const ClientToken token = next.token;
     queue_.pop_front();
     has_more = !queue_.empty();
-    client_.operation_done(token, std::move(outcome));
+    hub_.operation_done(token, std::move(outcome));
   }
 }
 
@@ -230,7 +229,7 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
     }
     page.keys.push_back({*positions[i].key, positions[i].type});
   }
-  client_.scan_done(token, std::move(page));
+  hub_.scan_done(token, std::move(page));
 }
 
 void OkService::count_keys(ClientToken token, DatabaseId database) {
@@ -238,7 +237,7 @@ void OkService::count_keys(ClientToken token, DatabaseId database) {
     return database_of(entry.first) == database &&
            entry.second.key.full_state().has_live_sibling(now_ms_);
   });
-  client_.number_done(token, static_cast<uint64_t>(living));
+  hub_.number_done(token, static_cast<uint64_t>(living));
 }
 
 void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
@@ -249,14 +248,14 @@ void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
       keys.push_back(key);
     }
   }
-  client_.keys_done(token, std::move(keys));
+  hub_.keys_done(token, std::move(keys));
 }
 
 void OkService::flush(ClientToken token, DatabaseSet databases) {
   std::erase_if(records_, [databases](const auto& entry) {
     return has_database(databases, database_of(entry.first));
   });
-  client_.status_done(token, {});
+  hub_.status_done(token, {});
 }
 
 void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
@@ -264,11 +263,11 @@ void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
   membership::swap_databases(one, other, next.get());
   cluster_ = std::move(next);
   hub_.refresh();
-  client_.status_done(token, {});
+  hub_.status_done(token, {});
 }
 
 void OkService::poll(ClientToken token, notifications::PollQuery query) {
-  client_.keys_done(token, notifications::pack_tally(hub_.answer(query)));
+  hub_.keys_done(token, notifications::pack_tally(hub_.answer(query)));
 }
 
 void OkService::publish_changes(notifications::Changes changes) {
@@ -280,7 +279,7 @@ void OkService::info(ClientToken token, std::vector<std::string> sections) {
   for (const std::string& section : sections) {
     text += "# " + section + "\r\nredis_version:7.0.15\r\nloading:" + (ready_ ? "0" : "1") + "\r\n";
   }
-  client_.text_done(token, std::move(text));
+  hub_.text_done(token, std::move(text));
 }
 
 void OkService::change_users(ClientToken token, access::UserChange change) {
@@ -291,11 +290,11 @@ void OkService::change_users(ClientToken token, access::UserChange change) {
   const std::string error =
       has_file ? std::string(access::kNoAclFile) : access::apply_change(change, *users, &count);
   if (!error.empty()) {
-    client_.status_done(token, std::string(error));
+    hub_.status_done(token, std::string(error));
     return;
   }
   hub_.set_users(std::move(users));
-  client_.number_done(token, count);
+  hub_.number_done(token, count);
 }
 
 void OkService::config_set(ClientToken token,
@@ -305,13 +304,13 @@ void OkService::config_set(ClientToken token,
       return known.first == setting.first;
     });
     if (found == directives_.end()) {
-      client_.status_done(token, "ERR Unknown option or number of arguments for CONFIG SET - '" +
-                                     setting.first + "'");
+      hub_.status_done(token, "ERR Unknown option or number of arguments for CONFIG SET - '" +
+                                  setting.first + "'");
       return;
     }
     found->second = setting.second;
   }
-  client_.status_done(token, {});
+  hub_.status_done(token, {});
 }
 
 std::vector<std::pair<std::string, std::string>> OkService::config_get(
@@ -330,7 +329,7 @@ std::vector<std::pair<std::string, std::string>> OkService::config_get(
 }
 
 void OkService::visit_hubs(ClientToken token, HubVisit visit) {
-  client_.keys_done(token, {visit(hub_)});
+  hub_.keys_done(token, {visit(hub_)});
 }
 
 NodeId OkService::self() {

@@ -11,7 +11,7 @@
 #include "replication/core/completed_procedures.h"
 #include "replication/ports/procedure.h"
 #include "replication/types/execution/staged_key.h"
-#include "server/session/service/node_service.h"
+#include "server/session/hub.h"
 
 namespace kindred {
 
@@ -40,45 +40,45 @@ class OkService final : public session::NodeService {
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void survey(ClientToken token, peer::SurveyTopic, std::string) override {
-    client_.survey_done(token, {});
+    hub_.survey_done(token, {});
   }
   void report_cluster(ClientToken token, resp::RespVersion, bool) override {
-    client_.text_done(token, "*0\r\n");
+    hub_.text_done(token, "*0\r\n");
   }
   void run_in_background(ClientToken token, std::function<void()> job) override {
     job();
-    client_.number_done(token, 0);
+    hub_.number_done(token, 0);
   }
   void flush(ClientToken token, DatabaseSet databases) override;
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
-  void drain(ClientToken token, bool) override { client_.status_done(token, ""); }
-  void undrain(ClientToken token) override { client_.status_done(token, ""); }
-  void can_stop(ClientToken token, std::string) override { client_.status_done(token, ""); }
-  void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
+  void drain(ClientToken token, bool) override { hub_.status_done(token, ""); }
+  void undrain(ClientToken token) override { hub_.status_done(token, ""); }
+  void can_stop(ClientToken token, std::string) override { hub_.status_done(token, ""); }
+  void clear_gossip(ClientToken token) override { hub_.status_done(token, ""); }
   void change_ring(ClientToken token, session::RingRequest) override {
-    client_.status_done(token, "ERR this standalone test server does not support ring changes");
+    hub_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
-  void ring_metrics(ClientToken token) override { client_.ring_metrics_done(token, {}); }
+  void ring_metrics(ClientToken token) override { hub_.ring_metrics_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
-    client_.ring_metrics_done(token, {});
+    hub_.ring_metrics_done(token, {});
   }
   void backup(ClientToken token, session::BackupRequest) override {
-    client_.ring_metrics_done(token, {});
+    hub_.ring_metrics_done(token, {});
   }
   void save(ClientToken token, bool) override {
     last_save_s_ = now_ms_ / 1000;
-    client_.status_done(token, "");
+    hub_.status_done(token, "");
   }
   uint64_t last_save_s() override { return last_save_s_; }
   void change_users(ClientToken token, access::UserChange change) override;
   void change_keyspaces(ClientToken token, session::KeyspaceRequest) override {
-    client_.status_done(token, "ERR this standalone test server does not support keyspaces");
+    hub_.status_done(token, "ERR this standalone test server does not support keyspaces");
   }
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
   void rewrite_config(ClientToken token) override {
-    client_.status_done(token, "ERR The server is running without a config file");
+    hub_.status_done(token, "ERR The server is running without a config file");
   }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
@@ -90,7 +90,7 @@ class OkService final : public session::NodeService {
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
   void replicate_libraries(ClientToken token,
                            std::shared_ptr<const catalog::CatalogUpdate>) override {
-    client_.status_done(token, "");
+    hub_.status_done(token, "");
   }
   void shut_down() override { stopped_ = true; }
 
@@ -120,7 +120,6 @@ class OkService final : public session::NodeService {
   void run_queue();
 
   session::SessionHub& hub_;
-  session::ServiceClient& client_;  // The same object as `hub_`.
   std::unordered_map<std::string, Record> records_;
   /// The script or transaction that is running, followed by the operations that wait for it to
   /// finish.

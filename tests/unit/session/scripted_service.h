@@ -62,7 +62,7 @@ class ScriptedService final : public session::NodeService {
     scans_.emplace_back(token, request);
   }
   std::vector<std::pair<ClientToken, ScanRequest>>& scans() { return scans_; }
-  session::ServiceClient& client() { return client_; }
+  session::SessionHub& client() { return client_; }
 
   void note_use(uint16_t, const KeyUse&) override {}
   void await(ClientToken token, const Await& wait) override {
@@ -184,7 +184,7 @@ class ScriptedService final : public session::NodeService {
   }
 
  private:
-  session::ServiceClient& client_;
+  session::SessionHub& client_;
   std::shared_ptr<const membership::ClusterConfig> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;

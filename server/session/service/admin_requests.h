@@ -5,9 +5,34 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/keyspace/keyspace.h"
 #include "replication/ring/ring.h"
 
 namespace kindred::session {
+
+// The arguments and results of the administrative calls of NodeService.
+
+/// A client's request to change the ring.
+struct RingRequest {
+  enum Kind : uint8_t { kJoin, kLeave, kRemove, kReplace, kCommit, kClear, kRecover, kReplicas };
+
+  Kind kind = kCommit;
+  std::string node;               // A node's name, host:peerport or id. Empty means this node.
+  std::string replacement;        // The new node's host:peerport, for kReplace.
+  bool now = false;               // Whether to commit the change immediately instead of staging it.
+  std::vector<std::string> lost;  // The members that kRecover removes by force.
+  bool is_datacenter = false;     // Whether `node` and `lost` name data centres instead of nodes.
+  uint8_t replicas = 0;           // The new N, for kReplicas.
+};
+
+/// A client's request to set or delete keyspaces.
+struct KeyspaceRequest {
+  enum Kind : uint8_t { kSet, kDelete };
+
+  Kind kind = kSet;
+  Keyspace keyspace;                  // The new settings, for kSet.
+  std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
+};
 
 /// Summarises the hints (writes awaiting delivery) that this node holds for one other node, as
 /// shown by RING HINTS.
@@ -56,8 +81,18 @@ struct RingMetrics {
   std::string backup_error;            // Why RING BACKUP failed, or empty.
   uint64_t copies = 0;                 // The number of partition replicas on this node.
   uint64_t data_bytes = 0;             // The total size of those replicas.
+};
 
-  void add(const RingMetrics& other);
+struct SurveyAnswer {
+  NodeId node = 0;
+  std::string name;   // The node's name, which is empty if it has not joined a cluster.
+  std::string bytes;  // The encoding depends on the topic, and has not been validated.
+};
+
+/// The answers to a question that was put to all nodes, including this one.
+struct SurveyResult {
+  std::vector<SurveyAnswer> answers;
+  std::vector<std::string> missing;  // The names of the members that are down or did not answer.
 };
 
 }  // namespace kindred::session
