@@ -24,18 +24,6 @@ constexpr uint64_t kInitialRateDivisor = 4;  // The initial rate is the maximum 
 
 }  // namespace
 
-void BudgetMetrics::add(const BudgetMetrics& other) {
-  bytes_per_s += other.bytes_per_s;
-  bytes_per_s_max += other.bytes_per_s_max;
-  p99_us = std::max(p99_us, other.p99_us);
-  target_us = std::max(target_us, other.target_us);
-  slowdowns += other.slowdowns;
-  speedups += other.speedups;
-  for (size_t work = 0; work < kBackgroundWorks; ++work) {
-    spent_bytes[work] += other.spent_bytes[work];
-  }
-}
-
 BackgroundBudget::BackgroundBudget(const BudgetLimits& limits) {
   set_limits(limits);
   set_rate(limits.bytes_per_s_max / kInitialRateDivisor);

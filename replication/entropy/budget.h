@@ -37,8 +37,6 @@ struct BudgetMetrics {
   uint64_t slowdowns = 0;        // The number of times that the rate limit was lowered.
   uint64_t speedups = 0;
   std::array<uint64_t, kBackgroundWorks> spent_bytes{};
-
-  void add(const BudgetMetrics& other);
 };
 
 /// An adaptive rate limit for all background work of a shard (Dynamo paper, section 6.5).

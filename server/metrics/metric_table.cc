@@ -12,6 +12,7 @@
 #include <numeric>
 #include <string>
 #include <system_error>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -275,12 +276,12 @@ void persistence_section(const NodeMetrics& node, Writer& out) {
 
 /// Counts a channel or pattern once, even if several workers have subscribers to it.
 size_t subscription_count(const NodeMetrics& node, session::SubscriptionKind kind) {
-  std::vector<uint64_t> all;
+  std::unordered_set<uint64_t> all;
   for (const WorkerMetrics& worker : node.workers) {
-    std::ranges::copy(worker.subscriptions[static_cast<size_t>(kind)], std::back_inserter(all));
+    const std::vector<uint64_t>& own = worker.subscriptions[static_cast<size_t>(kind)];
+    all.insert(own.begin(), own.end());
   }
-  std::ranges::sort(all);
-  return all.size() - std::ranges::unique(all).size();
+  return all.size();
 }
 
 void stats_section(const NodeMetrics& node, Writer& out) {
@@ -353,7 +354,7 @@ void stats_section(const NodeMetrics& node, Writer& out) {
             "Key operations in progress.");
 }
 
-void replication_section(const NodeMetrics& node, Writer& out) {
+void replication_section(const NodeMetrics&, Writer& out) {
   out.field("role", "master");
   out.field("connected_slaves", 0);
   out.field("master_failover_state", "no-failover");

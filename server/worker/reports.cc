@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "replication/base/fields.h"
-#include "server/load/ranking.h"
+#include "server/load/hot_keys.h"
 #include "server/session/scripting/worker_scripts.h"
 
 namespace kindred::worker {
@@ -76,11 +76,11 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
     }
   }
   metrics.clients = worker.clients().count();
-  metrics.waiting_clients = worker.hub().blocked_clients().size();
   metrics.tracking = worker.hub().tracking().metrics_snapshot();
   metrics.lua_bytes = worker.hub().scripts().engine().memory_bytes();
   worker.hub().sessions().for_each([&metrics](const session::Session& session) {
     metrics.pubsub_clients += session.subscriber().has_subscriptions() ? 1 : 0;
+    metrics.waiting_clients += session.is_waiting() ? 1 : 0;
     metrics.watching_clients += session.watches().empty() ? 0 : 1;
     metrics.input_bytes_max = std::max(metrics.input_bytes_max, session.reader().buffered_bytes());
     metrics.output_bytes_max =

@@ -39,13 +39,6 @@ HintMark hint_mark(const KeyRef& hint, const State& state) {
   return mark;
 }
 
-void HintCounts::add(const HintCounts& other) {
-  stored += other.stored;
-  delivered += other.delivered;
-  superseded += other.superseded;
-  expired += other.expired;
-}
-
 void HintTracker::stored(const KeyRef& hint, const HintMark& before, const HintMark& after) {
   if (before.exists) {
     remove(hint, before);

@@ -37,8 +37,6 @@ struct HintCounts {
   uint64_t delivered = 0;
   uint64_t superseded = 0;
   uint64_t expired = 0;
-
-  void add(const HintCounts& other);
 };
 
 /// A summary of the pending hints for one target node.

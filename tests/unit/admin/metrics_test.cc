@@ -91,7 +91,6 @@ TEST(Metrics, CoverEveryNumericInfoField) {
       "arch_bits",
       "process_id",
       "tcp_port",
-      "server_time_usec",
       "uptime_in_days",
       "io_threads_active",
       // Always the same in Kindred; there for clients of Redis.
