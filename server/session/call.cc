@@ -102,18 +102,6 @@ void Call::submit(const Operation& operation, OutcomeRenderer render) {
   ask(operation, 0);
 }
 
-/// Submits the operation to the node. A large value keeps a reference to the receive buffer, so
-/// that it does not have to be copied.
-void Call::send(const Operation& operation, uint32_t part) {
-  session_.count_request();
-  if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
-    return hub().gateway().submit(token(part), session_.info().id, spec(), operation);
-  }
-  Operation shared = operation;
-  shared.value = Value::traced(operation.value.bytes());
-  hub().gateway().submit(token(part), session_.info().id, spec(), shared);
-}
-
 void Call::start(std::unique_ptr<Task> task) {
   Task& started = *task;
   slot().task = std::move(task);
@@ -138,7 +126,14 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_recorded) {
     session_.write_history().note_submitted(
         operation, hub().gateway().layout().log_group(operation.key.partition), parts(part));
   }
-  send(operation, part);
+  session_.count_request();
+  if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
+    return hub().gateway().submit(token(part), session_.info().id, spec(), operation);
+  }
+  // A large value keeps a reference to the receive buffer, so that it does not have to be copied.
+  Operation shared = operation;
+  shared.value = Value::traced(operation.value.bytes());
+  hub().gateway().submit(token(part), session_.info().id, spec(), shared);
 }
 
 void Call::compute(size_t bytes, std::function<void()> job, std::function<void(Call&)> next) {

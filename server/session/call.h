@@ -159,8 +159,6 @@ class Call final : public Arguments {
  private:
   TokenParts parts(uint32_t part) const { return session_.token_of(sequence_, part); }
 
-  void send(const Operation& operation, uint32_t part);
-
   Session& session_;
   uint32_t sequence_;
   const KeyRef* first_key_;

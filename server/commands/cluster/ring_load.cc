@@ -9,7 +9,7 @@
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
-#include "server/load/ranking.h"
+#include "server/load/hot_keys.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/scripting/worker_scripts.h"
 

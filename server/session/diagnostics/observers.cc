@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <boost/algorithm/string/case_conv.hpp>
-#include <cstring>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,6 +11,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/key_access.h"
 #include "protocol/resp/ascii.h"
+#include "replication/base/bytes.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 #include "server/session/permissions.h"
@@ -90,6 +90,11 @@ std::vector<std::string_view> redacted_args(const commands::CommandSpec& spec,
   return shown;
 }
 
+/// Returns the start of a long argument, with a note on how much is missing.
+std::string shortened(std::string_view arg, size_t bytes_max) {
+  return fmt::format("{}... ({} more bytes)", arg.substr(0, bytes_max), arg.size() - bytes_max);
+}
+
 /// Formats a MONITOR line as Redis does, with the time, the address and the quoted arguments.
 std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view peer_address,
                          std::span<const std::string_view> args) {
@@ -97,11 +102,8 @@ std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view pee
                                  unsigned{database}, peer_address);
   for (const std::string_view arg : args) {
     line += ' ';
-    append_quoted(line, arg.substr(0, kShownBytesMax));
-    if (arg.size() > kShownBytesMax) {
-      line.insert(line.size() - 1,
-                  "... (" + std::to_string(arg.size() - kShownBytesMax) + " more bytes)");
-    }
+    append_quoted(line,
+                  arg.size() <= kShownBytesMax ? std::string(arg) : shortened(arg, kShownBytesMax));
   }
   return line;
 }
@@ -110,20 +112,10 @@ std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view pee
 constexpr size_t kArgsMax = 32;
 constexpr size_t kArgBytesMax = 128;
 
-void pack(std::string_view text, std::string* packed) {
-  const auto size = static_cast<uint32_t>(text.size());
-  packed->append(reinterpret_cast<const char*>(&size), sizeof size);
-  packed->append(text);
-}
-
 std::vector<std::string> unpack_slow_args(std::string_view packed) {
   std::vector<std::string> args;
-  while (packed.size() >= sizeof(uint32_t)) {
-    uint32_t size = 0;
-    std::memcpy(&size, packed.data(), sizeof size);
-    packed.remove_prefix(sizeof size);
-    args.emplace_back(packed.substr(0, size));
-    packed.remove_prefix(std::min<size_t>(size, packed.size()));
+  for (ByteReader reader(packed); reader.ok() && reader.remaining() != 0;) {
+    args.emplace_back(reader.sized());
   }
   return args;
 }
@@ -210,17 +202,12 @@ void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::stri
     redacted = redacted_args(spec, args);
     args = redacted;
   }
+  ByteWriter writer(packed);
   for (const std::string_view arg : args.first(kept)) {
-    if (arg.size() <= kArgBytesMax) {
-      pack(arg, packed);
-    } else {
-      pack(std::string(arg.substr(0, kArgBytesMax)) + "... (" +
-               std::to_string(arg.size() - kArgBytesMax) + " more bytes)",
-           packed);
-    }
+    arg.size() <= kArgBytesMax ? writer.sized(arg) : writer.sized(shortened(arg, kArgBytesMax));
   }
   if (kept < args.size()) {
-    pack("... (" + std::to_string(args.size() - kept) + " more arguments)", packed);
+    writer.sized(fmt::format("... ({} more arguments)", args.size() - kept));
   }
 }
 

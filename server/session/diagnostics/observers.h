@@ -10,7 +10,6 @@
 
 #include "protocol/command/command_spec.h"
 #include "server/access/user.h"
-#include "server/session/connection/reply_queue.h"
 #include "server/session/session.h"
 
 namespace kindred::session {
@@ -48,9 +47,8 @@ class SlowLog {
   /// Adds an entry and drops the oldest entries beyond `length_max`.
   void add(SlowCommand command, size_t length_max) {
     commands_.push_front(std::move(command));
-    trim(length_max);
+    commands_.resize(std::min(commands_.size(), length_max));
   }
-  void trim(size_t length_max) { commands_.resize(std::min(commands_.size(), length_max)); }
   void clear() { commands_.clear(); }
   const std::deque<SlowCommand>& commands() const { return commands_; }
 
