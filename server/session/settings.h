@@ -3,15 +3,18 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "protocol/resp/parser.h"
-
 #include "protocol/command/command_renames.h"
+#include "protocol/resp/parser.h"
 #include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred::session {
+
+/// The Redis version that Kindred is compatible with. Clients use it to detect features.
+inline constexpr std::string_view kRedisVersion = "7.4.7";
 
 /// One class of client-output-buffer-limit. A client is disconnected if its unsent output exceeds
 /// `hard_bytes`, or exceeds `soft_bytes` for `soft_s` seconds. A size of 0 means no limit.
@@ -36,15 +39,15 @@ struct SessionSettings {
   OutputLimit pubsub_output_limit{size_t{32} << 20, size_t{8} << 20, 60};
   /// The output limit for unauthenticated clients, including replies in transit.
   size_t unauthenticated_output_bytes_max = size_t{64} << 10;
-  /// Commands wait while the unsent output exceeds this size. OutputLimiter::output_is_full() has
-  /// the exceptions.
+  /// Commands wait while the unsent output exceeds this size. AdmissionGate::is_output_full()
+  /// has the exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
   CacheSettings cache;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
-  /// The limit on this worker's large requests and replies in progress. See RequestWindow.
+  /// The limit on this worker's large requests and replies in progress. See Credit.
   size_t request_bytes_max = SIZE_MAX;
-  /// The limit on the size of this worker's commands in flight. See FlowControl.
+  /// The limit on the size of this worker's commands in flight. See Credit.
   size_t running_bytes_max = SIZE_MAX;
   /// Writes wait while more than this is queued for the node's storage engine.
   size_t storage_queue_bytes_max = SIZE_MAX;

@@ -6,7 +6,7 @@
 #include "protocol/command/errors.h"
 #include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
-#include "server/session/transactions/procedure_effects.h"
+#include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::commands {

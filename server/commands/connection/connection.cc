@@ -13,10 +13,10 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/session/admission.h"
-#include "server/session/diagnostics/client_list.h"
+#include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/version.h"
+#include "server/session/permissions.h"
+#include "server/session/settings.h"
 
 namespace kindred::commands {
 namespace {
@@ -72,7 +72,7 @@ void render_hello(Call& call) {
 void run_ping(Call& call) {
   if (call.arg_count() > 2) {
     call.error(arity_error(call.spec()));
-  } else if (!call.session().subscriber().subscriptions().empty() &&
+  } else if (call.session().subscriber().has_subscriptions() &&
              call.session().resp_version() == resp::RespVersion::kResp2) {
     // A subscribed RESP2 client expects every reply to be an array.
     call.reply().array(2);
@@ -453,7 +453,7 @@ struct ClientFilter {
     const session::ClientInfo& info = session.info();
     const bool id_matches = ids.empty() || std::ranges::binary_search(ids, info.id);
     return !matches_nothing && id_matches && info.created_ms <= created_by_ms &&
-           (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
+           (!is_subscriber || *is_subscriber == session.subscriber().has_subscriptions()) &&
            (peer_address.empty() || peer_address == info.peer_address) &&
            (local_address.empty() || local_address == info.local_address) &&
            (user.empty() || user == info.user);

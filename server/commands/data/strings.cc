@@ -16,7 +16,7 @@
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
 
 namespace kindred::commands {

@@ -18,7 +18,6 @@
 #include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
 #include "server/session/transactions/key_access.h"
-#include "server/session/transactions/store_overlay.h"
 
 // Implements the commands on whole databases, such as SCAN, DBSIZE and FLUSHDB.
 

@@ -30,7 +30,6 @@
 #include "server/commands/common/replies.h"
 #include "server/report/map_writer.h"
 #include "server/report/wording.h"
-#include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
 
 namespace kindred::commands {
