@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 
@@ -15,7 +17,7 @@ struct SurveyResult;
 
 /// The state of a command that needs several operations or another kind of service request. A task
 /// lives in its reply slot until the reply is written. Responses may arrive synchronously, so a
-/// task that sends requests in a loop must guard against re-entry (see Pump).
+/// task that sends requests in a loop must guard against re-entry, as commands::AsyncTask does.
 class Task {
  public:
   Task() = default;
@@ -29,33 +31,47 @@ class Task {
   /// command during that time.
   virtual bool holds_arguments() const { return false; }
 
-  virtual void operation_done(Call& call, uint32_t part, Outcome& outcome);
-  virtual void scan_done(Call& call, ScanPage& page);
-  virtual void number_done(Call& call, uint64_t number);
-  virtual void keys_done(Call& call, std::vector<std::string>& keys);
-  virtual void text_done(Call& call, std::string& text);
-  virtual void status_done(Call& call, std::string& error);
-  virtual void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot);
-  virtual void survey_done(Call& call, SurveyResult& result);
-};
-
-/// Prevents a request loop from re-entering itself when responses arrive synchronously.
-class Pump {
- public:
-  /// Calls `ask_next` until it returns false. A nested call does nothing.
-  template <typename Ask>
-  void run(Ask ask_next) {
-    if (running_) {
-      return;
-    }
-    running_ = true;
-    while (ask_next()) {
-    }
-    running_ = false;
-  }
+  virtual void operation_done(Call&, uint32_t /*part*/, Outcome&) { fail_unexpected_response(); }
+  virtual void scan_done(Call&, ScanPage&) { fail_unexpected_response(); }
+  virtual void number_done(Call&, uint64_t /*number*/) { fail_unexpected_response(); }
+  virtual void keys_done(Call&, std::vector<std::string>& /*keys*/) { fail_unexpected_response(); }
+  virtual void text_done(Call&, std::string& /*text*/) { fail_unexpected_response(); }
+  virtual void status_done(Call&, std::string& /*error*/) { fail_unexpected_response(); }
+  virtual void ring_metrics_done(Call&, RingMetrics&) { fail_unexpected_response(); }
+  virtual void survey_done(Call&, SurveyResult&) { fail_unexpected_response(); }
 
  private:
-  bool running_ = false;
+  static void fail_unexpected_response() {
+    KINDRED_ASSERT(false, "A task must handle every kind of response that it requests.");
+  }
+};
+
+/// The reason why a blocked client is released.
+enum class WaitEnd : uint8_t {
+  kNone = 0,
+  kGone,       // The client disconnected or closed its sending side.
+  kTimeout,    // CLIENT UNBLOCK released the client as if it had timed out.
+  kUnblocked,  // CLIENT UNBLOCK ERROR released the client.
+  kStopping,   // The node is shutting down.
+};
+
+/// Receives events for a command that is blocked on keys (see server/commands/common/key_wait.h).
+/// The client has no other command in flight.
+class Waiter {
+ public:
+  using Event = std::function<void(Waiter&, Call&)>;
+
+  virtual ~Waiter() = default;
+  /// Called when one of the awaited keys may have data. `part` is that key's index among the
+  /// command's keys, modulo kPartsMax. Wake-ups can be spurious or repeated.
+  virtual void woken(Call& call, uint32_t part) = 0;
+  /// Called when the timer set by SessionTable::set_timer() expires.
+  virtual void on_timer(Call& call) = 0;
+  /// Called when the keys may have moved to other nodes. The waiter must register again.
+  virtual void owners_changed(Call& call) = 0;
+  virtual void end_wait(Call& call, WaitEnd why) = 0;
+  /// Called after the command has written its reply, including an error reply.
+  virtual void replied() = 0;
 };
 
 }  // namespace kindred::session

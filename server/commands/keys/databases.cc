@@ -1,103 +1,486 @@
-#include "server/commands/keys/databases.h"
-
-#include <functional>
-#include <memory>
+#include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
+#include <variant>
+#include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
+#include "replication/colocation/migrating_page.h"
+#include "replication/ports/scan.h"
+#include "replication/types/items.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/session/scripting/script_session.h"
+#include "server/session/service/outcome_text.h"
+#include "server/session/transactions/key_access.h"
+
+// Implements the commands on whole databases, such as SCAN, DBSIZE and FLUSHDB.
 
 namespace kindred::commands {
-
 namespace {
 
-/// Makes one NodeService request and replies with its result: OK or an error.
-class DatabaseTask final : public session::Task {
- public:
-  explicit DatabaseTask(std::function<void(session::NodeService&, ClientToken)> request)
-      : request_(std::move(request)) {}
+constexpr uint64_t kCursorEnd = uint64_t{1} << ScanRequest::kCursorBits;
+constexpr uint64_t kSkippedKeysPerCount = 1000;
+constexpr uint32_t kFullScanPageKeys = 1000;
+constexpr size_t kLookupsInFlightMax = 64;
 
-  void start(Call& call) override { call.call_service(request_); }
-  // Returning true makes the connection's later commands wait until this one has finished.
-  bool holds_arguments() const override { return true; }
-  void status_done(Call& call, std::string& error) override {
-    error.empty() ? call.reply().ok() : call.error(error);
-  }
+/// Returns the generation of cursors (see kScanGenerations). It is 0 only before the first key
+/// migration ends.
+uint64_t generation_of(const colocation::KeyLayout& layout) {
+  const uint64_t migrations = layout.placement() / 2;
+  return migrations == 0 ? 0 : 1 + (migrations - 1) % (kScanGenerations - 1);
+}
 
- private:
-  std::function<void(session::NodeService&, ClientToken)> request_;
+/// Selects what counts towards the request timeout. kForAll counts the whole scan. kForWaiting
+/// counts only the excess time of unusually slow pages, so that a command such as KEYS can scan a
+/// large database without timing out.
+enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
+
+struct ScanOptions {
+  uint64_t cursor = 0;  // It includes its generation.
+  uint32_t count = kFullScanPageKeys;
+  TimeoutScope timeout = TimeoutScope::kForWaiting;
+  bool of_all_databases = false;
+  std::string pattern = "*";  // It only narrows the quorums. See ScanRequest::within.
 };
 
-void run_select(Call& call) {
-  if (const auto database = database_argument(call, 1)) {
-    call.session().select(*database);
+/// Reads the cluster's keys page by page. The coroutines that use it keep their arguments, so that
+/// the scan does not see the writes of the connection's later commands.
+class KeyScan {
+ public:
+  struct Found {
+    DatabaseId database;
+    std::string name;
+    uint8_t type;
+  };
+
+  KeyScan(Call& call, const ScanOptions& options)
+      : call_(call),
+        options_(options),
+        cursor_(options.cursor % kCursorEnd),
+        generation_(options.cursor / kCursorEnd),
+        timeout_ms_(call.hub().request_timeout_ms()) {}
+
+  /// On failure, writes an error reply and returns false.
+  Async<bool> read_page() {
+    has_restarted_ = false;
+    AsyncTask& task = AsyncTask::of(call_);
+    std::optional<colocation::MigratingPage> migrating;
+    for (;;) {
+      const std::vector<ScanRequest> requests =
+          migrating ? migrating->next_lookups(kLookupsInFlightMax) : std::vector{page_request()};
+      if (requests.empty()) {
+        take_page(migrating->finish());
+        co_return true;
+      }
+      for (const ScanRequest& request : requests) {
+        task.send([&request](session::NodeService& service, ClientToken token) {
+          service.submit_scan(token, request);
+        });
+      }
+      co_await task.until_pending(0);
+      std::vector<NodeResponse> responses = task.take_responses();
+      bool is_outdated = layout().placement() != placement_;
+      for (const NodeResponse& response : responses) {
+        const ScanPage& page = std::get<ScanPage>(response);
+        if (!page.ok) {
+          call_.error(session::scan_error(page, call_.hub().request_timeout_ms()));
+          co_return false;
+        }
+        is_outdated |= page.placement != placement_;
+      }
+      if (is_outdated) {
+        migrating.reset();  // The current page must be read again.
+      } else if (migrating) {
+        for (NodeResponse& response : responses) {
+          migrating->take(std::get<ScanPage>(response));
+        }
+      } else {
+        const uint64_t page_ms = call_.service().mono_ms() - sent_at_ms_;
+        spent_ms_ += page_ms - std::min(page_ms, work_ms_max());
+        ScanPage page = std::get<ScanPage>(std::move(responses.front()));
+        if (!is_migrating()) {
+          take_page(std::move(page));
+          co_return true;
+        }
+        migrating.emplace(layout(), within(), std::move(page));
+      }
+    }
+  }
+
+  /// Returns the live keys of the last page.
+  const std::vector<Found>& keys() const { return keys_; }
+  /// Returns whether the last page started again from cursor 0, because a key migration has ended.
+  bool has_restarted() const { return has_restarted_; }
+  /// Returns the cursor from which a client can continue, or 0 after the last page.
+  uint64_t cursor() const { return cursor_ == 0 ? 0 : generation_ * kCursorEnd + cursor_; }
+  /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over the keys
+  /// of other databases. Each kSkippedKeysPerCount of those count as one key, so that a small
+  /// database next to a large one can be scanned in few calls.
+  uint64_t seen() const { return seen_ + skipped_ / kSkippedKeysPerCount; }
+  /// Returns whether half the timeout has passed, so that another page might not finish in time.
+  bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
+
+ private:
+  const colocation::KeyLayout& layout() const { return call_.hub().gateway().layout(); }
+
+  ScanRequest page_request() {
+    placement_ = layout().placement();
+    if (std::exchange(generation_, generation_of(layout())) != generation_of(layout()) &&
+        std::exchange(cursor_, 0) != 0) {
+      has_restarted_ = true;
+    }
+    sent_at_ms_ = call_.service().mono_ms();
+    const uint64_t sparseness = std::min(skipped_ / (seen_ + 1), kSkippedKeysPerCount);
+    const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
+    return {.cursor = cursor_,
+            .count = std::max(options_.count, static_cast<uint32_t>(sparseness)),
+            .timeout_ms = static_cast<uint32_t>(
+                std::clamp<uint64_t>(left_ms + work_ms_max(), 1, timeout_ms_)),
+            .within = within(),
+            .includes_dead = is_migrating()};
+  }
+
+  std::string within() const {
+    constexpr size_t kPrefixBytesMax = 1024;  // It is sent again for each page.
+    const std::string start = options_.pattern.substr(0, kPrefixBytesMax);
+    const std::string prefix = start.substr(0, start.find_first_of("*?[\\"));
+    return options_.of_all_databases ? "" : full_pattern(call_.database_id(), prefix + "*");
+  }
+
+  bool is_migrating() const {
+    bool is_found = layout().is_being_migrated(call_.session().database());
+    for (uint32_t other = 0; options_.of_all_databases && other < call_.session().database_count();
+         ++other) {
+      is_found = is_found || layout().is_being_migrated(static_cast<uint8_t>(other));
+    }
+    return is_found;
+  }
+
+  void take_page(ScanPage page) {
+    if (const session::StoreOverlay* const overlay = call_.session().internal().store_overlay) {
+      overlay->correct_page(cursor_, &page);
+    }
+    cursor_ = page.cursor;
+    keys_.clear();
+    const DatabaseId selected = call_.database_id();
+    for (ScannedKey& key : page.keys) {
+      const DatabaseId database = database_of(key.key);
+      if ((options_.of_all_databases || database == selected) &&
+          key.life == ScannedKey::Life::kLive) {
+        key.key.erase(0, key.key.size() - key_name(key.key).size());
+        keys_.push_back({database, std::move(key.key), key.type});
+      }
+    }
+    seen_ += keys_.size();
+    skipped_ += page.keys.size() - keys_.size();
+  }
+
+  /// Returns the time that one page is normally allowed to take. Only the time beyond this counts
+  /// towards the request timeout.
+  uint64_t work_ms_max() const {
+    return options_.timeout == TimeoutScope::kForAll ? 0 : timeout_ms_ / 4;
+  }
+
+  Call& call_;
+  const ScanOptions& options_;
+  uint64_t cursor_;
+  uint64_t generation_;
+  uint32_t timeout_ms_;
+  uint64_t placement_ = 0;  // The KeyLayout::placement() for which the current page was requested.
+  uint64_t sent_at_ms_ = 0;
+  uint64_t spent_ms_ = 0;
+  uint64_t seen_ = 0;
+  uint64_t skipped_ = 0;  // The number of keys skipped because they are in other databases.
+  bool has_restarted_ = false;
+  std::vector<Found> keys_;
+};
+
+bool may_see(Call& call, std::string_view name) {
+  return !call.session().info().is_console || call.session().user().may_read_key(name);
+}
+
+/// Implements KEYS and SCAN. `type_name` is the value of the TYPE option. An unknown type matches
+/// no key.
+Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_view> type_name) {
+  const bool is_scan = call.spec().id == CommandId::kScan;
+  const std::optional<uint8_t> type = type_named(type_name.value_or(""));
+  KeyScan scan(call, options);
+  resp::GlobMatcher glob;
+  types::ItemWriter names;
+  for (bool wants_more = true; wants_more;) {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    if (scan.has_restarted()) {
+      names = types::ItemWriter();
+    }
+    for (const KeyScan::Found& key : scan.keys()) {
+      if ((type_name && type != key.type) || !may_see(call, key.name)) {
+        continue;
+      }
+      const resp::GlobMatch match = glob.match(options.pattern, key.name);
+      if (match == resp::GlobMatch::kTooCostly) {
+        co_return call.error(resp::kGlobTooCostlyError);
+      }
+      if (match == resp::GlobMatch::kYes) {
+        names.add(key.name);
+      }
+    }
+    if (call.lacks_memory_for(names.size())) {
+      co_return;
+    }
+    // After a restart, SCAN ends at once, so that the client sees a cursor of the new generation.
+    const bool is_enough =
+        scan.seen() >= options.count || scan.half_spent() || scan.has_restarted();
+    wants_more = scan.cursor() != 0 && !(is_scan && is_enough);
+  }
+  const Value keys = names.take();
+  format_reply(call, keys.size(), [keys, is_scan, next = scan.cursor()](resp::ReplyWriter& reply) {
+    if (is_scan) {
+      reply.array(2);
+      reply.bulk(std::to_string(next));
+    }
+    kNameArray.write_items(kTypeSet, keys.bytes(), reply);
+  });
+}
+
+Async<> keys_matching(Call& call) {
+  return list_keys(call, {.pattern = std::string(call.arg(1))}, std::nullopt);
+}
+
+void run_scan(Call& call) {
+  ArgumentReader args(call, 1);
+  ScanOptions options{.cursor = read_cursor(args), .count = 10, .timeout = TimeoutScope::kForAll};
+  std::optional<std::string_view> type;
+  while (args.has_more()) {
+    if (args.take("count", 1)) {
+      const int64_t count = args.integer();
+      args.require(count >= 1);
+      options.count = static_cast<uint32_t>(std::min<int64_t>(count, 1'000'000));
+    } else if (args.take("match", 1)) {
+      options.pattern = args.next();
+    } else if (args.take("type", 1)) {
+      type = args.next();
+    } else {
+      args.fail();
+    }
+  }
+  if (args.failed()) {
+    return;
+  }
+  if (options.cursor >= kScanGenerations * kCursorEnd) {
+    call.reply().array(2);
+    call.reply().bulk("0");
+    return call.reply().array(0);
+  }
+  start_async(call, [options, type](Call& lasting) { return list_keys(lasting, options, type); });
+}
+
+/// Scans from a random cursor, wrapping around if necessary, until it finds a key.
+Async<> random_key(Call& call) {
+  const uint64_t random = call.hub().random();
+  const ScanOptions options{
+      .cursor = generation_of(call.hub().gateway().layout()) * kCursorEnd + random % kCursorEnd,
+      .count = 16};
+  KeyScan scan(call, options);
+  std::vector<std::string_view> names;
+  // The scan has seen all keys only when it reaches the end for the second time.
+  for (int ends = 0; names.empty() && ends < 2; ends += scan.cursor() == 0 ? 1 : 0) {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    for (const KeyScan::Found& key : scan.keys()) {
+      if (may_see(call, key.name)) {
+        names.push_back(key.name);
+      }
+    }
+  }
+  names.empty() ? call.reply().null() : call.reply().bulk(names[random % names.size()]);
+}
+
+/// DBSIZE scans only if the replicas' key counts are unusable, as they are during a key migration
+/// and until the replicas have counted again.
+Async<> dbsize(Call& call) {
+  const auto count_keys = [&call](session::NodeService& service, ClientToken token) {
+    service.count_keys(token, call.database_id());
+  };
+  const session::StoreGateway& gateway = call.hub().gateway();
+  while (!gateway.layout().is_being_migrated(call.session().database())) {
+    const uint64_t placement = gateway.layout().placement();
+    const NodeResponse response = co_await ask_node(call, count_keys);
+    if (const NodeStatus* const status = std::get_if<NodeStatus>(&response)) {
+      if (status->error.starts_with("LOADING")) {
+        break;
+      }
+      co_return call.error(status->error);
+    }
+    if (gateway.layout().placement() == placement) {
+      const uint64_t counted = std::get<uint64_t>(response);
+      const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
+      co_return call.reply().integer(static_cast<int64_t>(
+          overlay != nullptr ? overlay->corrected_count(call.database_id(), counted) : counted));
+    }
+  }
+  const ScanOptions options;
+  KeyScan scan(call, options);
+  size_t count = 0;
+  do {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    count = (scan.has_restarted() ? 0 : count) + scan.keys().size();
+  } while (scan.cursor() != 0);
+  call.reply().integer(static_cast<int64_t>(count));
+}
+
+// --- SELECT, FLUSHDB, FLUSHALL and SWAPDB ---
+
+/// Replies with the result of a request. The connection's later commands wait meanwhile.
+Async<> change_databases(Call& call, NodeRequest request) {
+  const NodeResponse response = co_await ask_node(call, request);
+  if (!node_failed(call, response)) {
     call.reply().ok();
   }
 }
 
-void run_flush(Call& call) {
-  const bool valid =
-      call.arg_count() == 1 ||
-      (call.arg_count() == 2 && (is_word(call.arg(1), "async") || is_word(call.arg(1), "sync")));
-  if (!valid) {
-    return call.error(error_text::kSyntax);
+/// Implements a flush inside a transaction, which lists the keys in the transaction's KeyAccess.
+Async<> list_flushed_keys(Call& call, bool of_all_databases) {
+  const ScanOptions options{.of_all_databases = of_all_databases};
+  session::KeyAccess& access = *call.session().internal().owner->keys();
+  KeyScan scan(call, options);
+  do {
+    const bool is_read = co_await scan.read_page();
+    if (!is_read) {
+      co_return;
+    }
+    for (const KeyScan::Found& key : scan.keys()) {
+      if (may_see(call, key.name)) {
+        access.list_for_deletion(key.database, key.name);
+      }
+    }
+    if (call.lacks_memory_for(0)) {  // The listed keys count towards the transaction's memory.
+      co_return;
+    }
+  } while (scan.cursor() != 0);
+  call.reply().ok();
+}
+
+void run_select(Call& call) {
+  ArgumentReader args(call, 1);
+  const uint8_t database = read_database(call, args);
+  if (!args.failed()) {
+    call.session().select(database);
+    call.reply().ok();
+  }
+}
+
+Async<> flush_databases(Call& call) {
+  ArgumentReader args(call, 1);
+  read_flush_mode(args);
+  if (args.failed()) {
+    co_return;
   }
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
   if (call.session().internal().is_in_procedure) {
-    return list_flushed_keys(call, flushes_all);
+    co_await list_flushed_keys(call, flushes_all);
+    co_return;
   }
   if (flushes_all) {
     call.session().write_history().clear();
   }
   const DatabaseSet databases = flushes_all ? kAllDatabases : only_database(call.database_id());
-  call.start(
-      std::make_unique<DatabaseTask>([databases](session::NodeService& service, ClientToken token) {
-        service.flush(token, databases);
-      }));
+  const auto flush = [databases](session::NodeService& service, ClientToken token) {
+    service.flush(token, databases);
+  };
+  co_await change_databases(call, flush);
 }
 
-void run_swapdb(Call& call) {
+Async<> swap_databases(Call& call) {
   constexpr std::string_view kSecond = "ERR invalid second DB index";
-  if (resp::parse_int64(call.arg(1)) && !resp::parse_int64(call.arg(2))) {
-    return call.error(kSecond);
-  }
-  const auto one = database_argument(call, 1, "ERR invalid first DB index");
-  const auto other = one ? database_argument(call, 2, kSecond) : std::nullopt;
-  if (!other) {
-    return;
+  ArgumentReader args(call, 1);
+  args.require(!resp::parse_int64(call.arg(1)) || resp::parse_int64(call.arg(2)), kSecond);
+  const uint8_t one = read_database(call, args, "ERR invalid first DB index");
+  const uint8_t other = read_database(call, args, kSecond);
+  if (args.failed()) {
+    co_return;
   }
   if (one == other) {
-    return call.reply().ok();
+    co_return call.reply().ok();
   }
-  call.start(std::make_unique<DatabaseTask>(
-      [one, other](session::NodeService& service, ClientToken token) {
-        service.swap_databases(token, *one, *other);
-      }));
+  const auto swap = [one, other](session::NodeService& service, ClientToken token) {
+    service.swap_databases(token, one, other);
+  };
+  co_await change_databases(call, swap);
 }
 
 constexpr CommandSpec kDatabasesCommands[] = {
+    {.name = "keys",
+     .id = CommandId::kKeys,
+     .run = run_async<keys_matching>,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Lists the keys that match a pattern.",
+     .syntax = "pattern",
+     .tips = "request_policy:all_shards nondeterministic_output_order"},
+    {.name = "randomkey",
+     .id = CommandId::kRandomkey,
+     .run = run_async<random_key>,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 1,
+     .flags = {CommandFlag::kReadonly},
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns a key chosen at random.",
+     .tips = "request_policy:all_shards response_policy:special nondeterministic_output"},
+    {.name = "scan",
+     .id = CommandId::kScan,
+     .run = run_scan,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .since = "2.8.0",
+     .complexity = "O(1) for each call, O(N) in the number of keys for a full iteration",
+     .summary = "Iterates over the keys of the selected database across the whole cluster.",
+     .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+     .tips = "nondeterministic_output request_policy:special response_policy:special"},
     {.name = "dbsize",
      .id = CommandId::kDbsize,
-     .run = run_dbsize,
+     .run = run_async<dbsize>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 1,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace},
+     .group = "server",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Counts the keys of the selected database across the whole cluster.",
      .tips = "request_policy:all_shards response_policy:agg_sum"},
     {.name = "flushall",
      .id = CommandId::kFlushall,
-     .run = run_flush,
+     .run = run_async<flush_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -1,
      .flags = {CommandFlag::kWrite},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
      .summary = "Deletes every key of every database.",
@@ -106,12 +489,13 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .audited = true},
     {.name = "flushdb",
      .id = CommandId::kFlushdb,
-     .run = run_flush,
+     .run = run_async<flush_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = -1,
      .flags = {CommandFlag::kWrite},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
      .summary = "Deletes every key of the selected database.",
@@ -131,12 +515,13 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .syntax = "index"},
     {.name = "swapdb",
      .id = CommandId::kSwapdb,
-     .run = run_swapdb,
+     .run = run_async<swap_databases>,
      .waits_for_all = true,
      .needs_cluster = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
      .since = "4.0.0",
      .complexity = "O(1)",
      .summary = "Swaps two databases across the whole cluster.",
@@ -145,21 +530,6 @@ constexpr CommandSpec kDatabasesCommands[] = {
 };
 
 }  // namespace
-
-std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_view not_a_number) {
-  const auto number = resp::parse_int64(call.arg(index));
-  if (!number || *number > INT32_MAX || *number < INT32_MIN) {
-    call.error(!not_a_number.empty() ? not_a_number
-               : !number
-                   ? error_text::kNotAnInteger
-                   : "ERR value is out of range, value must between -2147483648 and 2147483647");
-  } else if (*number >= 0 && *number < call.session().database_count()) {
-    return static_cast<uint8_t>(*number);
-  } else {
-    call.error(error_text::kDbIndexOutOfRange);
-  }
-  return std::nullopt;
-}
 
 std::span<const CommandSpec> databases_commands() {
   return kDatabasesCommands;

@@ -1,26 +1,35 @@
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <cstdint>
+#include <ctime>
+#include <functional>
 #include <iterator>
+#include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/context/context_codec.h"
 #include "protocol/resp/number.h"
 #include "replication/causal/write.h"
+#include "replication/keyspace/keyspace.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/collections/named_elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
-#include "server/commands/common/gather.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
-#include "server/commands/common/steps.h"
-#include "server/commands/keys/key_description.h"
+#include "server/commands/common/replies.h"
 #include "server/report/map_writer.h"
-#include "server/session/diagnostics/cluster_text.h"
+#include "server/report/wording.h"
 #include "server/session/diagnostics/ring_view.h"
 
 namespace kindred::commands {
@@ -81,6 +90,79 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
     return false;
   }
   return true;
+}
+
+/// The options of DGET, DPUT and DDEL.
+struct VersionOptions {
+  QuorumSpec quorum;
+  uint64_t expire_at_ms = 0;
+  std::optional<std::string_view> field;  // A hash field, or a set or sorted set member.
+  bool keeps_ttl = false;
+  bool with_meta = false;
+  bool local = false;
+};
+
+/// Reads the value of the quorum option `name`, and checks it against the key's replication factor.
+uint8_t read_quorum(Call& call, ArgumentReader& args, const std::string& name, int64_t lowest) {
+  const int64_t requested = args.integer();
+  const membership::ClusterConfig* cluster = call.hub().gateway().cluster();
+  const int64_t replicas = cluster == nullptr ? 1 : cluster->replicas_of(call.key(1).partition);
+  if (requested < lowest) {
+    args.fail("ERR " + name + " must be at least " + std::to_string(lowest));
+  } else if (requested > replicas) {
+    args.fail("ERR " + name + "=" + std::to_string(requested) +
+              " is more than the number of replicas N=" + std::to_string(replicas));
+  }
+  return static_cast<uint8_t>(requested);
+}
+
+uint32_t read_request_timeout(ArgumentReader& args) {
+  const int64_t timeout_ms = args.integer(error_text::kTimeoutNotAnInteger);
+  args.require(timeout_ms <= UINT32_MAX, error_text::kTimeoutNotAnInteger);
+  args.require(timeout_ms >= 0, error_text::kTimeoutNegative);
+  args.require(timeout_ms > 0, "ERR timeout must be at least 1");
+  return static_cast<uint32_t>(timeout_ms);
+}
+
+/// On failure, writes an error reply and returns nullopt.
+std::optional<VersionOptions> version_options(Call& call, size_t first) {
+  const bool is_get = call.spec().id == CommandId::kDget;
+  const bool is_put = call.spec().id == CommandId::kDput;
+  VersionOptions options;
+  ArgumentReader args(call, first);
+  while (args.has_more()) {
+    if (is_get && args.take("r", 1)) {
+      options.quorum.r = read_quorum(call, args, "R", 1);
+    } else if (is_get && args.take("pr", 1)) {
+      options.quorum.pr = read_quorum(call, args, "PR", 0);
+    } else if (!is_get && args.take("w", 1)) {
+      options.quorum.w = read_quorum(call, args, "W", 1);
+    } else if (is_put && args.take("dw", 1)) {
+      options.quorum.dw = read_quorum(call, args, "DW", 0);
+    } else if (is_put && args.take("pw", 1)) {
+      options.quorum.pw = read_quorum(call, args, "PW", 0);
+    } else if (args.take("timeout", 1)) {
+      options.quorum.timeout_ms = read_request_timeout(args);
+    } else if (args.take("field", 1)) {
+      options.field = args.next();
+    } else if (const auto kind = args.take(kExpiryWords, 1)) {
+      args.require(is_put && options.expire_at_ms == 0 && !options.keeps_ttl);
+      options.expire_at_ms = read_expiry(args, *kind, call.now_ms());
+    } else if (is_put && options.expire_at_ms == 0 && args.take("keepttl")) {
+      options.keeps_ttl = true;
+    } else if (is_get && args.take("withmeta")) {
+      options.with_meta = true;
+    } else if (is_get && args.take("local")) {
+      options.local = true;
+    } else {
+      args.fail();
+    }
+  }
+  args.require(!options.field || options.expire_at_ms == 0,
+               "ERR a field cannot have its own expiry time; use EXPIRE on the key instead");
+  args.require(!options.field || !options.keeps_ttl,
+               "ERR KEEPTTL does not apply to a FIELD, which always keeps the key's TTL");
+  return args.checked(options);
 }
 
 // --- reading ---
@@ -248,46 +330,31 @@ void render_versions(Call& call, Outcome& outcome) {
   write_versions(call, both.substr(0, key_size), outcome, with_meta, both.substr(key_size));
 }
 
-/// Implements DMGET. Each element of the reply is the DGET reply or the error for one key.
-class ReadMany final : public Gather {
- public:
-  ReadMany() : Gather(1, 1) {}
-
- private:
-  struct Answer {
-    std::string key;
-    Outcome outcome;
+/// Each element of the reply is the DGET reply or the error for one key.
+Async<> dmget(Call& call) {
+  const std::vector<std::string> keys(call.args().begin() + 1, call.args().end());
+  const std::string subset = subset_request(std::nullopt);
+  std::vector<Outcome> outcomes(keys.size());
+  const GatherOptions options{.keeps_values = true, .accepts_errors = true};
+  const auto prepare = [&subset](size_t, Operation* read) {
+    read->flags = op_flag::kWantState | op_flag::kVersioned;
+    read->value = Value::borrowed(subset);
   };
-
-  void begin(Call& call) override {
-    answers_.resize(total());
-    for (size_t i = 0; i < answers_.size(); ++i) {
-      answers_[i].key = call.arg(i + 1);
-    }
-  }
-  void prepare(size_t, Operation* operation) override {
-    operation->kind = OpKind::kRead;
-    operation->flags = op_flag::kWantState | op_flag::kVersioned;
-    operation->value = Value::borrowed(part_);
-  }
-  bool accepts_errors() const override { return true; }
-  bool keeps_values() const override { return true; }
-  void take(Call&, size_t part, Outcome& outcome) override {
+  const auto take = [&outcomes](size_t key, Outcome& outcome) {
     outcome.state.own();
-    answers_[part].outcome = std::move(outcome);
+    outcomes[key] = std::move(outcome);
+  };
+  const bool is_read = co_await gather(call, options, prepare, take);
+  if (!is_read) {
+    co_return;
   }
-  void finish(Call& call) override {
-    call.reply().array(answers_.size());
-    for (const Answer& answer : answers_) {
-      if (!call.failed(answer.outcome)) {
-        write_versions(call, answer.key, answer.outcome, false);
-      }
+  call.reply().array(keys.size());
+  for (size_t key = 0; key < keys.size(); ++key) {
+    if (!call.failed(outcomes[key])) {
+      write_versions(call, keys[key], outcomes[key], false);
     }
   }
-
-  const std::string part_ = subset_request(std::nullopt);
-  std::vector<Answer> answers_;
-};
+}
 
 void render_context(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
@@ -384,156 +451,280 @@ void write_context_description(Call& call, const context::ContextDescription& de
 
 // --- DINSPECT ---
 
-struct InspectRequest {
-  std::string key;
-  std::optional<std::string> field = {};
+/// A field or member whose concurrent versions have different values.
+struct FieldConflict {
+  std::string field;
+  size_t versions = 0;
+};
+
+/// What a read found in a key or in one of its fields. The methods put it into words for DINSPECT.
+/// Their text contains neither key names nor values, and encloses commands in backticks.
+struct KeyDescription {
+  std::string_view type = "none";
+  std::optional<uint64_t> ttl_ms;
+  bool is_field = false;
+  std::optional<uint64_t> elements;  // Set if a whole collection is described.
+  std::vector<Sibling> versions;     // Oldest first, and empty for a whole collection.
+  std::vector<FieldConflict> conflicts;
+  bool are_conflicts_unknown = false;  // True if the collection was too large to search.
+  bool is_strict = true;               // See Outcome::strict.
+  ClientContext context;
+  std::string_view resolver = kResolverLww;
+
+  std::string summary() const;
+  /// Returns sentences on what clients read and on which writes the context covers.
+  std::vector<std::string> explanation(const session::RingView& ring) const;
+  /// Returns how to resolve the conflict, or an empty string if there is none.
+  std::string_view remedy() const;
+};
+
+std::string write_time_text(Stamp stamp) {
+  const uint64_t unix_ms = stamp_unix_ms(stamp);
+  return fmt::format("{:%Y-%m-%d %H:%M:%S}.{:03} UTC",
+                     fmt::gmtime(static_cast<std::time_t>(unix_ms / 1000)), unix_ms % 1000);
+}
+
+/// A node has several actors over time, so this reports each node once, with its newest write.
+std::string context_in_words(const ClientContext& context, const session::RingView& ring) {
+  std::map<std::string, Stamp> newest;
+  const auto note = [&](const auto& write) {
+    const std::string node = ring.writer_of(write.actor);
+    Stamp& stamp = newest[node.empty() ? "an unidentified node" : node];
+    stamp = std::max(stamp, write.stamp);
+  };
+  std::ranges::for_each(context.covered.vector(), note);
+  std::ranges::for_each(context.covered.dots(), note);
+  if (!context.floor.is_zero()) {
+    note(context.floor);
+  }
+  std::vector<std::string> writers;
+  writers.reserve(newest.size());
+  for (const auto& [node, stamp] : newest) {
+    writers.push_back("through " + node + " up to " + write_time_text(stamp));
+  }
+  return "The context records what this read has seen: writes " + report::list_text(writers) +
+         ". A write with this context replaces those, and keeps any others as siblings.";
+}
+
+std::string effect_of_siblings(const KeyDescription& key) {
+  if (key.is_field || key.elements) {
+    return "Redis commands return the newest version of a field and hide the others.";
+  }
+  if (key.resolver == kResolverLww) {
+    return "`GET` returns the newest version and hides the others. `DGET` returns all of them.";
+  }
+  if (key.resolver == kResolverSiblings) {
+    return "`GET` returns the newest version. Commands that modify the value, such as `INCR`, fail "
+           "while the versions differ.";
+  }
+  return fmt::format("`GET` combines the versions with the keyspace's resolver, `{}`.",
+                     key.resolver);
+}
+
+std::string KeyDescription::summary() const {
+  if (elements) {
+    const std::string size =
+        fmt::format("This {} has {}", type, report::count_text(*elements, "element"));
+    return conflicts.empty()
+               ? size + "."
+               : fmt::format("{}, of which {} {} written concurrently with different values.", size,
+                             conflicts.size(), conflicts.size() == 1 ? "was" : "were");
+  }
+  const std::string subject = is_field ? "This field" : "This key";
+  switch (versions.size()) {
+    case 0:
+      return subject +
+             (is_field || context.empty() ? " does not exist." : " was deleted or has expired.");
+    case 1:
+      return subject + " has one version.";
+    case 2:
+      return subject + " has 2 versions, because neither writer had seen the other's value.";
+    default:
+      return fmt::format("{} has {} versions, because no writer had seen the others' values.",
+                         subject, versions.size());
+  }
+}
+
+std::vector<std::string> KeyDescription::explanation(const session::RingView& ring) const {
+  std::vector<std::string> sentences;
+  if (versions.size() > 1 || !conflicts.empty()) {
+    sentences.emplace_back(
+        "Concurrent versions, called siblings, arise when clients write at the same time, "
+        "with an empty or outdated context, or on both sides of a network failure.");
+    sentences.push_back(effect_of_siblings(*this));
+  }
+  if (are_conflicts_unknown) {
+    sentences.emplace_back(
+        "The key is too large to search for conflicts, but each field can be inspected.");
+  }
+  if (!context.empty()) {
+    sentences.push_back(context_in_words(context, ring));
+  }
+  if (!is_strict) {
+    sentences.emplace_back("Some replicas could not be reached, and may hold further versions.");
+  }
+  return sentences;
+}
+
+std::string_view KeyDescription::remedy() const {
+  if (!conflicts.empty()) {
+    return "To see the versions of a field, run `DINSPECT key FIELD field`.";
+  }
+  if (versions.size() < 2) {
+    return "";
+  }
+  return is_field ? "Choose or merge the values, and run `DPUT key context value FIELD field`."
+                  : "Choose or merge the values, and run `DPUT key context value`. Add `PXAT` if "
+                    "the key should expire.";
+}
+
+/// Returns the conflicts among the live elements of the given type, sorted by name.
+std::vector<FieldConflict> find_field_conflicts(const State& state, uint8_t type, uint64_t now_ms) {
+  std::map<std::string_view, std::vector<std::string_view>> fields;
+  const ExpiryTimes expiry_times(state);
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type == type && expiry_times.is_alive(sibling, now_ms)) {
+      const types::Element element = types::element_of(sibling);
+      fields[element.name].push_back(element.value);
+    }
+  }
+  std::vector<FieldConflict> conflicts;
+  for (const auto& [field, values] : fields) {
+    if (std::ranges::adjacent_find(values, std::not_equal_to()) != values.end()) {
+      conflicts.push_back({std::string(field), values.size()});
+    }
+  }
+  return conflicts;
+}
+
+struct InspectOptions {
+  std::optional<std::string_view> field;
   size_t offset = 0;  // `offset` and `length` select the bytes to return of each value.
   size_t length = 4096;
 };
 
-/// Implements DINSPECT. It reads the key like DGET. If that returns only the size of a collection,
-/// it reads the elements too, unless there are too many, to look for conflicting fields.
-class InspectKey final : public session::Task {
- public:
-  explicit InspectKey(InspectRequest request)
-      : request_(std::move(request)), subset_(subset_request(request_.field)) {}
+constexpr uint64_t kSearchedElementsMax = 5000;
 
-  void start(Call& call) override { read(call); }
-  /// Later commands of the connection wait, so that the second read does not see their writes.
-  bool holds_arguments() const override { return true; }
-
-  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
-    if (call.failed(outcome)) {
-      return;
+std::optional<InspectOptions> inspect_options(Call& call) {
+  constexpr size_t kLengthMax = 1 << 20;
+  constexpr std::string_view kBadRange =
+      "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns whole "
+      "values";
+  InspectOptions options;
+  ArgumentReader args(call, 2);
+  while (args.has_more()) {
+    if (args.take("field", 1)) {
+      options.field = args.next();
+    } else if (args.take("range", 2)) {
+      options.offset = args.integer_at_least(0, kBadRange);
+      options.length = args.integer_at_least(0, kBadRange);
+      args.require(options.length <= kLengthMax, kBadRange);
+    } else {
+      args.fail();
     }
-    const uint64_t now_ms = time_of(outcome, call.now_ms());
-    if (request_.field && !accepts_field(outcome.state, now_ms)) {
-      return call.error(error_text::kWrongType);
-    }
-    const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
-    KeyDescription key = describe(outcome, of_key, now_ms);
-    if (key.are_conflicts_unknown && *key.elements <= kSearchedElementsMax && !reads_all_) {
-      reads_all_ = true;
-      return read(call);
-    }
-    const Keyspace* keyspace = call.hub().gateway().keyspace_of(call.session().key(request_.key));
-    if (keyspace != nullptr) {
-      key.resolver = keyspace->resolver;
-    }
-    const uint64_t expires_ms = of_key.empty() ? 0 : of_key.back().expire_at_ms;
-    const uint64_t default_ttl_ms = keyspace != nullptr ? keyspace->ttl_ms : 0;
-    report::MapWriter map(call.reply());
-    map.text("type", key.type);
-    map.number("elements", key.elements);
-    map.number("ttl_ms", expires_ms - now_ms, expires_ms != 0);
-    map.number("default_ttl_ms", default_ttl_ms, default_ttl_ms != 0);
-    write_description(call, key, map);
   }
+  return args.checked(options);
+}
 
- private:
-  static constexpr uint64_t kSearchedElementsMax = 5000;
-  static constexpr size_t kListedConflictsMax = 100;
-
-  void read(Call& call) {
-    Operation operation;
-    operation.key = call.session().key(request_.key);
-    operation.flags = op_flag::kWantState | op_flag::kVersioned;
-    if (!reads_all_) {
-      operation.value = Value::borrowed(subset_);
-    }
-    call.ask(operation, 0);
+KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_view> field,
+                            uint64_t now_ms) {
+  const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
+  const uint8_t type = of_key.empty() ? kTypeString : of_key.back().type;
+  const types::TypeTraits& traits = types::data_type(type).traits();
+  KeyDescription key;
+  key.type = of_key.empty() ? "none" : traits.name;
+  key.ttl_ms = of_key.empty() || of_key.back().expire_at_ms == 0
+                   ? std::nullopt
+                   : std::optional(of_key.back().expire_at_ms - now_ms);
+  key.is_field = field.has_value();
+  key.is_strict = outcome.strict;
+  if (field) {
+    key.versions = versions_of_field(outcome.state, *field, now_ms);
   }
-
-  /// `of_key` is the result of versions_shown().
-  KeyDescription describe(const Outcome& outcome, const std::vector<Sibling>& of_key,
-                          uint64_t now_ms) const {
-    const uint8_t type = of_key.empty() ? kTypeString : of_key.back().type;
-    const types::TypeTraits& traits = types::data_type(type).traits();
-    KeyDescription key;
-    key.type = of_key.empty() ? "none" : traits.name;
-    key.is_field = request_.field.has_value();
-    key.is_strict = outcome.strict;
-    if (key.is_field) {
-      key.versions = versions_of_field(outcome.state, *request_.field, now_ms);
-    }
-    key.context = context_shown(outcome, key.versions);
-    if (key.is_field) {
-      return key;
-    }
-    if (type == kTypeString) {
-      key.versions = of_key;
-      return key;
-    }
-    key.elements = resp::parse_int64(of_key.back().value.bytes());
-    if (traits.has_fields && traits.has_values) {
-      key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
-      if (!key.are_conflicts_unknown) {
-        key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
-      }
-    }
+  key.context = context_shown(outcome, key.versions);
+  if (field) {
     return key;
   }
-
-  void write_description(Call& call, const KeyDescription& key, report::MapWriter& map) const {
-    const session::RingView ring = session::ring_view(call);
-    const PartitionIndex partition = call.session().key(request_.key).partition;
-    map.number("partition", partition);
-    map.texts("nodes",
-              ring.cluster != nullptr ? ring.cluster->serving_replicas(partition)
-                                      : std::span<const NodeId>(),
-              [&](NodeId node) { return ring.name_of(node); });
-    map.text("context", context_text(call, request_.key, key.context));
-    map.text("summary", key.summary());
-    map.texts("explanation", key.explanation(ring));
-    map.text("remedy", key.remedy());
-    map.maps("versions", key.versions, [&](report::MapWriter& entry, const Sibling& version) {
-      write_version(entry, version, ring.writer_of(version.dot.actor));
-    });
-    const auto listed =
-        std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
-    map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
-      entry.text("field", conflict.field);
-      entry.number("versions", conflict.versions);
-    });
+  if (type == kTypeString) {
+    key.versions = of_key;
+    return key;
   }
-
-  void write_version(report::MapWriter& map, const Sibling& version,
-                     const std::string& node) const {
-    const std::string_view value = version.value.bytes();
-    map.text("dot", dot_text(version.dot));
-    node.empty() ? map.field("node").null() : map.text("node", node);
-    map.number("time_ms", stamp_unix_ms(version.dot.stamp));
-    map.number("expires_ms", version.expire_at_ms, version.expire_at_ms != 0);
-    map.number("size", value.size());
-    map.text("value", value.substr(std::min(request_.offset, value.size()), request_.length));
-  }
-
-  const InspectRequest request_;
-  const std::string subset_;
-  bool reads_all_ = false;
-};
-
-void run_dinspect(Call& call) {
-  constexpr int64_t kLengthMax = 1 << 20;
-  InspectRequest request{.key = std::string(call.arg(1))};
-  for (size_t i = 2; i < call.arg_count(); ++i) {
-    if (is_word(call.arg(i), "field") && i + 1 < call.arg_count()) {
-      request.field = call.arg(++i);
-    } else if (is_word(call.arg(i), "range") && i + 2 < call.arg_count()) {
-      const int64_t offset = resp::parse_int64(call.arg(++i)).value_or(-1);
-      const int64_t length = resp::parse_int64(call.arg(++i)).value_or(-1);
-      if (offset < 0 || length < 0 || length > kLengthMax) {
-        return call.error(
-            "ERR RANGE needs an offset of at least 0 and a length from 0 to 1048576; DGET returns "
-            "whole values");
-      }
-      request.offset = static_cast<size_t>(offset);
-      request.length = static_cast<size_t>(length);
-    } else {
-      return call.error(error_text::kSyntax);
+  key.elements = resp::parse_int64(of_key.back().value.bytes());
+  if (traits.has_fields && traits.has_values) {
+    key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
+    if (!key.are_conflicts_unknown) {
+      key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
     }
   }
-  call.start(std::make_unique<InspectKey>(std::move(request)));
+  return key;
+}
+
+void write_key_description(Call& call, KeyDescription key, const InspectOptions& options) {
+  constexpr size_t kListedConflictsMax = 100;
+  const Keyspace* keyspace = call.hub().gateway().keyspace_of(call.key(1));
+  if (keyspace != nullptr) {
+    key.resolver = keyspace->resolver;
+  }
+  const uint64_t default_ttl_ms = keyspace != nullptr ? keyspace->ttl_ms : 0;
+  const session::RingView ring = session::ring_view(call);
+  const PartitionIndex partition = call.key(1).partition;
+  report::MapWriter map(call.reply());
+  map.text("type", key.type);
+  map.number("elements", key.elements);
+  map.number("ttl_ms", key.ttl_ms);
+  map.number("default_ttl_ms", default_ttl_ms, default_ttl_ms != 0);
+  map.number("partition", partition);
+  map.texts("nodes",
+            ring.cluster != nullptr ? ring.cluster->serving_replicas(partition)
+                                    : std::span<const NodeId>(),
+            [&](NodeId node) { return ring.name_of(node); });
+  map.text("context", context_text(call, call.arg(1), key.context));
+  map.text("summary", key.summary());
+  map.texts("explanation", key.explanation(ring));
+  map.text("remedy", key.remedy());
+  map.maps("versions", key.versions, [&](report::MapWriter& entry, const Sibling& version) {
+    const std::string node = ring.writer_of(version.dot.actor);
+    const std::string_view value = version.value.bytes();
+    entry.text("dot", dot_text(version.dot));
+    node.empty() ? entry.field("node").null() : entry.text("node", node);
+    entry.number("time_ms", stamp_unix_ms(version.dot.stamp));
+    entry.number("expires_ms", version.expire_at_ms, version.expire_at_ms != 0);
+    entry.number("size", value.size());
+    entry.text("value", value.substr(std::min(options.offset, value.size()), options.length));
+  });
+  const auto listed =
+      std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
+  map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
+    entry.text("field", conflict.field);
+    entry.number("versions", conflict.versions);
+  });
+}
+
+/// Reads the key like DGET. If that returns only the size of a collection, it reads the elements
+/// too, unless there are too many, to look for conflicting fields.
+Async<> dinspect(Call& call) {
+  const std::optional<InspectOptions> options = inspect_options(call);
+  if (!options) {
+    co_return;
+  }
+  const std::string subset = subset_request(options->field);
+  for (bool reads_all = false;; reads_all = true) {
+    Operation read = call.operation(OpKind::kRead);
+    read.flags = op_flag::kWantState | op_flag::kVersioned;
+    read.value = reads_all ? Value() : Value::borrowed(subset);
+    const Outcome outcome = co_await execute(call, read);
+    if (call.failed(outcome)) {
+      co_return;
+    }
+    const uint64_t now_ms = time_of(outcome, call.now_ms());
+    if (options->field && !accepts_field(outcome.state, now_ms)) {
+      co_return call.error(error_text::kWrongType);
+    }
+    KeyDescription key = describe_key(outcome, options->field, now_ms);
+    if (reads_all || !key.are_conflicts_unknown || *key.elements > kSearchedElementsMax) {
+      co_return write_key_description(call, std::move(key), *options);
+    }
+  }
 }
 
 // --- handlers ---
@@ -558,10 +749,6 @@ void run_dget(Call& call) {
     call.slot().number = static_cast<int64_t>(options->field->size());
   }
   call.submit(operation, render_versions);
-}
-
-void run_dmget(Call& call) {
-  call.start(std::make_unique<ReadMany>());
 }
 
 void run_dput(Call& call) {
@@ -676,7 +863,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .syntax =
          "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
     {.name = "dinspect",
-     .run = run_dinspect,
+     .run = run_async<dinspect>,
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
@@ -688,7 +875,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .syntax = "key [FIELD field] [RANGE offset length]",
      .tips = "nondeterministic_output"},
     {.name = "dmget",
-     .run = run_dmget,
+     .run = run_async<dmget>,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
