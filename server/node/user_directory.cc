@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/config/listening.h"
-#include "server/node/disk/node_directory.h"
+#include "server/storage/files.h"
 
 namespace kindred::node {
 
@@ -31,7 +31,8 @@ std::string load_acl_file(const std::string& path, access::Users* users) {
   if (!stream || !(text << stream.rdbuf())) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
   }
-  return access::load_users(text.str(), path, users);
+  const Result<> loaded = access::load_users(text.str(), path, users);
+  return loaded ? "" : loaded.error();
 }
 
 }  // namespace
@@ -43,9 +44,8 @@ std::string load_local_users(const config::Config& config, access::Users* users)
     users->put(std::move(user));
   }
   for (const auto& words : config.users) {
-    const std::string wrong = access::add_configured_user(*users, words);
-    if (!wrong.empty()) {
-      return "directive 'user': " + wrong;
+    if (const Result<> added = access::add_configured_user(*users, words); !added) {
+      return "directive 'user': " + added.error();
     }
   }
   if (!config.aclfile.empty()) {
@@ -126,9 +126,10 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
   ports_.edit_cluster_config(
       [this, own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
         access::Users users = access::with_committed(*own, next->users);
-        std::string error = access::apply_change(change, users, count.get());
-        if (!error.empty()) {
-          return error;
+        const Result<uint64_t> changed = access::apply_change(change, users);
+        *count = changed.value_or(0);
+        if (!changed) {
+          return changed.error();
         }
         const std::vector<std::string> names =
             change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;
@@ -170,13 +171,13 @@ void UserDirectory::load_users_for_all(const Done& answer) {
 void UserDirectory::save_acl_file(const Done& answer) {
   tasks_.run_in_background(
       [this, answer, path = config_->aclfile, text = access::file_text(*users_)] {
-        const std::string error = replace_file(path, text);
-        tasks_.run_on_main([this, answer, error] {
-          if (error.empty()) {
+        const Result<> written = storage::replace_file(path, text);
+        tasks_.run_on_main([this, answer, written] {
+          if (written) {
             answer("", 0);
             return;
           }
-          log_.warning("Could not save the ACL file: " + error);
+          log_.warning("Could not save the ACL file: " + written.error());
           answer(
               "ERR There was an error trying to save the ACLs. Please check the server logs for "
               "more information",

@@ -1,44 +1,45 @@
 #include "server/worker/worker.h"
 
 #include <string>
+#include <utility>
 #include <variant>
 
+#include "replication/membership/clock/cluster_clock.h"
 #include "server/io/random_number.h"
-#include "server/storage/direct_store.h"
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 #include "server/worker/settings.h"
+#include "server/worker/shard/shard_driver.h"
 
 namespace kindred::worker {
+
 namespace {
 
-constexpr unsigned kReadersPerWorker = 2;
 constexpr uint64_t kIdleCheckMs = 1000;
 
-/// Creates the worker's store. The store may recover from a storage error by itself only if every
-/// write is synced to disk before it is acknowledged. Otherwise the error may have lost
-/// acknowledged writes, so the node must restart and copy its data from other replicas.
-std::unique_ptr<storage::StateStore> make_store(
-    plugins::Engine& engine, const config::Config& config, storage::HeldWrites* held,
-    std::function<void()> wake, storage::DirectStore::RunInBackground run_in_background) {
-  const plugins::Capabilities capabilities = engine.capabilities();
-  if (capabilities.nonblocking) {
-    return std::make_unique<storage::DirectStore>(engine, std::move(wake),
-                                                  std::move(run_in_background));
-  }
-  return std::make_unique<storage::ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
-                                                  syncs_all(config, capabilities), held);
-}
-
 }  // namespace
+
+Now WorkerState::refresh_now() {
+  now.mono_us = io::Loop::mono_us();
+  const membership::ClockSetting clock{shared.clock_offset_ms.load(std::memory_order_relaxed),
+                                       shared.clock_base_ms.load(std::memory_order_relaxed)};
+  now.cluster_ms = clock.cluster_ms({now.mono_us, io::Loop::unix_ms()});
+  if (driver) {
+    driver->shard().set_measured_clock_error(shared.clock_error_ms.load(std::memory_order_relaxed));
+  }
+  return now;
+}
 
 Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop& loop,
                std::vector<WorkerMail*>& all_mail)
     : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
       mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
       engine_(setup.engine),
-      store_(make_store(
-          engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
-          std::bind_front(&ShardHost::run_in_background, &shard_host_))),
+      // The store may recover from a storage error by itself only if every write is synced to disk
+      // before it is acknowledged. Otherwise the error may have lost acknowledged writes, so the
+      // node must restart and copy its data from other replicas.
+      store_(std::make_unique<storage::StateStore>(
+          engine_, [this] { mail_.wake(); }, syncs_all(*setup.config, engine_.capabilities()),
+          setup.held_writes)),
       settings_(session_settings(*setup.config, engine_.capabilities(), worker_count)),
       hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(
@@ -127,6 +128,45 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
     }
   }
   return tally;
+}
+
+void Worker::finish_in_flight(uint64_t max_wait_ms, std::function<void()> done) {
+  clients_.stop_reading();
+  hub_.start_stop();
+  auto is_over = [this, max_wait_ms, responses = uint64_t{0},
+                  progress_us = io::Loop::mono_us()]() mutable {
+    const uint64_t now_us = io::Loop::mono_us();
+    if (std::exchange(responses, hub_.gate().responses()) != hub_.gate().responses()) {
+      progress_us = now_us;
+    }
+    return !hub_.sessions().any_unfinished() || now_us >= progress_us + max_wait_ms * 1000;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+void Worker::drain(uint64_t timeout_ms, std::function<void()> done) {
+  if (state_.driver) {
+    state_.driver->shard().drain();
+  }
+  const auto is_over = [this, deadline_us = io::Loop::mono_us() + timeout_ms * 1000] {
+    return (clients_.is_quiet() &&
+            (!state_.driver || state_.driver->shard().operations_in_flight() == 0)) ||
+           io::Loop::mono_us() >= deadline_us;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+/// `done` must not start another poll before it returns.
+void Worker::poll_until(std::function<bool()> is_over, std::function<void()> done) {
+  constexpr uint64_t kCheckMs = 5;
+  shutdown_check_.emplace(state_.loop,
+                          [this, has_ended = std::move(is_over), finished = std::move(done)] {
+                            if (has_ended()) {
+                              shutdown_check_->stop();
+                              finished();
+                            }
+                          });
+  shutdown_check_->start(0, kCheckMs);
 }
 
 void Worker::take_mail() {

@@ -11,14 +11,11 @@
 #include "server/storage/held_writes.h"
 #include "server/worker/client_connections.h"
 #include "server/worker/key_change_relay.h"
-#include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
 #include "server/worker/shard/shard_host.h"
 #include "server/worker/worker_mail.h"
-#include "server/worker/worker_message.h"
-#include "server/worker/worker_shutdown.h"
 #include "server/worker/worker_state.h"
 
 namespace kindred::worker {
@@ -60,14 +57,21 @@ class Worker {
                                     const std::function<void(uint64_t)>& progress);
   /// See ClientConnections::serve().
   session::Session* serve(const NewClient& client);
-  /// Schedules the end of CLIENT PAUSE.
-  void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
   /// Prefetches keys only if the node has a single worker. With several workers, most of the keys
   /// belong to other workers, so prefetching them on this thread would not help.
   void prefetch(std::span<const KeyRef> keys);
   /// Returns this worker's answer to a query that is sent to all workers, such as a count of
   /// subscribers.
   notifications::Tally answer(const notifications::PollQuery& query);
+
+  /// Runs the first shutdown phase, which stops reading from clients and starting new commands on
+  /// keys. Calls `done` once all transactions and multi-stage writes have finished, or after
+  /// `max_wait_ms` without progress. Those commands may need keys of other workers, so all workers
+  /// must keep serving requests until then.
+  void finish_in_flight(uint64_t max_wait_ms, std::function<void()> done);
+  /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
+  /// expires. Call WorkerPool::close() afterwards.
+  void drain(uint64_t timeout_ms, std::function<void()> done);
 
   WorkerState& state() { return state_; }
   /// Returns the shard driver, or null if the node has not joined a cluster yet.
@@ -81,7 +85,6 @@ class Worker {
   const ReplicaReporter& reporter() const { return reporter_; }
   ShardHost& shard_host() { return shard_host_; }
   KeyChangeRelay& key_changes() { return key_changes_; }
-  WorkerShutdown& shutdown() { return shutdown_; }
 
  private:
   void take_mail();
@@ -100,6 +103,7 @@ class Worker {
     }
   }
   void end_iteration();
+  void poll_until(std::function<bool()> is_over, std::function<void()> done);
   void update_throttle();
   void watch_idle_clients();
   void close_idle_clients();
@@ -117,9 +121,8 @@ class Worker {
   ReplicaReporter reporter_{state_, mail_};
   ShardHost shard_host_;
   KeyChangeRelay key_changes_{state_, mail_, hub_};
-  WorkerShutdown shutdown_{state_, hub_, clients_};
+  std::optional<io::Timer> shutdown_check_;
   io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
-  io::Timer pause_end_{state_.loop, [this] { hub_.end_pause(); }};
   io::IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
 };
 

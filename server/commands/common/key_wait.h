@@ -3,14 +3,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
 
 #include "replication/causal/dot.h"
 #include "server/session/call.h"
-#include "server/session/clients/waiter.h"
+#include "server/session/task.h"
 
 namespace kindred::commands {
 
@@ -100,9 +99,5 @@ class KeyWait final : public session::Waiter {
   std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.
   std::vector<Stamp> seen_;      // The highest timestamp seen in each key.
 };
-
-/// Parses a timeout in seconds and returns it in milliseconds. On failure, writes an error reply
-/// and returns nullopt.
-[[nodiscard]] std::optional<uint64_t> wait_seconds(Call& call, size_t index);
 
 }  // namespace kindred::commands

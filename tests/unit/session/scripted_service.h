@@ -62,7 +62,7 @@ class ScriptedService final : public session::NodeService {
     scans_.emplace_back(token, request);
   }
   std::vector<std::pair<ClientToken, ScanRequest>>& scans() { return scans_; }
-  session::ServiceClient& client() { return client_; }
+  session::SessionHub& client() { return client_; }
 
   void note_use(uint16_t, const KeyUse&) override {}
   void await(ClientToken token, const Await& wait) override {
@@ -176,7 +176,6 @@ class ScriptedService final : public session::NodeService {
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
-  void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
   void prefetch(std::span<const KeyRef> keys) override { prefetches_ += keys.size(); }
   void run_in_background(ClientToken token, std::function<void()> job) override {
@@ -185,7 +184,7 @@ class ScriptedService final : public session::NodeService {
   }
 
  private:
-  session::ServiceClient& client_;
+  session::SessionHub& client_;
   std::shared_ptr<const membership::ClusterConfig> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;
