@@ -28,28 +28,26 @@ bool may_overflow(const LogRecord& record) {
 }  // namespace
 
 Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
-                       replica::CatchUps& catch_ups, ExchangePartition exchange)
+                       replica::KeySync& key_sync, ExchangePartition exchange)
     : core_(core),
       network_(core),
       locator_(core, network_),
       forwarder_(core, network_, locator_),
-      key_checks_(core, loads, catch_ups),
+      key_checks_(core, key_sync),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      version_waits_(core, catch_ups),
-      version_responder_(core, network_, version_waits_,
-                         [this](uint16_t partition) { return term_of(partition); }),
+      version_queries_(core, network_, key_checks_,
+                       [this](uint16_t partition) { return term_of(partition); }),
       context_{core,
                loads,
                replica,
-               catch_ups,
+               key_sync,
                network_,
                locator_,
                key_checks_,
                steps_,
                splitter_,
                version_queries_,
-               version_waits_,
                std::move(exchange),
                [this](uint16_t group) {
                  return find(group) != nullptr ? &find(group)->log() : nullptr;
@@ -133,7 +131,7 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
       locator_.on_reply(from, partition, *found, now);
     }
     if (const auto* query = std::get_if<VersionQuery>(&body)) {
-      version_responder_.on_query(from, partition, *query, now);
+      version_queries_.on_query(from, partition, *query, now);
     } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
@@ -426,7 +424,7 @@ bool Leadership::run(Now now) {
       context_.wake(group);  // A partition may be about to be erased.
     }
   }
-  version_waits_.run(now);
+  key_checks_.run(now);
   if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed() &&
       !steps_.has_mail() && !version_queries_.needs_run()) {
     return false;
@@ -463,7 +461,6 @@ void Leadership::tick(Now now) {
   splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
-  version_waits_.tick(now);
   version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
   if (cleans_up) {
@@ -480,7 +477,7 @@ void Leadership::tick(Now now) {
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
          locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
-         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty();
+         splitter_.needs_tick() || !version_queries_.empty();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -672,7 +669,7 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
-  version_responder_.on_key_changed(key);
+  version_queries_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
   if (Executor* executor = executor_of(group); executor != nullptr) {
     executor->working_set().on_key_changed(key);

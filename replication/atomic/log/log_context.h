@@ -11,7 +11,7 @@
 #include "replication/atomic/leader_network.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 
 namespace kindred::atomic {
@@ -22,7 +22,6 @@ class LeaderLocator;
 class StepRouter;
 class StringSplitter;
 class VersionQueries;
-class VersionWaits;
 
 /// Runs anti-entropy on a partition with a peer and reports whether it succeeded. The callback may
 /// be empty, and may run within the call.
@@ -68,14 +67,13 @@ struct LogContext {
   core::ShardCore& core;
   core::KeyLoads& loads;
   replica::Replica& replica;
-  replica::CatchUps& catch_ups;
+  replica::KeySync& key_sync;
   LeaderNetwork& network;
   LeaderLocator& locator;
   KeyChecks& key_checks;
   StepRouter& steps;
   StringSplitter& splitter;
   VersionQueries& version_queries;
-  VersionWaits& version_waits;
   ExchangePartition exchange;
   /// Returns this replica's log of a group, or null if it has none.
   std::function<const GroupLog*(uint16_t group)> find_log;

@@ -1,5 +1,12 @@
 #include "server/commands/common/replies.h"
-#include "server/session/transactions/procedure_effects.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "protocol/command/errors.h"
+#include "replication/types/type_table.h"
+#include "server/commands/common/options.h"
+#include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::commands {
@@ -67,6 +74,33 @@ void render_applied(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(outcome.applied ? 1 : 0);
   }
+}
+
+std::optional<uint8_t> type_named(std::string_view name) {
+  for (const auto instance : types::kDataTypes) {
+    const types::TypeTraits& traits = instance().traits();
+    if (!traits.appears_as_string && is_word(name, traits.name)) {
+      return traits.tag;
+    }
+  }
+  return std::nullopt;
+}
+
+StringRead read_string(Call& call, const Outcome& outcome, std::string_view* value) {
+  *value = {};
+  if (call.failed(outcome)) {
+    return StringRead::kFailed;
+  }
+  const Sibling* sibling = found_sibling(outcome, call.now_ms());
+  if (sibling == nullptr) {
+    return StringRead::kMissing;
+  }
+  if (sibling->type != kTypeString) {
+    call.error(error_text::kWrongType);
+    return StringRead::kFailed;
+  }
+  *value = sibling->value.bytes();
+  return StringRead::kFound;
 }
 
 }  // namespace kindred::commands

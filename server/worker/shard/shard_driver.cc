@@ -11,10 +11,9 @@
 #include "protocol/record/state_bytes.h"
 #include "replication/ports/large_ports.h"
 #include "server/config/resources.h"
-#include "server/session/transactions/leader_procedure.h"
+#include "server/session/scripting/command_runner.h"
 #include "server/storage/paged/page_batches.h"
 #include "server/storage/saved_replicas.h"
-#include "server/storage/threaded/large_writes.h"
 #include "server/worker/settings.h"
 
 namespace kindred::worker {

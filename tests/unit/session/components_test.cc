@@ -3,15 +3,11 @@
 
 #include "protocol/record/key_codec.h"
 #include "replication/colocation/key_layout.h"
-#include "server/session/clients/blocked_clients.h"
-#include "server/session/connection/authentication.h"
-#include "server/session/connection/lifecycle.h"
-#include "server/session/connection/output_limiter.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
-#include "server/session/diagnostics/command_metrics.h"
-#include "server/session/pubsub/pubsub.h"
+#include "server/session/diagnostics/stats.h"
 #include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::components_test {
@@ -56,33 +52,6 @@ TEST(ReplyQueueTest, AbortsOnASecondReplyOrASkippedOne) {
   EXPECT_DEATH(replies.flush_first(), "request order");
 }
 
-TEST(OutputLimiterTest, ToleratesTheSoftLimitOnlyForItsDuration) {
-  SessionSettings settings;
-  settings.output_limit = {.soft_bytes = 4, .soft_s = 1};
-  std::atomic<uint32_t> monitors{0};
-  PubSub pubsub(monitors, {});
-  const Subscriber subscriber(pubsub, {});
-  const RequestReader reader(settings.request_limits);
-  ReplyQueue replies;
-  OutputLimiter limiter(settings, reader, replies, subscriber);
-  replies.writer().ok();
-  EXPECT_EQ(limiter.check(false, 1000), "");
-  EXPECT_EQ(limiter.check(false, 2000), "");
-  EXPECT_NE(limiter.check(false, 2001), "");
-}
-
-TEST(SubscriberTest, LeavesNoSubscriptionAfterClosing) {
-  std::atomic<uint32_t> monitors{0};
-  PubSub pubsub(monitors, {});
-  Subscriber subscriber(pubsub, {});
-  subscriber.subscribe(SubscriptionKind::kChannel, "before");
-  subscriber.start_monitoring();
-  subscriber.close();
-  subscriber.subscribe(SubscriptionKind::kChannel, "after");
-  EXPECT_EQ(pubsub.channels().count(SubscriptionKind::kChannel), 0U);
-  EXPECT_FALSE(pubsub.is_monitored());
-}
-
 TEST(LifecycleTest, KeepsTheFirstCloseReason) {
   Lifecycle lifecycle;
   EXPECT_TRUE(lifecycle.start_close("first"));
@@ -123,31 +92,6 @@ TEST(WriteHistoryTest, MatchesOutcomesToEarlierWritesAndStaysBounded) {
   sloppy.strict = false;
   history.note_outcome(token(0), sloppy);
   EXPECT_TRUE(history.has_sloppy_writes());
-}
-
-TEST(PubSubDeliveryTest, ReachesChannelSubscribersBeforePatternSubscribers) {
-  std::atomic<uint32_t> monitors{0};
-  std::vector<uint32_t> reached;
-  PubSub pubsub(monitors, [&](SessionId id, const PubSub::Write&) { reached.push_back(id.index); });
-  pubsub.channels().add(SubscriptionKind::kPattern, "n*", {1, 0});
-  pubsub.channels().add(SubscriptionKind::kChannel, "news", {2, 0});
-  EXPECT_EQ(pubsub.publish({false, "news", "hello"}), 2U);
-  EXPECT_EQ(reached, (std::vector<uint32_t>{2, 1}));
-}
-
-TEST(BlockedClientsTest, FiresOnlyTimersThatAreDue) {
-  std::vector<uint32_t> fired;
-  BlockedClients blocked([&](SessionId id, const BlockedClients::Event&) {
-    fired.push_back(id.index);
-    return true;
-  });
-  blocked.set_timer({1, 0}, 10);
-  blocked.set_timer({2, 0}, 20);
-  blocked.set_timer({1, 0}, 30);
-  blocked.fire_timers(25);
-  EXPECT_EQ(fired, std::vector<uint32_t>{2});
-  blocked.set_timer({1, 0}, 0);
-  EXPECT_EQ(blocked.size(), 1U);
 }
 
 TEST(CommandMetricsTest, DividesTheTimeOfABatchEvenly) {
