@@ -3,14 +3,22 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kSearchRetryUs = 30'000;
+constexpr uint64_t kSearchRetryUs = timing::kPeerTimeoutUs * 3 / 10;
 /// A search is abandoned when nobody has asked for its result for this long.
-constexpr uint64_t kSearchLingerUs = 500'000;
+constexpr uint64_t kSearchLingerUs = timing::kPeerTimeoutUs * 5;
+
+/// The nodes of a site usually come up together, so the first pass of early elections waits for the
+/// rest of them.
+constexpr uint64_t kFirstPassDelayUs = 200'000;
+constexpr uint64_t kPassIntervalUs = 1'000'000;
+/// The passes are limited, because a preferred replica may be unable to lead for a long time.
+constexpr uint32_t kElectionPassesMax = 15;
 
 }  // namespace
 
@@ -19,10 +27,10 @@ LeaderLocator::Route LeaderLocator::known_route(uint16_t group) {
   if (known.leader == 0 || known.epoch != core_.topology.epoch(group)) {
     return {};
   }
-  if (monitor_.watch(known.leader)) {
+  if (core_.peers.watch(known.leader)) {
     return {known.term, known.leader, known.leader};
   }
-  return known.relay != 0 && monitor_.watch(known.relay)
+  return known.relay != 0 && core_.peers.watch(known.relay)
              ? Route{known.term, known.leader, known.relay}
              : Route{};
 }
@@ -69,7 +77,7 @@ void LeaderLocator::learn(uint16_t group, Term term, NodeId leader, NodeId relay
   }
   // Use the relay only if the leader cannot be reached directly. Otherwise, if the leader died
   // later, the route through the relay would still look healthy.
-  const bool needs_relay = relay != 0 && relay != core_.self && !monitor_.is_reachable(leader);
+  const bool needs_relay = relay != 0 && relay != core_.self && !core_.peers.is_reachable(leader);
   known = {epoch, term, leader, needs_relay ? relay : 0};
 }
 
@@ -85,13 +93,13 @@ bool LeaderLocator::is_leaderless(uint16_t group, Now now) {
   search.wanted_us = now.mono_us;
   const uint64_t wait_us = core_.topology.request_timeout_us() / 2;
   return search.lacks_majority ||
-         (now.mono_us > core_.busy.timeout_start_us(group, search.began_us) + wait_us &&
+         (now.mono_us > core_.peers.timeout_start_us(group, search.began_us) + wait_us &&
           !known_route(group));
 }
 
 NodeId LeaderLocator::next_to_ask(uint16_t group, const Search& search) const {
   for (const NodeId node : core_.topology.holders(group)) {
-    if (monitor_.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
+    if (core_.peers.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
       return node;
     }
   }
@@ -114,7 +122,7 @@ void LeaderLocator::ask(uint16_t group, Search& search, Now now) {
   }
   search.retry_at_us += core_.topology.distance_us(search.asked);
   const Known& known = known_[group];
-  const bool has_failed = known.leader == 0 || !monitor_.is_reachable(known.leader);
+  const bool has_failed = known.leader == 0 || !core_.peers.is_reachable(known.leader);
   network_.send(search.asked, group,
                 FindLeader{has_failed ? known.term : 0, search.is_last_resort});
 }
@@ -136,8 +144,8 @@ void LeaderLocator::on_reply(NodeId from, uint16_t group, const FindLeaderReply&
   }
   Search& search = found->second;
   if (reply.status == FindLeaderReply::Status::kFound) {
-    const bool can_relay = reply.relay != core_.self && monitor_.is_reachable(reply.relay);
-    if (can_relay || monitor_.is_reachable(reply.leader)) {
+    const bool can_relay = reply.relay != core_.self && core_.peers.is_reachable(reply.relay);
+    if (can_relay || core_.peers.is_reachable(reply.leader)) {
       return learn(group, reply.term, reply.leader, reply.relay);
     }
   }
@@ -164,10 +172,62 @@ void LeaderLocator::tick(Now now) {
     return now.mono_us > one.second.wanted_us + linger_us;
   });
   for (auto& [group, search] : searches_) {
-    if ((search.asked != 0 && !monitor_.watch(search.asked)) || now.mono_us >= search.retry_at_us) {
+    if ((search.asked != 0 && !core_.peers.watch(search.asked)) ||
+        now.mono_us >= search.retry_at_us) {
       ask(group, search, now);
     }
   }
+  elect_early(now);
+}
+
+void LeaderLocator::schedule_early_elections() {
+  // Within one site, a slow peer may just be overloaded, and elections would add to its load.
+  const bool is_distant = core_.topology.sites().has_remote() && core_.topology.farthest_us() != 0;
+  if (is_distant && passes_left_ != kElectionPassesMax) {
+    passes_left_ = kElectionPassesMax;
+    pass_at_us_ = 0;
+  }
+}
+
+void LeaderLocator::elect_early(Now now) {
+  if (passes_left_ == 0 || !core_.knows_time || now.mono_us < pass_at_us_) {
+    return;
+  }
+  if (pass_at_us_ == 0) {
+    pass_at_us_ = now.mono_us + kFirstPassDelayUs;
+    return;
+  }
+  bool has_searched = false;
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    const auto group = static_cast<uint16_t>(p);
+    // A new leader contacts only the replicas. Other nodes have to ask whether the term has
+    // changed.
+    const bool may_be_outdated =
+        passes_left_ == kElectionPassesMax && !core_.topology.is_served_here(group);
+    if (is_electable(group) && (may_be_outdated || !has_preferred_leader(group))) {
+      verify(group, now);
+      has_searched = true;
+    }
+  }
+  passes_left_ = has_searched ? passes_left_ - 1 : 0;
+  pass_at_us_ = now.mono_us + kPassIntervalUs;
+}
+
+/// A moving group is left alone, because each phase of the move ends the leader's term.
+bool LeaderLocator::is_electable(uint16_t group) const {
+  const core::Topology& topology = core_.topology;
+  return topology.is_mine(group) && topology.log_group(group) == group &&
+         topology.partition_distance_us(group) != 0 && !topology.is_moving(group) &&
+         !core_.draining && is_majority_up(core_, group);
+}
+
+bool LeaderLocator::has_preferred_leader(uint16_t group) const {
+  for (const NodeId node : core_.topology.owners(group)) {
+    if (core_.topology.is_up(node) && !core_.topology.is_departing(node)) {
+      return node == known_leader(group);
+    }
+  }
+  return true;
 }
 
 }  // namespace kindred::atomic

@@ -28,30 +28,26 @@ bool may_overflow(const LogRecord& record) {
 }  // namespace
 
 Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
-                       replica::CatchUps& catch_ups, ExchangePartition exchange)
+                       replica::KeySync& key_sync, ExchangePartition exchange)
     : core_(core),
       network_(core),
-      monitor_(core, network_),
-      locator_(core, network_, monitor_),
+      locator_(core, network_),
       forwarder_(core, network_, locator_),
-      key_checks_(core, loads, catch_ups),
+      key_checks_(core, key_sync),
       steps_(core, forwarder_),
       splitter_(core, forwarder_),
-      version_waits_(core, catch_ups, monitor_),
-      version_responder_(core, network_, version_waits_,
-                         [this](uint16_t partition) { return term_of(partition); }),
+      version_queries_(core, network_, key_checks_,
+                       [this](uint16_t partition) { return term_of(partition); }),
       context_{core,
                loads,
                replica,
-               catch_ups,
+               key_sync,
                network_,
-               monitor_,
                locator_,
                key_checks_,
                steps_,
                splitter_,
                version_queries_,
-               version_waits_,
                std::move(exchange),
                [this](uint16_t group) {
                  return find(group) != nullptr ? &find(group)->log() : nullptr;
@@ -63,13 +59,15 @@ Leadership::~Leadership() = default;
 
 LogReplica& Leadership::open(uint16_t group) {
   replicas_.resize(core_.replicas.size());
-  idle_.resize(replicas_.size());
-  idle_[group].reset();
   if (replicas_[group] == nullptr) {
     replicas_[group] = std::make_unique<LogReplica>(context_, group);
   }
   context_.wake(group);
   return *replicas_[group];
+}
+
+Executor* Leadership::executor_of(uint16_t group) const {
+  return find(group) != nullptr ? find(group)->executor() : nullptr;
 }
 
 Term Leadership::term_of(uint16_t partition) const {
@@ -96,19 +94,13 @@ void Leadership::for_each_log(uint16_t partition, Visit visit) const {
   }
 }
 
-/// Returns the cached state of the partition's log, or null unless that is idle and has no sources.
-const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
-  const uint16_t group = core_.topology.log_group(partition);
-  return group < idle_.size() && idle_[group] ? &*idle_[group] : nullptr;
-}
-
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
   if (!core_.topology.has_cluster() || message.body == nullptr) {
     return;
   }
-  if (is_paused()) {
-    context_.pause->note_message(from);
+  if (is_paused() && std::ranges::count(context_.pause->nodes, from) == 0) {
+    context_.pause->is_intact = false;
   }
   if (partition >= core_.replicas.size() || message.epoch > core_.topology.epoch(partition)) {
     core_.ports.request_cluster_config(from);
@@ -139,7 +131,7 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
       locator_.on_reply(from, partition, *found, now);
     }
     if (const auto* query = std::get_if<VersionQuery>(&body)) {
-      version_responder_.on_query(from, partition, *query, now);
+      version_queries_.on_query(from, partition, *query, now);
     } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
@@ -151,14 +143,14 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
   const uint16_t group = message.partition;
   // While a large request or its reply is in transit, answer status queries with kInProgress. The
   // small query or its answer could overtake the large message and make it appear lost.
-  if (request.is_query() && now.mono_us < core_.large_work.extended_deadline_us(message.id)) {
+  if (request.is_query() && core_.peers.is_progressing(message.id, now)) {
     return network_.send(from, group,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
   }
   if (message.epoch == core_.topology.epoch(group)) {
     if (request.leader != core_.self) {
-      if (from == request.requester && monitor_.is_reachable(request.leader)) {
+      if (from == request.requester && core_.peers.is_reachable(request.leader)) {
         return network_.send(request.leader, group, request, message.id);
       }
     } else if (LogReplica* replica = find(group);
@@ -270,8 +262,7 @@ void Leadership::note_followed_transfers(const membership::LogGroups& before) {
 void Leadership::on_new_cluster(Now now) {
   const membership::LogGroups before = std::exchange(groups_, core_.topology.log_groups());
   note_followed_transfers(before);
-  idle_.assign(idle_.size(), std::nullopt);
-  early_elections_.schedule();
+  locator_.schedule_early_elections();
   locator_.restart_searches(now);
   for (uint32_t number = 0; number < core_.replicas.size(); ++number) {
     const auto group = static_cast<uint16_t>(number);
@@ -290,8 +281,8 @@ void Leadership::on_new_cluster(Now now) {
 }
 
 void Leadership::on_liveness_changed(NodeId peer, Now now) {
-  monitor_.on_liveness_changed(peer);
-  early_elections_.schedule();
+  core_.peers.on_liveness_changed(peer);
+  locator_.schedule_early_elections();
   if (core_.topology.is_up(peer)) {
     locator_.restart_searches(now);
   }
@@ -331,8 +322,7 @@ std::vector<membership::ReleasedLog> Leadership::released_logs() const {
 }
 
 bool Leadership::leads(uint16_t partition) const {
-  LogReplica* replica = find(groups_.group_of(partition));
-  return replica != nullptr && replica->executor() != nullptr;
+  return executor_of(groups_.group_of(partition)) != nullptr;
 }
 
 bool Leadership::restore(const KeyRef& key, const State& state) {
@@ -370,8 +360,8 @@ void Leadership::deliver(StepMail mail) {
 
 void Leadership::wake_procedure(uint16_t partition) {
   const uint16_t group = groups_.group_of(partition);
-  if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
-    replica->executor()->wake_procedure();
+  if (Executor* executor = executor_of(group); executor != nullptr) {
+    executor->wake_procedure();
     context_.wake(group);
   }
 }
@@ -392,17 +382,12 @@ void Leadership::run_replica(uint16_t group, Now now) {
   if (replica == nullptr) {
     return;
   }
-  idle_[group].reset();
   if (holds(group)) {
     replica->run(now);
-    if (!replica->is_idle()) {
+    if (replica->is_idle()) {
+      active_.erase(group);
+    } else {
       active_[group] = replica->is_busy();
-      return;
-    }
-    active_.erase(group);
-    if (const GroupLog& log = replica->log();
-        log.config().sources.empty() && !log.awaits_gap_end()) {
-      idle_[group] = IdleReplica{log.promise().term, replica->acks_as_leader()};
     }
     return;
   }
@@ -427,8 +412,8 @@ bool Leadership::run(Now now) {
   if (!core_.woken_retries.empty()) {
     for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
       const uint16_t group = LogContext::group_of(ticket);
-      if (LogReplica* replica = find(group); replica != nullptr && replica->executor() != nullptr) {
-        replica->executor()->release(ticket);
+      if (Executor* executor = executor_of(group); executor != nullptr) {
+        executor->release(ticket);
         context_.wake(group);
       }
     }
@@ -439,7 +424,7 @@ bool Leadership::run(Now now) {
       context_.wake(group);  // A partition may be about to be erased.
     }
   }
-  version_waits_.run(now);
+  key_checks_.run(now);
   if (context_.runnable.empty() && !network_.has_local() && !locator_.has_changed() &&
       !steps_.has_mail() && !version_queries_.needs_run()) {
     return false;
@@ -468,13 +453,14 @@ void Leadership::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  monitor_.tick(now);
+  // Replies are routed to shards by partition number. The partition whose number equals this
+  // shard's index always belongs to this shard.
+  core_.peers.tick(
+      now, [this](NodeId peer) { network_.send(peer, core_.config.shard_index, Heartbeat{}); });
   locator_.tick(now);
-  early_elections_.tick(now);
   splitter_.tick(now);
   forwarder_.tick(now);
   key_checks_.tick(now);
-  version_waits_.tick(now);
   version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
   if (cleans_up) {
@@ -490,9 +476,8 @@ void Leadership::tick(Now now) {
 
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
-         locator_.needs_tick() || key_checks_.needs_tick() || monitor_.needs_tick() ||
-         splitter_.needs_tick() || !version_waits_.empty() || !version_queries_.empty() ||
-         early_elections_.needs_tick();
+         locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
+         splitter_.needs_tick() || !version_queries_.empty();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -527,7 +512,7 @@ std::optional<Stamp> Leadership::highest_stamp(std::span<const NodeId> absent, N
 
 bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
   if (!is_paused()) {
-    context_.pause.emplace(*this, nodes);
+    context_.pause = ProcedurePause{nodes};
   }
   return std::ranges::none_of(replicas_, [](const std::unique_ptr<LogReplica>& replica) {
     return replica != nullptr && replica->executor() != nullptr &&
@@ -535,10 +520,34 @@ bool Leadership::pause_procedures(const std::vector<NodeId>& nodes) {
   });
 }
 
+/// Returns true once the log entries and prepared transactions that existed at the first call have
+/// been applied or discarded. It skips the partitions of which the paused nodes are not a majority.
+/// Their logs cannot advance, and a restore replays them.
+bool Leadership::settle_partitions(ProcedurePause& pause) {
+  using Wait = ProcedurePause::Wait;
+  const Ring& ring = core_.topology.cluster().ring;
+  const auto takes_part = [&](NodeId node) { return std::ranges::count(pause.nodes, node) > 0; };
+  pause.waits.resize(ring.partition_count(), Wait::kNotStarted);
+  for (uint32_t partition = 0; partition < pause.waits.size(); ++partition) {
+    if (pause.waits[partition] != Wait::kNotStarted) {
+      continue;
+    }
+    const Pending entries = pending(static_cast<uint16_t>(partition));
+    const auto owners = ring.owners(partition);
+    const bool can_advance = std::ranges::count_if(owners, takes_part) > std::ssize(owners) / 2;
+    pause.waits[partition] = entries && can_advance ? Wait::kRunning : Wait::kDone;
+    if (pause.waits[partition] == Wait::kRunning) {
+      wait(entries, pause.guard([&pause, partition](bool is_decided, Now) {
+        pause.waits[partition] = is_decided ? Wait::kDone : Wait::kNotStarted;
+      }));
+    }
+  }
+  return std::ranges::all_of(pause.waits, [](Wait one) { return one == Wait::kDone; });
+}
+
 bool Leadership::settle_logs() {
   // While the disk rejects writes, a wait for log entries ends although they are not applied.
-  if (!is_paused() || !core_.storage.accepts_writes() ||
-      !context_.pause->settle(core_.topology.cluster().ring)) {
+  if (!is_paused() || !core_.storage.accepts_writes() || !settle_partitions(*context_.pause)) {
     return false;
   }
   // The backup copies the engine, so the engine must have what has been applied by now.
@@ -546,7 +555,8 @@ bool Leadership::settle_logs() {
   for (const std::unique_ptr<LogReplica>& replica : replicas_) {
     if (replica != nullptr) {
       GroupLog& log = replica->log();
-      const LogIndex settled = context_.pause->settled_index(log.group(), log.applied());
+      const LogIndex settled =
+          context_.pause->settled.try_emplace(log.group(), log.applied()).first->second;
       log.checkpoint_through(settled);
       are_stored &= log.durably_applied() >= std::min(settled, log.applied());
     }
@@ -556,7 +566,7 @@ bool Leadership::settle_logs() {
 
 // The delayed procedures start at the next tick.
 bool Leadership::resume_procedures() {
-  const bool was_intact = is_paused() && context_.pause->is_intact();
+  const bool was_intact = is_paused() && context_.pause->is_intact;
   context_.pause.reset();
   return was_intact && core_.storage.accepts_writes();
 }
@@ -600,9 +610,6 @@ uint64_t Leadership::count_entries() const {
 }
 
 core::GroupLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
-  if (find_idle(partition) != nullptr) {
-    return {};
-  }
   // During a transfer, several logs may write the partition. wait() then asks each of them again.
   Pending found;
   for_each_log(partition, [&](const LogReplica& replica) {
@@ -652,11 +659,6 @@ bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
 }
 
 void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
-  if (const IdleReplica* idle = find_idle(key.partition); idle != nullptr) {
-    ack->term = idle->term;
-    ack->is_leader = idle->is_leader;
-    return;
-  }
   for_each_log(key.partition,
                [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
   if (ack->term == 0 && !groups_.log(groups_.group_of(key.partition)).sources.empty()) {
@@ -667,11 +669,10 @@ void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
 }
 
 void Leadership::on_key_changed(const KeyRef& key) {
-  version_responder_.on_key_changed(key);
+  version_queries_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
-  if (LogReplica* replica = find(group);
-      replica != nullptr && !idle_[group] && replica->executor() != nullptr) {
-    replica->executor()->working_set().on_key_changed(key);
+  if (Executor* executor = executor_of(group); executor != nullptr) {
+    executor->working_set().on_key_changed(key);
   }
 }
 
@@ -680,10 +681,8 @@ bool Leadership::may_apply(const KeyRef& key) const {
   const auto has_key = [&](uint16_t group) {
     return find(group) != nullptr && find(group)->log().may_apply(key);
   };
-  LogReplica* own = find(core_.topology.log_group(key.partition));
-  const WorkingKey* used = own != nullptr && own->executor() != nullptr
-                               ? own->executor()->working_set().find(key)
-                               : nullptr;
+  const Executor* executor = executor_of(core_.topology.log_group(key.partition));
+  const WorkingKey* used = executor != nullptr ? executor->working_set().find(key) : nullptr;
   return (used != nullptr && used->may_be_written()) ||
          std::ranges::any_of(active_, [&](const auto& one) { return has_key(one.first); }) ||
          std::ranges::any_of(context_.runnable, has_key);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "replication/base/timing.h"
+
 namespace kindred::entropy {
 
 namespace {
@@ -9,7 +11,7 @@ namespace {
 constexpr uint64_t kSecondUs = 1'000'000;
 // The interval between token refills. Waiting work asks for tokens on every timer tick, and the
 // interval spans two ticks, so each refill knows all the work that needs a share.
-constexpr uint64_t kRefillUs = 10'000;
+constexpr uint64_t kRefillUs = timing::kTickUs * 2;
 constexpr uint64_t kRefillMaxUs = 200'000;  // One refill credits at most this much time.
 // Each kind of work may save up this much time's worth of tokens.
 constexpr uint64_t kSavedUs = 50'000;
@@ -23,18 +25,6 @@ constexpr double kTargetFactor = 1.5;
 constexpr uint64_t kInitialRateDivisor = 4;  // The initial rate is the maximum divided by this.
 
 }  // namespace
-
-void BudgetMetrics::add(const BudgetMetrics& other) {
-  bytes_per_s += other.bytes_per_s;
-  bytes_per_s_max += other.bytes_per_s_max;
-  p99_us = std::max(p99_us, other.p99_us);
-  target_us = std::max(target_us, other.target_us);
-  slowdowns += other.slowdowns;
-  speedups += other.speedups;
-  for (size_t work = 0; work < kBackgroundWorks; ++work) {
-    spent_bytes[work] += other.spent_bytes[work];
-  }
-}
 
 BackgroundBudget::BackgroundBudget(const BudgetLimits& limits) {
   set_limits(limits);

@@ -5,16 +5,17 @@
 #include <utility>
 
 #include "replication/base/fields.h"
+#include "replication/base/timing.h"
 
 namespace kindred::health {
 namespace {
 
-constexpr uint64_t kAnnounceIntervalUs = 500'000;
+constexpr uint64_t kAnnounceIntervalUs = timing::kGossipIntervalUs;
 /// A problem is forgotten unless it is announced again, because the news of its end may be lost.
-constexpr uint64_t kProblemLifetimeUs = 5'000'000;
+constexpr uint64_t kProblemLifetimeUs = timing::kGossipIntervalUs * 10;
 /// Memory pressure stops the writes of the whole cluster, so it is forgotten sooner.
 constexpr uint64_t kPressureLifetimeUs = 2 * kAnnounceIntervalUs;
-constexpr uint64_t kQueryResendUs = 200'000;
+constexpr uint64_t kQueryResendUs = timing::kBackgroundResendUs;
 constexpr uint64_t kQueryPausePerMemberUs = 20'000;
 
 struct Condition {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/timing.h"
 #include "replication/membership/addresses/address_sync.h"
 #include "replication/membership/changes/admissions.h"
 #include "replication/membership/changes/change_requests.h"
@@ -32,7 +33,7 @@ namespace kindred::membership {
 /// effects go through MembershipPorts. It is neither thread-safe nor reentrant.
 class Membership {
  public:
-  static constexpr uint64_t kHeartbeatUs = SwimConfig().period_us;
+  static constexpr uint64_t kHeartbeatUs = timing::kGossipIntervalUs;
   /// How long a node waits after startup for other members to report their clocks, before it falls
   /// back to its saved clock offset. See knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::repair {
@@ -14,7 +15,7 @@ constexpr size_t kBootstrapsMax = 8;  // The limit on concurrent bootstraps.
 constexpr size_t kPullsMax = 32;  // The limit on paged collections that a bootstrap pulls at once.
 constexpr uint32_t kBootstrapPageEntriesMax = 256;
 constexpr uint32_t kBootstrapPageBytesMax = 1U << 20;
-constexpr uint64_t kBootstrapPageTimeoutUs = 5'000'000;
+constexpr uint64_t kBootstrapPageTimeoutUs = timing::kSyncTimeoutUs;
 // The delay before retrying a source that was itself bootstrapping.
 constexpr uint64_t kSourceRetryUs = 2'000'000;
 constexpr uint64_t kParkedUs = 500'000;
@@ -243,10 +244,9 @@ bool ReplicaBootstrap::has_timed_out(const PartitionBootstrap& bootstrap, Now no
   const uint64_t congested_us =
       core_.topology.sites().is_local(source)
           ? 0
-          : std::min(core_.busy.reported_us(source),
-                     bootstrap.requested_us + core::LargeWork::kKeyWorkUsMax);
+          : std::min(core_.peers.busy_us(source), bootstrap.requested_us + timing::kExtensionUsMax);
   const uint64_t progress_us =
-      core_.large_work.page_progress_us(bootstrap.request, bootstrap.requested_us);
+      core_.peers.page_progress_us(bootstrap.request, bootstrap.requested_us);
   return now.mono_us >
          std::max({bootstrap.requested_us, congested_us, progress_us}) + kBootstrapPageTimeoutUs;
 }
@@ -468,21 +468,20 @@ void ReplicaBootstrap::pull_next(PartitionBootstrap& bootstrap, Now now) {
   const KeyRef key = next.ref();
   ++bootstrap.stores_waiting;
   const Origin origin{key.partition, bootstrap.number};
-  catch_ups_.pull(key, bootstrap.progress.source, now,
-                  [this, origin](const replica::CaughtUp& result, Now later) {
-                    core_.budget.spend(entropy::BackgroundWork::kTransfers, result.bytes);
-                    PartitionBootstrap* waited = find(origin);
-                    if (waited == nullptr) {
-                      return;
-                    }
-                    waited->progress.bytes += result.bytes;
-                    received_bytes_ += result.bytes;
-                    waited->failed = waited->failed || !result.ok;
-                    waited->is_source_bootstrapped =
-                        waited->is_source_bootstrapped && result.counts;
-                    pull_next(*waited, later);
-                    operation_done(origin.partition, *waited, later);
-                  });
+  key_sync_.pull(key, bootstrap.progress.source, now,
+                 [this, origin](const replica::CaughtUp& result, Now later) {
+                   core_.budget.spend(entropy::BackgroundWork::kTransfers, result.bytes);
+                   PartitionBootstrap* waited = find(origin);
+                   if (waited == nullptr) {
+                     return;
+                   }
+                   waited->progress.bytes += result.bytes;
+                   received_bytes_ += result.bytes;
+                   waited->failed = waited->failed || !result.ok;
+                   waited->is_source_bootstrapped = waited->is_source_bootstrapped && result.counts;
+                   pull_next(*waited, later);
+                   operation_done(origin.partition, *waited, later);
+                 });
 }
 
 void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,

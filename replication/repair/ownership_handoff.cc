@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 
@@ -14,7 +15,7 @@ namespace {
 constexpr size_t kPartitionsMax = 2;
 constexpr core::ScanOptions kHandoffScan{
     .work = entropy::BackgroundWork::kTransfers, .entries_max = 128, .values_wanted = true};
-constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
+constexpr uint64_t kHandoffPageTimeoutUs = timing::kSyncTimeoutUs;
 constexpr uint64_t kRetryUs = 50'000;
 
 void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoch) {
@@ -29,10 +30,10 @@ void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoc
 
 }  // namespace
 
-OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
+OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::KeySync& key_sync,
                                    const coordinator::Coordinator& coordinator)
     : core_(core),
-      catch_ups_(catch_ups),
+      key_sync_(key_sync),
       coordinator_(coordinator),
       items_(core.config.shard_index, core::IdKind::kOwnershipHandoff, core.config.id_seed) {}
 
@@ -136,8 +137,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
 /// Returns true if a large value of the current batch is still on its way to a replica.
 bool OwnershipHandoff::is_transferring(uint16_t partition, Now now) {
   return std::ranges::any_of(items_.ids(), [&](uint64_t id) {
-    return items_.find(id)->partition == partition &&
-           now.mono_us < core_.large_work.extended_deadline_us(id);
+    return items_.find(id)->partition == partition && core_.peers.is_progressing(id, now);
   });
 }
 
@@ -231,13 +231,13 @@ void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now 
     return confirm_key(*item, from);
   }
   if (item->record.bytes() == kRecordOmitted) {
-    return catch_ups_.invite(item->key.ref(), from, now,
-                             [this, id = item->id, from](const replica::CaughtUp& result, Now) {
-                               if (Item* waited = items_.find(id); waited != nullptr) {
-                                 result.ok ? confirm_key(*waited, from)
-                                           : fail_page(waited->partition);
-                               }
-                             });
+    return key_sync_.invite(item->key.ref(), from, now,
+                            [this, id = item->id, from](const replica::CaughtUp& result, Now) {
+                              if (Item* waited = items_.find(id); waited != nullptr) {
+                                result.ok ? confirm_key(*waited, from)
+                                          : fail_page(waited->partition);
+                              }
+                            });
   }
   Replicate message;
   message.id = item->id;

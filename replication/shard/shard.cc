@@ -6,8 +6,6 @@
 
 #include "replication/atomic/commit/participant.h"
 
-#include "replication/core/store/scanned_records.h"
-
 namespace kindred::shard {
 namespace {
 
@@ -23,25 +21,24 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
-      replica_(core_, catch_ups_),
-      catch_ups_(core_, replica_, core_.loads),
-      difference_responder_(core_, replica_, core_.loads, catch_ups_),
-      leadership_(core_, core_.loads, replica_, catch_ups_,
+      replica_(core_, key_sync_),
+      key_sync_(core_, replica_),
+      leadership_(core_, core_.loads, replica_, key_sync_,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
                     site_repair_.exchange(partition, peer, now, std::move(done));
                   }),
-      coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_,
+      coordinator_(core_, replica_, key_sync_, leadership_,
                    std::bind_front(&repair::SiteRepair::exchange, &site_repair_)),
-      bootstrap_(core_, catch_ups_),
-      ownership_handoff_(core_, catch_ups_, coordinator_),
+      bootstrap_(core_, key_sync_),
+      ownership_handoff_(core_, key_sync_, coordinator_),
       hinted_handoff_(core_, replica_),
       scanner_(core_),
       sweep_(core_),
       tree_keeper_(core_, sweep_, scrubber_),
       tree_responder_(core_),
-      anti_entropy_(core_, catch_ups_),
+      anti_entropy_(core_, key_sync_),
       reaper_(core_),
-      waits_(core_, core_.loads),
+      waits_(core_),
       expiry_(core_) {}
 
 void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
@@ -217,9 +214,9 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case core::IdKind::kLogApply:
       return leadership_.on_stored(token, ok);
     case core::IdKind::kKeyCheck:
-      return leadership_.version_waits().on_stored(token, ok, now);
+      return leadership_.key_checks().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
-      return catch_ups_.on_stored(token, ok, now);
+      return key_sync_.on_stored(token, ok, now);
     case core::IdKind::kReap:
     case core::IdKind::kRoundVote:
       return reaper_.on_stored(token, ok, now);
@@ -288,21 +285,9 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case core::IdKind::kHandoff:
       return hinted_handoff_.on_loaded(token, status, state, now);
     case core::IdKind::kHintRead:
-      return hints_read(token, status, state, now);
+      return core_.loads.on_hint_loaded(token, status, state, now);
     default:
       return;  // The other components never load keys directly.
-  }
-}
-
-void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, Now now) {
-  auto done = core_.hint_reader.on_loaded(token, status, state);
-  if (!done.has_value()) {
-    return;
-  }
-  if (core::TableId::kind_of(done->requester) == core::IdKind::kLoad) {
-    core_.loads.on_hints_read(std::move(*done), now);
-  } else {
-    replica_.on_hints_read(done->requester, done->status, done->hints.state);
   }
 }
 
@@ -364,7 +349,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
   if (core::TableId::kind_of(token) == core::IdKind::kScanner) {
     return core_.scanner_reads.on_range_read(core_, token, ok, entries, done, now);
   }
-  core::ScannedRecords::convert(
+  core::convert_scanned(
       core_, entries, /*passes_corrupt=*/false, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         pass_range(token, ok && are_readable, converted, done, later);
@@ -395,8 +380,7 @@ void Shard::tick(Now now) {
   core_.relay.tick(now);
   core_.page_work.tick(now);
   core_.updates.tick(now);
-  catch_ups_.tick(now);
-  difference_responder_.tick(now);
+  key_sync_.tick(now);
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
@@ -467,9 +451,9 @@ bool Shard::needs_tick() const {
          !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() ||
          sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
          anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
-         catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
-         field_expirer_.active() || scrubber_.active() || damage_repair_.active() ||
-         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
+         key_sync_.active() || core_.page_work.active() || field_expirer_.active() ||
+         scrubber_.active() || damage_repair_.active() || core_.store.has_keys_to_rewrite() ||
+         (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -538,6 +522,45 @@ const core::SizeRanking& Shard::largest_keys(size_t count, Now now) {
   return ranking;
 }
 
+void Shard::list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                           Now now) {
+  listings_.push_front({slot, limit, std::move(answer)});
+  list_page(listings_.begin(), partition, {slot, 0, {}}, now);
+}
+
+/// A slot can have several partitions, because each keyspace with its own replica count has a
+/// separate set of them, called a layer. The listing visits all that this node stores.
+void Shard::list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                      Now now) {
+  if (partition >= core_.replicas.size() || listing->keys.size() >= listing->limit) {
+    listing->answer(std::move(listing->keys));
+    listings_.erase(listing);
+    return;
+  }
+  const auto list_next_layer = [this, listing, partition](Now later) {
+    list_page(listing, partition + cluster().ring.slot_partitions(), {listing->slot, 0, {}}, later);
+  };
+  if (core_.replicas.at(static_cast<uint16_t>(partition)).state == core::ReplicaState::kNone) {
+    return list_next_layer(now);
+  }
+  const auto on_page = [=, this](const core::ScannedPage& page, Now later) {
+    bool wants_more = page.ok && !page.entries.empty();
+    const bool is_last = listing->scanner.visit(page, [&](core::VisitedKey& visited) {
+      const KeyRef& key = visited.entry.key;
+      wants_more = key.slot == listing->slot && listing->keys.size() < listing->limit;
+      if (wants_more && database_of(key.key) == cluster().database_numbered(0) &&
+          visited.state.has_live_sibling(later.cluster_ms)) {
+        listing->keys.emplace_back(key_name(key.key));
+      }
+      return wants_more;
+    });
+    wants_more && !is_last ? list_page(listing, partition, listing->scanner.cursor(), later)
+                           : list_next_layer(later);
+  };
+  listing->scanner.start(core_, static_cast<uint16_t>(partition), std::move(from));
+  listing->scanner.read({.skips_corrupt = true}, now, on_page);
+}
+
 std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
@@ -580,7 +603,7 @@ membership::MemberProgress Shard::progress() const {
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
   from = pass_on(from, message, now);
-  leadership_.monitor().on_message(from, now);
+  core_.peers.note_message(from, now);
   const MessageHandlers handlers{
       [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
       [&](const Fetch& body) { replica_.on_fetch(from, body, now); },
@@ -599,8 +622,8 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const ScrubRequest& body) { scrubber_.on_request(from, body, now); },
       [&](const ScrubReply& body) { scrubber_.on_reply(from, body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
-      [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
-      [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },
+      [&](const DifferenceFetch& body) { key_sync_.on_fetch(from, body, now); },
+      [&](const DifferenceReply& body) { key_sync_.on_reply(from, body, now); },
       [&](const auto& body) { receive_one(from, body, now); },
   };
   std::visit(handlers, message);

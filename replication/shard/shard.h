@@ -1,11 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "replication/atomic/leadership.h"
+#include "replication/base/timing.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/read/scanner.h"
@@ -32,7 +35,7 @@
 #include "replication/repair/site_repair.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
-#include "replication/replica/difference_responder.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_responder.h"
 
@@ -89,7 +92,7 @@ class Shard {
   }
   /// Reports that a node, which may be this one, is working through a backlog. This restarts the
   /// timeouts of the requests that wait for it.
-  void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
+  void note_busy(NodeId node, Now now) { core_.peers.note_busy(node, now.mono_us); }
   /// Prefetches the partition data that upcoming requests will read.
   void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting
@@ -171,6 +174,11 @@ class Shard {
   /// Requests one SCAN page from a partition of this shard. The result goes to
   /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
+  using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
+  /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores. It must
+  /// not call into the shard. `partition` is the slot's partition in the first layer.
+  void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                      Now now);
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
@@ -179,7 +187,7 @@ class Shard {
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.
   bool wake_clients(Now now) {
-    if (core_.awaited.has_keys_to_check()) {
+    if (core_.key_changes.has_keys_to_check()) {
       waits_.wake(now);
     }
     return coordinator_.begin_woken(now);
@@ -249,12 +257,12 @@ class Shard {
   /// it every kTickMs while needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
-  static constexpr uint64_t kTickMs = 5;
+  static constexpr uint64_t kTickMs = timing::kTickUs / 1000;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
   bool needs_slow_tick() const {
     return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
   }
-  static constexpr uint64_t kSlowTickMs = 1000;
+  static constexpr uint64_t kSlowTickMs = timing::kSlowTickUs / 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
@@ -339,7 +347,16 @@ class Shard {
   void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
   void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                   Now now);
-  void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
+
+  struct SlotListing {
+    uint16_t slot = 0;
+    uint32_t limit = 0;
+    KeysAnswer answer;
+    std::vector<std::string> keys = {};
+    core::PartitionScanner scanner = {};
+  };
+  void list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                 Now now);
 
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
@@ -348,8 +365,7 @@ class Shard {
 
   core::ShardCore core_;
   replica::Replica replica_;
-  replica::CatchUps catch_ups_;
-  replica::DifferenceResponder difference_responder_;
+  replica::KeySync key_sync_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
   repair::ReplicaBootstrap bootstrap_;
@@ -358,7 +374,7 @@ class Shard {
   coordinator::Scanner scanner_;
   repair::Sweep sweep_;
   repair::Scrubber scrubber_{core_};
-  repair::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
+  repair::DamageRepair damage_repair_{core_, key_sync_, leadership_, sweep_};
   repair::TreeKeeper tree_keeper_;
   replica::TreeResponder tree_responder_;
   repair::AntiEntropy anti_entropy_;
@@ -368,9 +384,10 @@ class Shard {
   repair::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
+  repair::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
+  std::list<SlotListing> listings_;
 };
 
 }  // namespace kindred::shard

@@ -4,11 +4,12 @@
 #include <utility>
 
 #include "replication/base/fields.h"
+#include "replication/base/timing.h"
 
 namespace kindred::snapshot {
 namespace {
 
-constexpr uint64_t kStepRepeatUs = 100'000;
+constexpr uint64_t kStepRepeatUs = timing::kAgreementResendUs;
 /// This limit keeps a hung disk from delaying the whole cluster's transactions indefinitely.
 constexpr uint64_t kCaptureLeases = 5;
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/config/listening.h"
-#include "server/node/disk/node_directory.h"
+#include "server/storage/files.h"
 
 namespace kindred::node {
 
@@ -19,17 +19,17 @@ constexpr char kTooManyUsers[] =
     "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
     "bytes of rules per user; shorten the rules, or reuse an existing user";
 
-std::string load_acl_file(const std::string& path, access::Users* users) {
+Result<> load_acl_file(const std::string& path, access::Users* users) {
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
   // Reject an empty file. If it was truncated by accident, loading it would disable authentication.
   if (stream && stream.peek() == std::ifstream::traits_type::eof() && !stream.bad()) {
-    return "Error loading ACLs, '" + path +
-           "' is empty: restore its users or, to allow unrestricted access, write 'user "
-           "default on nopass ~* &* +@all' into it";
+    return make_error("Error loading ACLs, '" + path +
+                      "' is empty: restore its users or, to allow unrestricted access, write 'user "
+                      "default on nopass ~* &* +@all' into it");
   }
   if (!stream || !(text << stream.rdbuf())) {
-    return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
+    return make_error("Error loading ACLs, opening file '" + path + "': " + std::strerror(errno));
   }
   return access::load_users(text.str(), path, users);
 }
@@ -43,15 +43,13 @@ Result<> load_local_users(const config::Config& config, access::Users* users) {
     users->put(std::move(user));
   }
   for (const auto& words : config.users) {
-    const std::string wrong = access::add_configured_user(*users, words);
-    if (!wrong.empty()) {
-      return make_error("directive 'user': " + wrong);
+    if (const Result<> added = access::add_configured_user(*users, words); !added) {
+      return make_error("directive 'user': " + added.error());
     }
   }
   if (!config.aclfile.empty()) {
-    const std::string wrong = load_acl_file(config.aclfile, users);
-    if (!wrong.empty()) {
-      return make_error("directive 'aclfile': " + wrong);
+    if (const Result<> loaded = load_acl_file(config.aclfile, users); !loaded) {
+      return make_error("directive 'aclfile': " + loaded.error());
     }
   }
   const bool is_exposed =
@@ -122,9 +120,10 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
   ports_.edit_cluster_config(
       [this, own = local_users_, change, count](membership::ClusterConfig* next) -> Result<> {
         access::Users users = access::with_committed(*own, next->users);
-        std::string error = access::apply_change(change, users, count.get());
-        if (!error.empty()) {
-          return make_error(error);
+        const Result<uint64_t> changed = access::apply_change(change, users);
+        *count = changed.value_or(0);
+        if (!changed) {
+          return make_error(changed.error());
         }
         const std::vector<std::string> names =
             change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;
@@ -136,9 +135,8 @@ void UserDirectory::execute(const access::UserChange& change, const Done& answer
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
 void UserDirectory::load_users_for_all(const Done& answer) {
   auto loaded = std::make_shared<access::Users>();
-  const std::string error = load_acl_file(config_->aclfile, loaded.get());
-  if (!error.empty()) {
-    return answer(make_error("ERR " + error));
+  if (const Result<> parsed = load_acl_file(config_->aclfile, loaded.get()); !parsed) {
+    return answer(make_error("ERR " + parsed.error()));
   }
   ++acl_loads_;
   ports_.edit_cluster_config(
@@ -164,12 +162,12 @@ void UserDirectory::load_users_for_all(const Done& answer) {
 void UserDirectory::save_acl_file(const Done& answer) {
   tasks_.run_in_background(
       [this, answer, path = config_->aclfile, text = access::file_text(*users_)] {
-        const std::string error = replace_file(path, text);
-        tasks_.run_on_main([this, answer, error] {
-          if (error.empty()) {
+        const Result<> written = storage::replace_file(path, text);
+        tasks_.run_on_main([this, answer, written] {
+          if (written) {
             return answer(uint64_t{0});
           }
-          log_.warning("Could not save the ACL file: " + error);
+          log_.warning("Could not save the ACL file: " + written.error());
           answer(make_error(
               "ERR There was an error trying to save the ACLs. Please check the server logs for "
               "more information"));

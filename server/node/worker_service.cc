@@ -10,14 +10,14 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
   }
   const auto partition = static_cast<uint16_t>(cluster()->ring.partition_of(slot));
   const auto answer = [this, token](std::vector<std::string>&& keys) {
-    workers_.reply(requester(token), &session::ServiceClient::keys_done, std::move(keys));
+    workers_.reply(requester(token), &session::SessionHub::keys_done, std::move(keys));
   };
   worker::Worker& owner = workers_[worker_.state().worker_of(partition)];
   owner.post_job([&owner, partition, slot, limit, answer] {
     if (owner.driver() == nullptr) {
       return answer({});
     }
-    owner.driver()->scans().list_slot_keys(partition, slot, limit, answer);
+    owner.driver()->shard().list_slot_keys(partition, slot, limit, answer, owner.state().now);
   });
 }
 
@@ -58,8 +58,8 @@ void WorkerService::publish_changes(notifications::Changes changes) {
 
 void WorkerService::run_in_background(ClientToken token, std::function<void()> job) {
   // The page threads do not make one client's short job wait for another's long one.
-  worker_.shard_host().run_page_work(std::move(job),
-                                     [this, token](Now) { worker_.hub().number_done(token, 0); });
+  worker_.background().run_soon(std::move(job),
+                                [this, token](Now) { worker_.hub().number_done(token, 0); });
 }
 
 std::function<void(const Result<>&)> WorkerService::status_reply(ClientToken token) {
@@ -76,7 +76,7 @@ std::function<void(const Result<uint64_t>&)> WorkerService::number_reply(ClientT
 
 worker::MetricsAnswer WorkerService::metrics_reply(ClientToken token) {
   return [this, token](session::RingMetrics&& sum) {
-    workers_.reply(requester(token), &session::ServiceClient::ring_metrics_done, std::move(sum));
+    workers_.reply(requester(token), &session::SessionHub::ring_metrics_done, std::move(sum));
   };
 }
 

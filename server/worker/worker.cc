@@ -1,50 +1,51 @@
 #include "server/worker/worker.h"
 
 #include <string>
+#include <utility>
 #include <variant>
 
+#include "replication/membership/clock/cluster_clock.h"
 #include "server/io/random_number.h"
-#include "server/storage/direct_store.h"
-#include "server/storage/threaded/threaded_store.h"
+#include "server/storage/state_store.h"
 #include "server/worker/settings.h"
+#include "server/worker/shard/shard_driver.h"
 
 namespace kindred::worker {
+
 namespace {
 
-constexpr unsigned kReadersPerWorker = 2;
 constexpr uint64_t kIdleCheckMs = 1000;
 
-/// Creates the worker's store. The store may recover from a storage error by itself only if every
-/// write is synced to disk before it is acknowledged. Otherwise the error may have lost
-/// acknowledged writes, so the node must restart and copy its data from other replicas.
-std::unique_ptr<storage::StateStore> make_store(
-    plugins::Engine& engine, const config::Config& config, storage::HeldWrites* held,
-    std::function<void()> wake, storage::DirectStore::RunInBackground run_in_background) {
-  const plugins::Capabilities capabilities = engine.capabilities();
-  if (capabilities.nonblocking) {
-    return std::make_unique<storage::DirectStore>(engine, std::move(wake),
-                                                  std::move(run_in_background));
-  }
-  return std::make_unique<storage::ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
-                                                  syncs_all(config, capabilities), held);
-}
-
 }  // namespace
+
+Now WorkerState::refresh_now() {
+  now.mono_us = io::Loop::mono_us();
+  const membership::ClockSetting clock{shared.clock_offset_ms.load(std::memory_order_relaxed),
+                                       shared.clock_base_ms.load(std::memory_order_relaxed)};
+  now.cluster_ms = clock.cluster_ms({now.mono_us, io::Loop::unix_ms()});
+  if (driver) {
+    driver->shard().set_measured_clock_error(shared.clock_error_ms.load(std::memory_order_relaxed));
+  }
+  return now;
+}
 
 Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop& loop,
                std::vector<WorkerMail*>& all_mail)
     : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
       mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
       engine_(setup.engine),
-      store_(make_store(
-          engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
-          std::bind_front(&ShardHost::run_in_background, &shard_host_))),
+      resolvers_(setup.resolvers),
+      // The store may recover from a storage error by itself only if every write is synced to disk
+      // before it is acknowledged. Otherwise the error may have lost acknowledged writes, so the
+      // node must restart and copy its data from other replicas.
+      store_(std::make_unique<storage::StateStore>(
+          engine_, [this] { mail_.wake(); }, syncs_all(*setup.config, engine_.capabilities()),
+          setup.held_writes)),
       settings_(session_settings(*setup.config, engine_.capabilities(), worker_count)),
       hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(
           loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
-          std::bind_front(&Worker::client_closed, this)),
-      shard_host_(state_, mail_, engine_, *store_, setup.resolvers, hub_, requests_, reporter_) {
+          std::bind_front(&Worker::client_closed, this)) {
   store_->queue().share(setup.shared.sessions.storage_queue_bytes,
                         settings_.storage_queue_bytes_max, worker_count);
   store_->replica_queue().share(setup.shared.replica_queue_bytes, settings_.storage_queue_bytes_max,
@@ -58,12 +59,17 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
                          core::ReplicaState initial_replica_state) {
   state_.view = std::move(view);
   state_.refresh_now();
-  shard_host_.apply_cluster(initial_replica_state);
+  if (!driver_) {
+    const plugins::Capabilities capabilities = engine_.capabilities();
+    const bool is_pinned = capabilities.thread_bound && capabilities.persistent;
+    state_.lanes = is_pinned ? state_.worker_count : state_.view->cluster_config->log_groups.lanes;
+    driver_.emplace(ShardDriver::Parts{state_, mail_, engine_, *store_, resolvers_, hub_, requests_,
+                                       background_});
+  }
+  driver_->apply_cluster(initial_replica_state);
   hub_.refresh();
   hub_.renew_waits();
   key_changes_.refresh();
-  reporter_.update_bootstrap_count();
-  reporter_.report_transfer_progress();
 }
 
 void Worker::set_view(std::shared_ptr<const ClusterView> view) {
@@ -77,7 +83,12 @@ void Worker::set_config(std::shared_ptr<const config::Config> config) {
   settings_ = session_settings(*state_.config, engine_.capabilities(), state_.worker_count);
   update_throttle();
   watch_idle_clients();
-  shard_host_.apply_config();
+  if (!syncs_all(*state_.config, engine_.capabilities())) {
+    store_->expect_unsynced();
+  }
+  if (driver_) {
+    driver_->apply_config();
+  }
 }
 
 void Worker::set_alive(NodeId peer, bool alive) {
@@ -90,13 +101,19 @@ void Worker::set_alive(NodeId peer, bool alive) {
 storage::Inventory Worker::take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                           const std::function<void(uint64_t)>& progress) {
   KINDRED_ASSERT(!state_.is_startup_scan_done, "Stored records must be counted only once.");
-  storage::Inventory inventory = shard_host_.take_inventory(marker, progress);
-  reporter_.update_bootstrap_count();
+  storage::Inventory inventory = driver_->take_inventory(marker, progress);
   state_.is_startup_scan_done = true;
   requests_.deliver_early_steps();
   key_changes_.refresh();
-  reporter_.report_transfer_progress();
   return inventory;
+}
+
+void Worker::close_storage() {
+  if (driver_) {
+    driver_->shard().seal();
+  }
+  background_.stop();  // Its jobs may read from the engine, which is about to be closed.
+  store_->stop();
 }
 
 session::Session* Worker::serve(const NewClient& client) {
@@ -128,6 +145,45 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
   return tally;
 }
 
+void Worker::finish_in_flight(uint64_t max_wait_ms, std::function<void()> done) {
+  clients_.stop_reading();
+  hub_.start_stop();
+  auto is_over = [this, max_wait_ms, responses = uint64_t{0},
+                  progress_us = io::Loop::mono_us()]() mutable {
+    const uint64_t now_us = io::Loop::mono_us();
+    if (std::exchange(responses, hub_.gate().responses()) != hub_.gate().responses()) {
+      progress_us = now_us;
+    }
+    return !hub_.sessions().any_unfinished() || now_us >= progress_us + max_wait_ms * 1000;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+void Worker::drain(uint64_t timeout_ms, std::function<void()> done) {
+  if (state_.driver) {
+    state_.driver->shard().drain();
+  }
+  const auto is_over = [this, deadline_us = io::Loop::mono_us() + timeout_ms * 1000] {
+    return (clients_.is_quiet() &&
+            (!state_.driver || state_.driver->shard().operations_in_flight() == 0)) ||
+           io::Loop::mono_us() >= deadline_us;
+  };
+  poll_until(is_over, std::move(done));
+}
+
+/// `done` must not start another poll before it returns.
+void Worker::poll_until(std::function<bool()> is_over, std::function<void()> done) {
+  constexpr uint64_t kCheckMs = 5;
+  shutdown_check_.emplace(state_.loop,
+                          [this, has_ended = std::move(is_over), finished = std::move(done)] {
+                            if (has_ended()) {
+                              shutdown_check_->stop();
+                              finished();
+                            }
+                          });
+  shutdown_check_->start(0, kCheckMs);
+}
+
 void Worker::take_mail() {
   key_changes_.take_changed_keys();
   mail_.take(&arrived_);
@@ -147,7 +203,9 @@ void Worker::take_mail() {
 void Worker::end_iteration() {
   state_.iterations.store(state_.iterations.load(std::memory_order_relaxed) + 1,
                           std::memory_order_relaxed);
-  shard_host_.busy_reporter().note_stalls();
+  if (driver_) {
+    driver_->busy_reporter().note_stalls();
+  }
   clients_.process_gathered();
   state_.busy_clients = clients_.batch_delay().busy_clients(state_.now.mono_us);
   const bool waits =
@@ -155,7 +213,9 @@ void Worker::end_iteration() {
   if (waits) {
     iteration_hook_.nap();
   }
-  shard_host_.eviction().poll();
+  if (driver_) {
+    driver_->poll_evictor();
+  }
   bool again = true;
   while (again) {
     again = state_.driver != nullptr && state_.driver->deliver_storage();
@@ -170,9 +230,11 @@ void Worker::end_iteration() {
     }
     again = clients_.pump() || again;
   }
-  reporter_.flush();
   mail_.flush();
-  shard_host_.schedule_timers();
+  background_.flush();
+  if (driver_) {
+    driver_->end_iteration();
+  }
 }
 
 /// Applies large-value-rate. Disk writes are throttled only if clients wait for them to be synced.

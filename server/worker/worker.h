@@ -5,20 +5,16 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "server/storage/held_writes.h"
 #include "server/worker/client_connections.h"
 #include "server/worker/key_change_relay.h"
-#include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
-#include "server/worker/shard/replica_reporter.h"
 #include "server/worker/shard/shard_driver.h"
-#include "server/worker/shard/shard_host.h"
 #include "server/worker/worker_mail.h"
-#include "server/worker/worker_message.h"
-#include "server/worker/worker_shutdown.h"
 #include "server/worker/worker_state.h"
 
 namespace kindred::worker {
@@ -58,16 +54,24 @@ class Worker {
   /// Merkle trees were saved at that shutdown are not scanned.
   storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
                                     const std::function<void(uint64_t)>& progress);
+  void close_storage();
   /// See ClientConnections::serve().
   session::Session* serve(const NewClient& client);
-  /// Schedules the end of CLIENT PAUSE.
-  void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
   /// Prefetches keys only if the node has a single worker. With several workers, most of the keys
   /// belong to other workers, so prefetching them on this thread would not help.
   void prefetch(std::span<const KeyRef> keys);
   /// Returns this worker's answer to a query that is sent to all workers, such as a count of
   /// subscribers.
   notifications::Tally answer(const notifications::PollQuery& query);
+
+  /// Runs the first shutdown phase, which stops reading from clients and starting new commands on
+  /// keys. Calls `done` once all transactions and multi-stage writes have finished, or after
+  /// `max_wait_ms` without progress. Those commands may need keys of other workers, so all workers
+  /// must keep serving requests until then.
+  void finish_in_flight(uint64_t max_wait_ms, std::function<void()> done);
+  /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
+  /// expires. Call WorkerPool::close() afterwards.
+  void drain(uint64_t timeout_ms, std::function<void()> done);
 
   WorkerState& state() { return state_; }
   /// Returns the shard driver, or null if the node has not joined a cluster yet.
@@ -78,28 +82,26 @@ class Worker {
   session::SessionHub& hub() { return hub_; }
   ClientConnections& clients() { return clients_; }
   ShardRequests& requests() { return requests_; }
-  const ReplicaReporter& reporter() const { return reporter_; }
-  ShardHost& shard_host() { return shard_host_; }
+  BackgroundJobs& background() { return background_; }
   KeyChangeRelay& key_changes() { return key_changes_; }
-  WorkerShutdown& shutdown() { return shutdown_; }
 
  private:
   void take_mail();
   void handle(Job& job) { job.run(); }
-  void handle(OutboundFrame& frame) {
-    clients_.batch_delay().note_frame(frame.worker, frame.busy_clients, state_.now.mono_us);
-    shard_host_.handle(frame);
-  }
   /// Passes any other message to the part that has a handler for it.
   template <typename Content>
   void handle(Content& content) {
+    if constexpr (std::is_same_v<Content, OutboundFrame>) {
+      clients_.batch_delay().note_frame(content.worker, content.busy_clients, state_.now.mono_us);
+    }
     if constexpr (requires(ShardRequests & router) { router.handle(content); }) {
       requests_.handle(content);
-    } else {
-      shard_host_.handle(content);
+    } else if (driver_) {
+      driver_->handle(content);
     }
   }
   void end_iteration();
+  void poll_until(std::function<bool()> is_over, std::function<void()> done);
   void update_throttle();
   void watch_idle_clients();
   void close_idle_clients();
@@ -109,17 +111,17 @@ class Worker {
   WorkerMail mail_;
   std::vector<WorkerMessage> arrived_;
   plugins::Engine& engine_;
+  const plugins::ResolverRegistry& resolvers_;
   std::unique_ptr<storage::StateStore> store_;
   session::SessionSettings settings_;
   session::SessionHub hub_;
   ClientConnections clients_;
   ShardRequests requests_{state_, mail_, hub_};
-  ReplicaReporter reporter_{state_, mail_};
-  ShardHost shard_host_;
+  std::optional<ShardDriver> driver_;
+  BackgroundJobs background_{state_, mail_};
   KeyChangeRelay key_changes_{state_, mail_, hub_};
-  WorkerShutdown shutdown_{state_, hub_, clients_};
+  std::optional<io::Timer> shutdown_check_;
   io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
-  io::Timer pause_end_{state_.loop, [this] { hub_.end_pause(); }};
   io::IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
 };
 

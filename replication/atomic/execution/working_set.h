@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <unordered_map>
@@ -8,13 +10,81 @@
 
 #include "replication/atomic/execution/effect_encoder.h"
 #include "replication/atomic/execution/key_checks.h"
-#include "replication/atomic/execution/key_lock.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
-#include "replication/atomic/sites/read_durability.h"
+#include "replication/atomic/sites/site_writes.h"
+#include "replication/base/timing.h"
+#include "replication/ports/transaction_steps.h"
 #include "replication/types/execution/staged_key.h"
 
 namespace kindred::atomic {
+
+class LockOwner;
+
+/// An exclusive lock on one key. Its holder keeps a pointer to it, so it must not be moved while
+/// locked.
+struct KeyLock {
+  LockOwner* holder = nullptr;
+  std::vector<LockOwner*> waiters;  // The waiting requests, oldest first.
+};
+
+/// What a leader needs to know of a procedure to decide whether a handover may interrupt it.
+struct ProcedureAge {
+  uint64_t began_ms = 0;     // The cluster time at which it first asked for a lock.
+  bool has_waited = false;   // True if it has waited for a lock.
+  bool is_repeated = false;  // True if a leader change has interrupted it before.
+};
+
+/// The key locks of one request or transaction in one group. Deadlocks are prevented by
+/// wound-wait: an older waiter marks a younger holder as wounded, and a wounded holder restarts
+/// rather than wait for another lock (docs/design/transactions.md).
+///
+/// An owner waits for at most one lock at a time. Its group is scheduled to run when it gets
+/// that lock or is wounded. The destructor releases all its locks.
+class LockOwner {
+ public:
+  LockOwner(LogContext& context, uint16_t group, const LockAge& age)
+      : context_(context), group_(group), age_(age) {}
+  LockOwner(const LockOwner&) = delete;
+  LockOwner& operator=(const LockOwner&) = delete;
+  ~LockOwner();
+
+  /// Tries to take the lock without blocking, and returns true if this owner holds it. Otherwise
+  /// the owner joins the lock's queue, unless it is already waiting for a lock.
+  [[nodiscard]] bool acquire(KeyLock& lock);
+  void release_if(const std::function<bool(const KeyLock&)>& is_released);
+
+  bool is_waiting() const { return awaited_ != nullptr; }
+  bool has_waited() const { return has_waited_; }
+  ProcedureAge procedure_age(bool is_repeated) const {
+    return {age_.began / LockAge::kPerMs, has_waited_, is_repeated};
+  }
+  /// Returns true if an older request has had to wait for one of this owner's locks.
+  bool is_wounded() const { return is_wounded_; }
+  void wound();
+
+  /// Returns the error that other requests get instead of waiting for this owner's locks, or kOk if
+  /// they should wait.
+  OutcomeCode error_for_waiters() const { return error_for_waiters_; }
+  void set_error_for_waiters(OutcomeCode error) { error_for_waiters_ = error; }
+  /// Returns the error with which this owner should give up waiting for a lock, or kOk if there is
+  /// none.
+  OutcomeCode wait_error() const {
+    return is_waiting() ? awaited_->holder->error_for_waiters_ : OutcomeCode::kOk;
+  }
+
+ private:
+  void release(KeyLock& lock);
+
+  LogContext& context_;
+  const uint16_t group_;
+  const LockAge age_;
+  std::vector<KeyLock*> held_;
+  KeyLock* awaited_ = nullptr;
+  OutcomeCode error_for_waiters_ = OutcomeCode::kOk;
+  bool has_waited_ = false;
+  bool is_wounded_ = false;
+};
 
 /// A key that a leader holds in memory while it executes requests on it.
 struct WorkingKey {
@@ -137,12 +207,6 @@ class WorkingSet {
   bool empty() const { return keys_.empty(); }
 
  private:
-  struct PeerMerge {
-    bool is_running = false;
-    bool is_done = false;
-    uint32_t attempts = 0;
-    uint64_t retry_at_us = 0;
-  };
   /// What another node may hold that this replica has missed during an outage.
   struct SloppySource {
     bool has_hints = true;
@@ -150,21 +214,21 @@ class WorkingSet {
     bool is_exchanging = false;
   };
 
-  /// What this replica may lack of one partition.
-  struct PartitionSync {
-    std::map<NodeId, PeerMerge> merges;
-    /// How many more peers it must be merged from before local storage has the data of a majority.
-    size_t merges_missing = 0;
-    /// It starts afresh whenever a node comes up, that is, when `returns` is out of date.
+  /// The sources of one partition. They start afresh whenever a node comes up, that is, when
+  /// `returns` is out of date.
+  struct SloppySources {
     std::map<NodeId, SloppySource> sloppy_sources;
     uint64_t returns = 0;
   };
 
-  PartitionSync& sync_of(uint16_t partition);
+  /// Returns from how many more peers the partition must be merged before local storage has the
+  /// data of a majority.
+  size_t merges_missing(uint16_t partition) const {
+    return merges_needed_ - std::min(merges_needed_, merges_.count(partition));
+  }
   WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
   core::SharedCollection result_of(const KeyRef& name, LogIndex index) const;
   bool has_unapplied_effects(const WorkingKey& key) const;
-  std::vector<NodeId> next_merge_peers(PartitionSync& sync, Now now);
   bool gather(WorkingKey& key, Now now);
   KeyChecks::Sources sloppy_sources(uint16_t partition, Now now);
   void check_and_load(WorkingKey& key, Now now);
@@ -185,8 +249,10 @@ class WorkingSet {
   std::optional<EffectEncoder> encoder_;
   /// The SETs that bypassed the log and whose values the current batch has read.
   std::vector<Dot> observed_sets_;
-  std::unordered_map<uint16_t, PartitionSync> syncs_;
-  std::vector<uint16_t> unmerged_;  // The partitions in `syncs_` that have merges missing.
+  std::unordered_map<uint16_t, SloppySources> sloppy_;
+  PartitionMerges merges_{context_, log_.group(), timing::kBackgroundResendUs};
+  size_t merges_needed_ = 0;
+  std::vector<uint16_t> unmerged_;  // The partitions that had merges missing at the last pass.
   uint64_t merge_at_us_ = 0;
   uint64_t evict_at_us_ = 0;
   uint64_t failing_until_us_ = 0;

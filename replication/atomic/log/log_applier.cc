@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/base/assert.h"
 
 namespace kindred::atomic {
 
@@ -24,6 +24,8 @@ bool is_stored(ShardPorts& ports, const KeyEffect& effect, const KeyRef& key, co
 }  // namespace
 
 void LogApplier::push(SharedEntry entry) {
+  KINDRED_ASSERT(items_.empty() || items_.back().entry->position.index < entry->position.index,
+                 "Entries are applied once, in the order of the log.");
   entry = fragments_.assemble(std::move(entry));
   if (!entry->effects.empty()) {
     const size_t bytes = entry->bytes();
@@ -77,7 +79,7 @@ void LogApplier::report_progress(Now now) {
   core::ShardCore& core = context_.core;
   for (const KeyEffect& effect : items_[applied_].entry->effects) {
     if (core.updates.is_busy(effect.key.ref()) &&
-        now.mono_us < core.large_work.extended_deadline_us(effect.key.hash())) {
+        core.peers.is_progressing(effect.key.hash(), now)) {
       core.large.note_progress(log_progress_id(core.topology.partitions().first_layer(group_)));
       if (effect.versions > pages::kEventLoopWorkMax) {
         core.large.note_progress(kVeryLargeProgressId);
@@ -251,7 +253,7 @@ std::optional<core::Updated> LogApplier::store_effect(const KeyEffect& effect, c
     return core::Updated{StoreStatus::kDone};
   }
   if (lacks_base && leader_ != core.self) {
-    context_.catch_ups.pull(key, leader_, now, {});
+    context_.key_sync.pull(key, leader_, now, {});
   }
   return updated;
 }

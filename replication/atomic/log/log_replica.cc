@@ -6,18 +6,19 @@
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kElectionBackoffUs = 40'000;
-constexpr uint64_t kLeaderProbeUs = 12'000;
-constexpr uint64_t kLeaderProbeValidUs = 500'000;
+constexpr uint64_t kElectionBackoffUs = timing::kPeerTimeoutUs * 4 / 10;
+constexpr uint64_t kLeaderProbeUs = timing::kPeerTimeoutUs * 12 / 100;
+constexpr uint64_t kLeaderProbeValidUs = timing::kPeerTimeoutUs * 5;
 // A follower with a non-empty log searches for the leader after this long without a message. The
 // shorter timeout applies while requests are waiting for the entries.
-constexpr uint64_t kAwaitedEntryQuietUs = 60'000;
-constexpr uint64_t kLeftoverEntryQuietUs = 600'000;
+constexpr uint64_t kAwaitedEntryQuietUs = timing::kPeerTimeoutUs * 6 / 10;
+constexpr uint64_t kLeftoverEntryQuietUs = timing::kPeerTimeoutUs * 6;
 /// After a request has waited for an entry, a follower asks for prompt commit notices for this
 /// long.
 constexpr uint64_t kAwaitsCommitsUs = 1'000'000;
@@ -125,11 +126,11 @@ void LogReplica::run_election(Now now) {
 bool LogReplica::probe_leader(NodeId candidate, Now now) {
   const TermPromise& promise = log_.promise();
   if (promise.epoch != context_.core.topology.epoch(log_.group()) || promise.leader == candidate ||
-      promise.leader == context_.core.self || !context_.monitor.is_reachable(promise.leader)) {
+      promise.leader == context_.core.self || !context_.core.peers.is_reachable(promise.leader)) {
     return false;
   }
   context_.network.send(promise.leader, log_.group(), Heartbeat{});
-  if (context_.monitor.was_heard_recently(promise.leader, now)) {
+  if (context_.core.peers.was_heard_recently(promise.leader, now)) {
     probed_us_ = 0;
   } else if (probed_us_ == 0 ||
              now.mono_us > probed_us_ + kLeaderProbeValidUs + 4 * log_.distance_us()) {
@@ -163,12 +164,21 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
   } else if (request.term <= log_.promise().term && asked != log_.promise()) {
     reply.status = VoteReply::Status::kSuperseded;
   } else if (log_.is_writable()) {
-    follow_term(request.term, from);
-    owed_vote_ = {request.last, transfer};
+    grant_vote(from, request, transfer);
     contact_us_ = now.mono_us;
     return;
   }
   context_.network.send(from, log_.group(), std::move(reply));
+}
+
+/// The vote is sent later, because a replica that forgot it in a crash could vote again.
+void LogReplica::grant_vote(NodeId candidate, const VoteRequest& request, MessageId transfer) {
+  const TermPromise& promise = log_.promise();
+  KINDRED_ASSERT(
+      request.term > promise.term || (request.term == promise.term && candidate == promise.leader),
+      "A replica votes for one candidate in each term.");
+  follow_term(request.term, candidate);
+  owed_vote_ = {request.last, transfer};
 }
 
 void LogReplica::send_vote() {
@@ -205,12 +215,14 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
     return context_.network.send(
         from, log_.group(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
   }
-  if (request.term == 0 || !is_chain(request.previous, request.entries, request.term) ||
+  if (request.term == 0 || from == context_.core.self ||
+      !is_chain(request.previous, request.entries, request.term) ||
       request.base.position.index > request.previous.index ||
       request.base.position.term > request.previous.term) {
     return;
   }
   follow_term(request.term, from);
+  KINDRED_ASSERT(!leader_, "A leader takes no entries from others.");
   owed_vote_.reset();
   contact_us_ = now.mono_us;
   following_.probe = std::max(following_.probe, request.probe);
@@ -251,7 +263,7 @@ void LogReplica::send_progress(Now now) {
   following_.received = std::min(following_.received, entries.last().index);
   const LogIndex stored = std::min(log_.stored(), following_.received);
   if (core.config.commit_notice_delay_us != 0 && entries.has_uncommitted() &&
-      (log_.has_waiters() || !core.awaited.empty())) {
+      (log_.has_waiters() || core.key_changes.blocked_clients() != 0)) {
     following_.owes_reply |= now.mono_us >= following_.awaits_commits_until_us;
     following_.awaits_commits_until_us = now.mono_us + kAwaitsCommitsUs;
   }

@@ -11,10 +11,6 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
   held->clear();
   held->reserve(keys.size());
   for (const KeyRef& key : keys) {
-    if (const Keys rest = keys.subspan(held->size());
-        rest.size() > 1 && held->size() % ShardPorts::kPrefetchedKeysMax == 0) {
-      core_.ports.prefetch(rest.first(std::min(rest.size(), ShardPorts::kPrefetchedKeysMax)));
-    }
     const LoadStatus status = core_.store.load(key, &held->emplace_back());
     if (status != LoadStatus::kLoaded) {
       return status;
@@ -143,9 +139,9 @@ void KeyLoads::wait_for_hints(const KeyRef& key, HintsCallback then) {
   core_.hint_reader.read(key, token);
 }
 
-void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
-  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
-    reading.mapped()(done.status, done.hints, now);
+void KeyLoads::on_hint_loaded(uint64_t token, LoadStatus status, const State& state, Now now) {
+  if (auto done = core_.hint_reader.on_loaded(token, status, state)) {
+    reading_hints_.extract(done->requester).mapped()(done->status, done->hints, now);
   }
 }
 

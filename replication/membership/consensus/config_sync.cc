@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/consensus/consensus.h"
 
@@ -11,7 +12,7 @@ namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kForeignAnswerUs = 1'000'000;
-constexpr uint64_t kConfigRequestIntervalUs = 100'000;
+constexpr uint64_t kConfigRequestIntervalUs = timing::kAgreementResendUs;
 
 /// Returns whether the history of `later`, a configuration that follows a forced removal, includes
 /// `ours`. If it does not, the forced removal discarded changes that this node has applied.

@@ -11,11 +11,11 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
-#include "server/load/ranking.h"
+#include "server/load/hot_keys.h"
 #include "server/report/map_writer.h"
 #include "server/report/traffic.h"
-#include "server/session/admission.h"
 #include "server/session/diagnostics/ring_view.h"
+#include "server/session/permissions.h"
 #include "server/session/scripting/worker_scripts.h"
 
 namespace kindred::commands {
@@ -37,14 +37,11 @@ std::optional<uint64_t> sole_number_option(Call& call, std::string_view word, ui
   if (call.arg_count() == 2) {
     return otherwise;
   }
-  if (call.arg_count() != 4 || !is_word(call.arg(2), word)) {
-    return reject_arguments(call, "ERR syntax error; see RING HELP");
-  }
-  const auto number = integer_argument(call, 3);
-  if (number && *number < 0) {
-    return reject_arguments(call, "ERR value is out of range, must be positive");
-  }
-  return number;
+  ArgumentReader args(call, 2);
+  args.require(args.left() == 2 && args.take(word), "ERR syntax error; see RING HELP");
+  const int64_t number = args.integer();
+  args.require(number >= 0, "ERR value is out of range, must be positive");
+  return args.checked(static_cast<uint64_t>(number));
 }
 
 void write_history(Call& call, session::SurveyResult& result, uint64_t asked_ms) {

@@ -1,6 +1,7 @@
-#include <limits>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "protocol/command/errors.h"
@@ -8,10 +9,11 @@
 #include "replication/types/list/list.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
+#include "server/commands/common/key_wait.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/pop_first.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/data/blocking_move.h"
+#include "server/session/transactions/procedure_call.h"
 
 namespace kindred::commands {
 namespace {
@@ -32,9 +34,10 @@ void push(KeyCall& call) {
 }
 
 void linsert(KeyCall& call) {
-  const bool is_after = is_word(call.arg(2), "after");
-  if (!is_after && !is_word(call.arg(2), "before")) {
-    return call.error(error_text::kSyntax);
+  ArgumentReader args(call, 2);
+  const bool is_after = args.either("after", "before");
+  if (args.failed()) {
+    return;
   }
   const int64_t length = List(call.key()).insert(call.arg(3), is_after, call.arg(4), call.seed());
   call.notify("linsert", length > 0);
@@ -87,87 +90,61 @@ void llen(KeyCall& call) {
 }
 
 void lrange(KeyCall& call) {
-  const auto first = integer_argument(call, 2);
-  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
-    List(call.key()).visit_range(*first, *last, ElementReply(call, kNameArray));
+  ArgumentReader args(call, 2);
+  const int64_t first = args.integer();
+  const int64_t last = args.integer();
+  if (!args.failed()) {
+    List(call.key()).visit_range(first, last, ElementReply(call, kNameArray));
   }
 }
 
 void ltrim(KeyCall& call) {
-  const auto first = integer_argument(call, 2);
-  if (const auto last = first ? integer_argument(call, 3) : std::nullopt) {
-    call.notify("ltrim", List(call.key()).trim(*first, *last) > 0);  // Even if nothing was removed.
+  ArgumentReader args(call, 2);
+  const int64_t first = args.integer();
+  const int64_t last = args.integer();
+  if (!args.failed()) {
+    call.notify("ltrim", List(call.key()).trim(first, last) > 0);  // Even if nothing was removed.
     call.reply().ok();
   }
 }
 
-/// Parses an integer whose sign gives a direction, so that it must be possible to negate it.
-std::optional<int64_t> directed_argument(KeyCall& call, size_t index) {
-  const auto number = integer_argument(call, index);
-  return number == std::numeric_limits<int64_t>::min() ? reject_arguments(call, kCountOutOfRange)
-                                                       : number;
-}
-
 void lrem(KeyCall& call) {
-  if (const auto count = directed_argument(call, 2)) {
-    const size_t removed = List(call.key()).remove(*count, call.arg(3));
+  ArgumentReader args(call, 2);
+  const int64_t count = read_directed_count(args);
+  if (!args.failed()) {
+    const size_t removed = List(call.key()).remove(count, call.arg(3));
     call.notify("lrem", removed > 0);
     call.reply().integer(static_cast<int64_t>(removed));
   }
 }
 
-struct FindOptions {
+void lpos(KeyCall& call) {
   int64_t rank = 1;
   std::optional<int64_t> count;
   int64_t compared_max = 0;
-};
-
-std::optional<FindOptions> find_options(KeyCall& call) {
-  FindOptions options;
-  for (size_t i = 3; i < call.arg_count(); i += 2) {
-    const std::string_view word = call.arg(i);
-    const bool has_value = i + 1 < call.arg_count();
-    if (has_value && is_word(word, "rank")) {
-      const auto rank = directed_argument(call, i + 1);
-      if (!rank) {
-        return std::nullopt;
-      }
-      if (*rank == 0) {
-        return reject_arguments(
-            call,
-            "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
-            "use negative to start from the end of the list");
-      }
-      options.rank = *rank;
-    } else if (has_value && (is_word(word, "count") || is_word(word, "maxlen"))) {
-      const bool is_count = is_word(word, "count");
-      const auto number = resp::parse_int64(call.arg(i + 1));
-      if (!number || *number < 0) {
-        return reject_arguments(
-            call, is_count ? "ERR COUNT can't be negative" : "ERR MAXLEN can't be negative");
-      }
-      if (is_count) {
-        options.count = *number;
-      } else {
-        options.compared_max = *number;
-      }
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    if (args.take("rank", 1)) {
+      rank = read_directed_count(args);
+      args.require(rank != 0,
+                   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second "
+                   "... or use negative to start from the end of the list");
+    } else if (args.take("count", 1)) {
+      count = args.integer_at_least(0, "ERR COUNT can't be negative");
+    } else if (args.take("maxlen", 1)) {
+      compared_max = args.integer_at_least(0, "ERR MAXLEN can't be negative");
     } else {
-      return reject_arguments(call, error_text::kSyntax);
+      args.fail();
     }
   }
-  return options;
-}
-
-void lpos(KeyCall& call) {
-  const auto options = find_options(call);
-  if (!options) {
+  if (args.failed()) {
     return;
   }
   const std::vector<size_t> indexes =
       List(call.key())
-          .find(call.arg(2), {options->rank, static_cast<size_t>(options->count.value_or(1)),
-                              static_cast<size_t>(options->compared_max)});
-  (options->count ? kNameArray : kOneName).write_header(indexes.size(), call.reply());
+          .find(call.arg(2),
+                {rank, static_cast<size_t>(count.value_or(1)), static_cast<size_t>(compared_max)});
+  (count ? kNameArray : kOneName).write_header(indexes.size(), call.reply());
   for (const size_t index : indexes) {
     call.reply().integer(static_cast<int64_t>(index));
   }
@@ -195,26 +172,106 @@ Async<> move_element(Call& call, bool is_from_first, bool is_to_first) {
   render_reply(call, found);
 }
 
+class BlockingMove final : public session::ProcedureCall {
+ public:
+  BlockingMove(session::Session& session, std::shared_ptr<Input> command,
+               const session::Footprint& footprint, uint64_t timeout_ms)
+      : session::ProcedureCall(session, std::move(command), footprint, /*is_exclusive=*/true),
+        wait_(
+            {.type = kTypeList, .timeout_ms = timeout_ms},
+            [this](Call& woken, std::span<const uint32_t>) {
+              wait_.is_client_gone(woken) ? reply_timeout(woken) : repeat(woken);
+            },
+            reply_timeout) {}
+
+  void start(Call& call) override {
+    wait_.begin(call, call.args());
+    wait_.is_client_gone(call) ? reply_timeout(call) : session::ProcedureCall::start(call);
+  }
+
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override {
+    // The partition leader returns an empty outcome if other clients are already blocked on the
+    // list. They are served first, so this client must wait too.
+    const bool is_behind_others =
+        part == 0 && outcome.code == OutcomeCode::kOk && outcome.value.size() == 0;
+    if (is_behind_others || wait_.should_keep_waiting(outcome)) {
+      wait_.found_nothing(call);
+    } else if (part != kSourceCheckPart) {
+      session::ProcedureCall::operation_done(call, part, outcome);
+    } else if (!call.failed(outcome)) {
+      integer_reply(outcome) == 0 ? wait_.found_nothing(call) : call.error(error_text::kWrongType);
+    }
+  }
+
+ private:
+  static constexpr uint32_t kSourceCheckPart = session::kPartsMax - 1;
+
+  /// Writes the reply for an empty source list. As in Redis, it is a null array if the command was
+  /// allowed to block, and a null bulk string inside MULTI or a script.
+  static void reply_timeout(Call& call) {
+    const bool might_wait =
+        !call.session().transaction().running() && !call.session().is_internal();
+    might_wait ? call.reply().null_array() : call.reply().null();
+  }
+
+  void prepare(Operation* operation) const override { wait_.set_wait_position(operation); }
+
+  void finish(Call& call, std::vector<session::CommandResult> results) override {
+    const std::string_view reply = results.front().reply.bytes();
+    if (reply == "$-1\r\n") {
+      wait_.found_nothing(call);
+    } else if (wait_.has_waited() && reply.starts_with("-WRONGTYPE")) {
+      check_source(call);
+    } else {
+      session::forward_reply(call, results.front());
+    }
+  }
+
+  /// Reads the source key to find out which of the two keys caused a WRONGTYPE error. If it was the
+  /// destination, the blocked client gets the error. If it was the source, the client keeps
+  /// waiting.
+  void check_source(Call& call) {
+    const KeyRef source = call.session().key(input().queue.args_of(0)[1]);
+    call.ask(command_operation(call, source, "llen"), kSourceCheckPart);
+  }
+
+  KeyWait wait_;
+};
+
+/// Runs BLMOVE or BRPOPLPUSH. The waiting happens on the node that the client is connected to. Each
+/// attempt to move an element is sent to the partition leader as an atomic, non-blocking request. A
+/// timeout of 0 means no limit.
+void start_blocking_move(Call& call, uint64_t timeout_ms) {
+  session::Session& session = call.session();
+  auto input = std::make_shared<session::ProcedureCall::Input>();
+  input->queue.queue(call.spec(), call.args());
+  input->request.commands = {
+      {&call.spec(), input->queue.args_of(0), session.database(), resp::RespVersion::kResp2}};
+  session::Footprint footprint;
+  footprint.add(call.hub().gateway().layout(), session.database(), call.spec(), call.args());
+  // Run the command at the leader of the source key's group, because that node keeps the queue
+  // of clients blocked on the key.
+  footprint.home = session.key(call.arg(1));
+  footprint.home_group = call.hub().gateway().layout().log_group(footprint.home.partition);
+  call.start(std::make_unique<BlockingMove>(session, std::move(input), footprint, timeout_ms));
+}
+
 /// Handles LMOVE, RPOPLPUSH and their blocking forms.
 void run_move_element(Call& call) {
   const bool blocks = call.spec().has(CommandFlag::kBlocking);
   const bool has_sides = call.arg_count() > 4;
-  const auto is_side = [&call](size_t index) {
-    return is_word(call.arg(index), "left") || is_word(call.arg(index), "right");
-  };
-  if (has_sides && !(is_side(3) && is_side(4))) {
-    return call.error(error_text::kSyntax);
-  }
-  const auto timeout_ms = blocks ? wait_seconds(call, call.arg_count() - 1) : 0;
-  if (!timeout_ms) {
+  ArgumentReader args(call, 3);
+  const bool is_from_first = has_sides && args.either("left", "right");
+  const bool is_to_first = !has_sides || args.either("left", "right");
+  const uint64_t timeout_ms = blocks ? read_timeout_seconds(args, call.now_ms()) : 0;
+  if (args.failed()) {
     return;
   }
   if (blocks && !call.session().internal().is_in_procedure) {
-    return start_blocking_move(call, *timeout_ms);
+    return start_blocking_move(call, timeout_ms);
   }
-  start_async(call, [has_sides](Call& lasting) {
-    return move_element(lasting, has_sides && is_word(lasting.arg(3), "left"),
-                        !has_sides || is_word(lasting.arg(4), "left"));
+  start_async(call, [is_from_first, is_to_first](Call& lasting) {
+    return move_element(lasting, is_from_first, is_to_first);
   });
 }
 

@@ -3,7 +3,7 @@
 #include <utility>
 #include <variant>
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 #include "server/config/listening.h"
 
 namespace kindred::node {
@@ -70,7 +70,7 @@ bool PeerDispatcher::receive_control(NodeId from, std::string_view payload) {
   if (work == nullptr) {
     channel_.surveys().receive(from, std::get<survey::Message>(std::move(message)),
                                io::Loop::mono_us());
-  } else if (work->id == atomic::kBusyProgressId) {
+  } else if (work->id == kBusyProgressId) {
     membership_.note_busy(from);
     channel_.links().note_busy(from);
     channel_.note_busy(from);
@@ -111,7 +111,7 @@ void PeerDispatcher::receive_data(const peer::LinkHello& from, const peer::Frame
     return;
   }
   if (workers_.size() == 1) {
-    workers_.main().shard_host().receive_frame(from.node, frame);
+    workers_.main().driver()->receive_frame(from.node, frame);
   } else {
     route_data(from.node, frame);
   }
@@ -133,7 +133,7 @@ bool PeerDispatcher::receive_large(const peer::LinkHello& from, const peer::Fram
     receiver = receiver_of(to, workers_.main().state());
   }
   if (receiver == 0) {
-    workers_.main().shard_host().receive_large(from.node, frame, assembled);
+    workers_.main().driver()->receive_large(from.node, frame, assembled);
   } else if (receiver < workers_.size()) {
     workers_.main().mail().send_to(receiver, worker::InboundLargeFrame{from.node, assembled});
   }
@@ -147,7 +147,7 @@ void PeerDispatcher::route_data(NodeId from, const peer::Frame& frame) {
     if (routed_[worker].message_count() > 0) {
       worker::InboundFrame part{from, std::string(routed_[worker].finish(frame.header.origin))};
       routed_[worker].clear();
-      worker == 0 ? main.shard_host().handle(part)
+      worker == 0 ? main.driver()->handle(part)
                   : main.mail().send_to(static_cast<uint8_t>(worker), std::move(part));
     }
   };

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <thread>
 
-#include "replication/atomic/progress_ids.h"
+#include "replication/ports/large_ports.h"
 
 namespace kindred::node {
 namespace {
@@ -35,7 +35,7 @@ void StorageMonitor::schedule_reopen_if_unsynced() {
 void StorageMonitor::between_chunks(const plugins::Progress& progress) {
   peers_.note_key_progress(record::hash_in_stored_key(progress.key));
   if (progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {
-    peers_.note_key_progress(atomic::kVeryLargeProgressId);
+    peers_.note_key_progress(kVeryLargeProgressId);
   }
   uint64_t pause_ms = 0;
   if (!progress.is_awaited && progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {
@@ -52,7 +52,7 @@ void StorageMonitor::between_chunks(const plugins::Progress& progress) {
 // acknowledged but not synced to disk, so the restarted node copies its data from other replicas.
 void StorageMonitor::reopen_when_writable() {
   if (context_.state.is_stopping ||
-      !storage_.directory().write(kProbeFile, std::string(1 << 16, '\0')).empty()) {
+      !storage_.directory().write(kProbeFile, std::string(1 << 16, '\0'))) {
     return;
   }
   reopen_check_.stop();

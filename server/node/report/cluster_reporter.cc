@@ -32,7 +32,7 @@ void ClusterReporter::ask_all(worker::Requester requester, survey::Topic topic, 
     } else if (!answers.empty()) {
       result.answers.push_back({"", std::move(answers.begin()->second)});
     }
-    context_.workers.reply(requester, &session::ServiceClient::survey_done, std::move(result));
+    context_.workers.reply(requester, &session::SessionHub::survey_done, std::move(result));
   };
   surveys_.ask({.topic = topic,
                 .body = std::move(body),
@@ -128,7 +128,7 @@ void ClusterReporter::reply(const Request& request) {
     report::write_report(writer, *report_, request.with_partitions);
     encoded = writer.view();
   }
-  context_.workers.reply(request.requester, &session::ServiceClient::text_done, encoded);
+  context_.workers.reply(request.requester, &session::SessionHub::text_done, encoded);
 }
 
 }  // namespace kindred::node

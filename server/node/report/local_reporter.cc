@@ -14,7 +14,6 @@
 #include "server/config/cluster_directives.h"
 #include "server/config/machine.h"
 #include "server/node/cluster/key_counts.h"
-#include "server/worker/rankings.h"
 #include "server/worker/reports.h"
 
 namespace kindred::node {

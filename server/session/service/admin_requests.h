@@ -1,0 +1,84 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/keyspace/keyspace.h"
+#include "replication/ring/ring.h"
+
+namespace kindred::session {
+
+// The arguments and results of the administrative calls of NodeService.
+
+/// A client's request to set or delete keyspaces.
+struct KeyspaceRequest {
+  enum Kind : uint8_t { kSet, kDelete };
+
+  Kind kind = kSet;
+  Keyspace keyspace;                  // The new settings, for kSet.
+  std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
+};
+
+/// Summarises the hints (writes awaiting delivery) that this node holds for one other node, as
+/// shown by RING HINTS.
+struct HintSummary {
+  NodeId target = 0;
+  uint64_t hints = 0;
+  uint64_t bytes = 0;
+  uint64_t oldest_ms = 0;  // The age of the oldest hint.
+};
+
+/// A replica on this node that is still copying its data or is moving to another node, as shown by
+/// RING TRANSFERS.
+struct TransferSummary {
+  uint16_t partition = 0;
+  /// The replica's state, a string literal: "filling", "arriving" or "departing".
+  std::string_view copy;
+  NodeId source = 0;  // The node that data is currently read from, or 0 for none.
+  uint64_t keys = 0;  // The keys transferred so far.
+  uint64_t bytes = 0;
+};
+
+/// The result of comparing a replica with the partition's other replicas, for RING REPAIR.
+struct RepairSummary {
+  uint16_t partition = 0;
+  bool is_complete = false;  // Whether every replica was verified and compared.
+  uint64_t exchanges = 0;    // The number of completed anti-entropy exchanges.
+  uint64_t keys_compared = 0;
+  uint64_t keys_repaired = 0;
+  uint64_t bytes = 0;
+  uint64_t keys_damaged = 0;  // The damaged keys that remain, counted once for each replica.
+};
+
+/// One member's result of RING BACKUP.
+struct BackupSummary {
+  std::string node;
+  std::string directory;    // The backup's path on that member's machine, or empty if it was down.
+  bool is_partial = false;  // True if some partition had no majority.
+};
+
+/// A node's ring metrics, summed over its workers.
+struct RingMetrics {
+  std::vector<HintSummary> hints;  // One entry for each target node.
+  std::vector<TransferSummary> transfers;
+  std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
+  std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
+  std::string backup_error;            // Why RING BACKUP failed, or empty.
+  uint64_t copies = 0;                 // The number of partition replicas on this node.
+  uint64_t data_bytes = 0;             // The total size of those replicas.
+};
+
+struct SurveyAnswer {
+  std::string name;   // The node's name, which is empty if it has not joined a cluster.
+  std::string bytes;  // The encoding depends on the topic, and has not been validated.
+};
+
+/// The answers to a question that was put to all nodes, including this one.
+struct SurveyResult {
+  std::vector<SurveyAnswer> answers;
+  std::vector<std::string> missing;  // The names of the members that are down or did not answer.
+};
+
+}  // namespace kindred::session
