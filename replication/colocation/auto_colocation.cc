@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "replication/base/text.h"
 #include "replication/membership/changes/key_edits.h"
 
 namespace kindred::colocation {
@@ -95,7 +96,6 @@ Colocations pins_for(const membership::ClusterConfig& cluster, const Colocations
 
 std::string pattern_argument(std::string_view pattern) {
   constexpr std::string_view kPunctuation = ":_-./@=+{}*";
-  constexpr std::string_view kHex = "0123456789abcdef";
   const std::string_view name = key_name(pattern);
   std::string text;
   for (const char c : name) {
@@ -103,7 +103,7 @@ std::string pattern_argument(std::string_view pattern) {
     if (std::isalnum(byte) != 0 || kPunctuation.find(c) != std::string_view::npos) {
       text += c;
     } else {
-      text += {'\\', 'x', kHex[byte >> 4], kHex[byte & 0xf]};
+      text += escaped_byte(c);
     }
   }
   return text == name ? text : '"' + text + '"';

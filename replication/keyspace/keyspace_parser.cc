@@ -1,11 +1,11 @@
 #include "replication/keyspace/keyspace_parser.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "replication/base/text.h"
 #include "replication/ring/claim.h"
 
 namespace kindred {
@@ -21,10 +21,8 @@ std::string lower(std::string_view word) {
 }
 
 std::optional<uint64_t> number(std::string_view word, uint64_t most, uint64_t least = 1) {
-  uint64_t value = 0;
-  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-  const bool is_all_read = error == std::errc() && end == word.data() + word.size();
-  return is_all_read && value >= least && value <= most ? std::optional(value) : std::nullopt;
+  const std::optional<uint64_t> value = parse_number(word);
+  return value && *value >= least && *value <= most ? value : std::nullopt;
 }
 
 bool is_resolver_name(std::string_view name) {

@@ -1,11 +1,11 @@
 #include "replication/membership/cluster.h"
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <set>
 #include <unordered_set>
 
+#include "replication/base/text.h"
 #include "replication/ring/claim.h"
 
 namespace kindred::membership {
@@ -208,19 +208,15 @@ std::optional<Address> address_from_text(std::string_view text) {
   if (colon == std::string_view::npos || colon == 0) {
     return std::nullopt;
   }
-  Address address;
   std::string_view host = text.substr(0, colon);
   if (host.front() == '[' && host.back() == ']') {
     host = host.substr(1, host.size() - 2);
   }
-  const std::string_view port = text.substr(colon + 1);
-  const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), address.port);
-  if (error != std::errc() || end != port.data() + port.size() || address.port == 0 ||
-      host.empty() || host.size() > kNameBytesMax) {
+  const uint16_t port = parse_number<uint16_t>(text.substr(colon + 1)).value_or(0);
+  if (port == 0 || host.empty() || host.size() > kNameBytesMax) {
     return std::nullopt;
   }
-  address.host = host;
-  return address;
+  return Address{std::string(host), port};
 }
 
 DatabaseId ClusterConfig::database_numbered(uint8_t number) const {

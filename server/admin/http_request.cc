@@ -5,7 +5,7 @@
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
 
-#include "server/admin/base64.h"
+#include "protocol/resp/base64.h"
 
 namespace kindred::admin {
 
@@ -87,7 +87,8 @@ std::optional<BasicCredentials> basic_credentials(std::string_view authorization
                              {kScheme.data(), kScheme.size()})) {
     return std::nullopt;
   }
-  const std::string decoded = decode_base64(authorization.substr(kScheme.size())).value_or("");
+  const std::string decoded =
+      resp::decode_base64(authorization.substr(kScheme.size())).value_or("");
   const size_t colon = decoded.find(':');
   if (colon == std::string::npos) {
     return std::nullopt;

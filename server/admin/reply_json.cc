@@ -4,7 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "server/admin/base64.h"
+#include "protocol/resp/base64.h"
 
 namespace kindred::admin {
 
@@ -31,7 +31,8 @@ std::string tagged(const std::string& tag, const std::string& text) {
 }
 
 std::string string_json(const std::string& bytes) {
-  return is_text(bytes) ? nlohmann::json(bytes).dump() : tagged("base64", encode_base64(bytes));
+  return is_text(bytes) ? nlohmann::json(bytes).dump()
+                        : tagged("base64", resp::encode_base64(bytes));
 }
 
 std::string integer_json(int64_t number) {

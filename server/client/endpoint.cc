@@ -1,25 +1,19 @@
 #include "server/client/endpoint.h"
 
-#include <charconv>
+#include "replication/base/text.h"
+#include "replication/membership/cluster.h"
 
 namespace kindred::client {
 
 namespace {
 
-template <typename Number>
-bool parse_whole(std::string_view text, Number* number, int base = 10) {
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), *number, base);
-  return error == std::errc() && end == text.end();
-}
-
 std::string percent_decoded(std::string_view text) {
   std::string decoded;
   for (size_t i = 0; i < text.size(); ++i) {
-    uint8_t byte = 0;
-    const bool is_escape =
-        text[i] == '%' && i + 2 < text.size() && parse_whole(text.substr(i + 1, 2), &byte, 16);
-    decoded += is_escape ? static_cast<char>(byte) : text[i];
-    i += is_escape ? 2 : 0;
+    const bool may_be_escape = text[i] == '%' && i + 2 < text.size();
+    const auto byte = parse_number<uint8_t>(may_be_escape ? text.substr(i + 1, 2) : "", 16);
+    decoded += byte ? static_cast<char>(*byte) : text[i];
+    i += byte ? 2 : 0;
   }
   return decoded;
 }
@@ -27,20 +21,16 @@ std::string percent_decoded(std::string_view text) {
 }  // namespace
 
 std::string Endpoint::address() const {
-  return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" +
-         std::to_string(port);
+  return membership::address_text({host, port});
 }
 
 bool Endpoint::set_address(std::string_view text) {
-  const size_t colon = text.rfind(':');
-  uint16_t number = 0;
-  if (colon == std::string_view::npos || colon == 0 || text.find('/') != std::string_view::npos ||
-      !parse_whole(text.substr(colon + 1), &number) || number == 0) {
+  const std::optional<membership::Address> parsed = membership::address_from_text(text);
+  if (!parsed || text.find('/') != std::string_view::npos) {
     return false;
   }
-  const bool has_brackets = text.front() == '[' && text[colon - 1] == ']';
-  host = has_brackets ? text.substr(1, colon - 2) : text.substr(0, colon);
-  port = number;
+  host = parsed->host;
+  port = parsed->port;
   return true;
 }
 
@@ -60,9 +50,11 @@ bool Endpoint::set_url(std::string_view url, std::optional<uint64_t>* database) 
     url.remove_prefix(at + 1);
   }
   const std::string server(url.substr(0, url.find('/')));
-  if (server.size() + 1 < url.size() &&
-      !parse_whole(url.substr(server.size() + 1), &database->emplace())) {
-    return false;
+  if (server.size() + 1 < url.size()) {
+    *database = parse_number(url.substr(server.size() + 1));
+    if (!*database) {
+      return false;
+    }
   }
   const bool has_port = server.find(':') != std::string::npos && !server.ends_with(']');
   return set_address(has_port ? server : server + ":" + std::to_string(port));

@@ -1,14 +1,15 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include <map>
 #include "protocol/command/command_renames.h"
 #include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
+#include "replication/membership/cluster.h"
 
 namespace kindred::config {
 
@@ -41,13 +42,6 @@ struct OutputLimits {
 struct ClientMemoryDirective {
   uint32_t percent = 25;  // If this is 0, `bytes` applies instead.
   uint64_t bytes = 0;
-};
-
-/// HOST:PEERPORT as written in the configuration.
-struct SeedAddress {
-  std::string host;
-  uint16_t port = 0;
-  friend bool operator==(const SeedAddress&, const SeedAddress&) = default;
 };
 
 /// A password or key, and where it came from.
@@ -96,7 +90,7 @@ struct Config {
   std::string datacenter;
   uint32_t weight = 1;
   bool auto_join = true;
-  std::vector<SeedAddress> seeds;
+  std::vector<membership::Address> seeds;  // As written, so the hosts may be names.
   uint32_t bootstrap_expect = 0;  // 0 means that the seeds alone determine the first members.
   std::string storage_engine = "rocksdb";
   std::vector<std::string> plugins;

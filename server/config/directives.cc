@@ -1,10 +1,11 @@
 #include "server/config/directives.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <bit>
 #include <boost/algorithm/string/join.hpp>
 #include <boost/algorithm/string/replace.hpp>
-#include <charconv>
 #include <numeric>
 
 #include "protocol/resp/ascii.h"
@@ -68,19 +69,16 @@ std::string print_bind(const Config& config) {
 }
 
 std::string set_socket_mode(Config& config, Words words) {
-  const char* const end = words[0].data() + words[0].size();
-  uint32_t mode = 0;
-  const auto [parsed_to, error] = std::from_chars(words[0].data(), end, mode, 8);
-  if (words.size() != 1 || error != std::errc() || parsed_to != end || mode > 0777) {
+  const auto mode = parse_number<uint32_t>(words[0], 8);
+  if (words.size() != 1 || !mode || *mode > 0777) {
     return must_be("an octal number from 0 to 777", words);
   }
-  config.unixsocket_mode = mode;
+  config.unixsocket_mode = *mode;
   return "";
 }
 
 std::string print_socket_mode(const Config& config) {
-  char digits[12];
-  return {digits, std::to_chars(digits, std::end(digits), config.unixsocket_mode, 8).ptr};
+  return fmt::format("{:o}", config.unixsocket_mode);
 }
 
 // ConfigReader reads the files.
@@ -158,7 +156,7 @@ std::string set_partitions(Config& config, Words words) {
 
 std::string add_seed(Config& config, Words words) {
   constexpr size_t kSeedsMax = 1024;
-  const auto seed = words.size() == 1 ? parse_seed(words[0]) : std::nullopt;
+  const auto seed = words.size() == 1 ? membership::address_from_text(words[0]) : std::nullopt;
   if (!seed) {
     return must_be("HOST:PEERPORT", words);
   }
@@ -171,8 +169,8 @@ std::string add_seed(Config& config, Words words) {
 
 std::string print_seeds(const Config& config) {
   std::string out;
-  for (const SeedAddress& seed : config.seeds) {
-    out += (out.empty() ? "" : " ") + to_text(seed);
+  for (const membership::Address& seed : config.seeds) {
+    out += (out.empty() ? "" : " ") + membership::address_text(seed);
   }
   return out;
 }

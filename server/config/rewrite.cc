@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "protocol/resp/ascii.h"
+#include "replication/base/text.h"
 #include "server/access/users.h"
 #include "server/config/config_reader.h"
 #include "server/config/directives.h"
@@ -22,14 +23,13 @@ std::string quoted_word(std::string_view text) {
   if (!text.empty() && text.find_first_of(" \t\r\n\"'\\#") == std::string_view::npos) {
     return std::string(text);
   }
-  constexpr std::string_view kHex = "0123456789abcdef";
   std::string out = "\"";
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     if (c == '"' || c == '\\') {
       out.append("\\").append(1, c);
     } else if (byte < 0x20 || byte == 0x7f) {
-      out.append("\\x").append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
+      out += escaped_byte(c);
     } else {
       out += c;
     }

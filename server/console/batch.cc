@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 
 #include "protocol/command/command_table.h"
+#include "protocol/resp/base64.h"
 #include "protocol/resp/writer.h"
-#include "server/admin/base64.h"
 #include "server/admin/reply_json.h"
 #include "server/session/command_traits.h"
 
@@ -48,7 +48,7 @@ std::optional<std::string> argument_of(const nlohmann::json& value) {
   }
   const auto encoded = value.find("$base64");
   return encoded != value.end() && encoded->is_string()
-             ? admin::decode_base64(encoded->get<std::string>())
+             ? resp::decode_base64(encoded->get<std::string>())
              : std::nullopt;
 }
 

@@ -1,9 +1,9 @@
 #include "server/ctl/explain.h"
 
+#include <fmt/chrono.h>
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <array>
 #include <ctime>
 #include <nlohmann/json.hpp>
 
@@ -16,12 +16,8 @@ namespace {
 using terminal::Table;
 
 std::string format_time(uint64_t unix_ms) {
-  const auto seconds = static_cast<std::time_t>(unix_ms / 1000);
-  std::tm time{};
-  ::gmtime_r(&seconds, &time);
-  std::array<char, 32> text{};
-  std::strftime(text.data(), text.size(), "%F %T", &time);
-  return fmt::format("{}.{:03}", text.data(), unix_ms % 1000);
+  return fmt::format("{:%F %T}.{:03}", fmt::gmtime(static_cast<std::time_t>(unix_ms / 1000)),
+                     unix_ms % 1000);
 }
 
 Table version_table(const Json& description) {

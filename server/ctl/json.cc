@@ -1,10 +1,9 @@
 #include "server/ctl/json.h"
 
-#include <openssl/evp.h>
-
 #include <boost/locale/utf.hpp>
 #include <nlohmann/json.hpp>
-#include <vector>
+
+#include "protocol/resp/base64.h"
 
 namespace kindred::ctl {
 
@@ -27,11 +26,7 @@ void encode_binary_strings(Json& value) {
     }
   } else if (const auto* bytes = value.get_ptr<std::string*>();
              bytes != nullptr && !is_utf8(*bytes)) {
-    std::vector<unsigned char> encoded(bytes->size() / 3 * 4 + 5);
-    const int size =
-        EVP_EncodeBlock(encoded.data(), reinterpret_cast<const unsigned char*>(bytes->data()),
-                        static_cast<int>(bytes->size()));
-    value = {{"$base64", std::string(encoded.begin(), encoded.begin() + size)}};
+    value = {{"$base64", resp::encode_base64(*bytes)}};
   }
 }
 

@@ -1,15 +1,18 @@
 #include "server/log/log.h"
 
+#include <fmt/chrono.h>
 #include <spdlog/logger.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <unistd.h>
 
 #include <boost/locale/utf.hpp>
-#include <chrono>
 #include <cstdio>
 #include <ctime>
 #include <nlohmann/json.hpp>
+
+#include "replication/base/text.h"
+#include "server/io/loop.h"
 
 namespace kindred::logging {
 namespace {
@@ -38,13 +41,9 @@ LevelStyle style_of(config::LogVerbosity level) {
 
 /// Returns the current time in RFC 3339 format.
 std::string utc_time() {
-  timespec now{};
-  ::clock_gettime(CLOCK_REALTIME, &now);
-  tm parts{};
-  char seconds[32];
-  const size_t size =
-      std::strftime(seconds, sizeof seconds, "%FT%T", ::gmtime_r(&now.tv_sec, &parts));
-  return fmt::format("{}.{:03}Z", std::string_view(seconds, size), now.tv_nsec / 1'000'000);
+  const uint64_t now_ms = io::Loop::unix_ms();
+  return fmt::format("{:%FT%T}.{:03}Z", fmt::gmtime(static_cast<std::time_t>(now_ms / 1000)),
+                     now_ms % 1000);
 }
 
 /// Bytes that are not valid UTF-8 become U+FFFD, so the result is always valid JSON.
@@ -71,9 +70,7 @@ std::string text_line(config::LogVerbosity level, std::string_view text) {
       line.append(text.begin(), next);
       text = {next, text.end()};
     } else {
-      line += code == '\n'   ? "\\n"
-              : code == '\r' ? "\\r"
-                             : fmt::format("\\x{:02x}", static_cast<uint8_t>(text.front()));
+      line += code == '\n' ? "\\n" : code == '\r' ? "\\r" : escaped_byte(text.front());
       text.remove_prefix(1);
     }
   }
@@ -139,8 +136,7 @@ void Log::write_limited(config::LogVerbosity level, std::string_view text) {
     return;
   }
   constexpr auto kWithinLimits = access::RateMeter::Over::kNothing;
-  const auto now_us = static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch() /
-                                            std::chrono::microseconds(1));
+  const uint64_t now_us = io::Loop::mono_us();
   if (limited_messages_.take({.requests = 1000, .bytes = 128 << 10},
                              std::min(text.size(), kMessageBytesMax), now_us) == kWithinLimits) {
     write(level, text);

@@ -9,6 +9,8 @@
 #include <cwchar>
 #include <vector>
 
+#include "replication/base/text.h"
+
 namespace kindred::terminal {
 
 namespace {
@@ -30,7 +32,7 @@ Glyph take_glyph(std::string_view* bytes) {
   if (width > 0) {
     return {std::string(taken), static_cast<size_t>(width)};
   }
-  return {fmt::format("\\x{:02x}", static_cast<uint8_t>(taken.front())), 4};
+  return {escaped_byte(taken.front()), 4};
 }
 
 Glyph joined_glyphs(std::string_view bytes, size_t width) {

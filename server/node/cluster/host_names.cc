@@ -20,7 +20,7 @@ constexpr uint64_t kUnresolvedWarningUs = 60'000'000;
 void HostNames::start(std::string previous_host) {
   previous_host_ = std::move(previous_host);
   watch(context_.config->announce_host);
-  for (const config::SeedAddress& seed : context_.config->seeds) {
+  for (const membership::Address& seed : context_.config->seeds) {
     watch(seed.host);
   }
   if (names_.empty()) {
@@ -164,7 +164,7 @@ std::string HostNames::default_host() const {
     return previous_host_;
   }
   std::vector<std::string> peers;
-  for (const config::SeedAddress& seed : context_.config->seeds) {
+  for (const membership::Address& seed : context_.config->seeds) {
     std::ranges::copy(addresses_of(seed.host), std::back_inserter(peers));
   }
   const std::string outward = io::outward_address(bound, std::move(peers));

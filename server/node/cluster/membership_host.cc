@@ -191,7 +191,7 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.zone = context_.config->zone;
   config.datacenter = context_.config->datacenter;
   config.weight = context_.config->weight;
-  for (const config::SeedAddress& seed : context_.config->seeds) {
+  for (const membership::Address& seed : context_.config->seeds) {
     if (io::is_numeric(seed.host)) {
       config.seeds.push_back({seed.host, seed.port});
     }

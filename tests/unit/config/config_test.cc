@@ -57,7 +57,7 @@ TEST(ConfigText, ReadsTheGrammarOfRedisConf) {
 TEST(ConfigText, RepeatableDirectivesAddUp) {
   Config config;
   ASSERT_EQ(apply_config_text("k.conf", "seed 127.0.0.1:17001\nseed [::1]:17002", &config), "");
-  EXPECT_EQ(config.seeds, (std::vector<SeedAddress>{{"127.0.0.1", 17001}, {"::1", 17002}}));
+  EXPECT_EQ(config.seeds, (std::vector<membership::Address>{{"127.0.0.1", 17001}, {"::1", 17002}}));
 }
 
 TEST(ConfigText, KeyspacesAreReadAndShownInTheSameWords) {
@@ -156,7 +156,8 @@ TEST(CommandLine, FlagsWinOverTheFile) {
   EXPECT_EQ(loaded.config.port, 7002);
   EXPECT_EQ(loaded.config.effective_peer_port(), 17002);
   EXPECT_EQ(loaded.config.maxclients, 5U);
-  EXPECT_EQ(loaded.config.seeds, (std::vector<SeedAddress>{{"127.0.0.1", 3}, {"127.0.0.1", 4}}));
+  EXPECT_EQ(loaded.config.seeds,
+            (std::vector<membership::Address>{{"127.0.0.1", 3}, {"127.0.0.1", 4}}));
 }
 
 TEST(CommandLine, FlagsReplaceTheFilesKeyspacesAndEngineSettings) {

@@ -1,8 +1,8 @@
-#include "server/admin/base64.h"
+#include "protocol/resp/base64.h"
 
 #include <openssl/evp.h>
 
-namespace kindred::admin {
+namespace kindred::resp {
 
 std::string encode_base64(std::string_view bytes) {
   std::string text((bytes.size() + 2) / 3 * 4, '\0');
@@ -28,4 +28,4 @@ std::optional<std::string> decode_base64(std::string_view text) {
   return encode_base64(bytes) == text ? std::optional(std::move(bytes)) : std::nullopt;
 }
 
-}  // namespace kindred::admin
+}  // namespace kindred::resp
